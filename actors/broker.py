@@ -26,7 +26,7 @@ from actors.channel_pool import CONNECTION_ERRORS, ChannelPool
 from actors.consumer_status import ConsumerStatus
 from domain.backoff import backoff_s
 from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
-from domain.errors import ListenerFull, StoreUnavailable
+from domain.errors import EventQueueFull, StoreUnavailable
 from domain.wire.dead_letters import REASON_HEADER, string_headers
 from domain.wire.messages import (
     EVENTS_EXCHANGE,
@@ -141,7 +141,7 @@ class RabbitBroker(RabbitmqBroker):
         """Publish an event to the events exchange. Having no subscribers is not an error.
 
         Raises:
-            ListenerFull: a subscriber's queue rejected the event.
+            EventQueueFull: a subscriber's queue rejected the event.
             StoreUnavailable: RabbitMQ did not confirm it.
         """
         self.publish(
@@ -171,7 +171,7 @@ class RabbitBroker(RabbitmqBroker):
                     self.declare_topology()
                 if exchange and isinstance(error, NackError):
                     # A retry would send every other subscriber a duplicate.
-                    raise ListenerFull(
+                    raise EventQueueFull(
                         "A queue bound to the events exchange is full and rejected the event."
                     ) from error
                 if number == PUBLISH_TRIES or isinstance(error, AMQPConnectorException):

@@ -18,11 +18,11 @@ from actors.scheduler.backlog import Backlog
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
-from domain.ratelimit.policy import Route
+from domain.job.engines import Engine, choose_engine
+from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message
 from llamaparse.provider import Provider
-from llamaparse.router import Engine, choose_engine
 from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
 from models.db.database import after_commit
 from models.leases import LEASE as LEASE
@@ -97,11 +97,11 @@ class Context:
         """Return the job's own mode, or else the current one."""
         return self.mode() if job.mode is None else Mode(job.mode)
 
-    def route_of(self, job: Job) -> Engine:
+    def engine_for(self, job: Job) -> Engine:
         """Choose the engine for a job's unsent attempt. A job that has all its pages needs no provider."""
-        return Engine.LOCAL if job.remaining_pages == "" else self.route(self.mode_of(job))
+        return Engine.LOCAL if job.remaining_pages == "" else self.engine_in_mode(self.mode_of(job))
 
-    def route(self, requested_mode: Mode | None = None) -> Engine:
+    def engine_in_mode(self, requested_mode: Mode | None = None) -> Engine:
         """Choose the engine for an unsent attempt. `requested_mode` overrides the current mode."""
         mode = requested_mode or self.mode()
         return choose_engine(mode, is_down=mode is Mode.HYBRID and self._is_down())
@@ -112,7 +112,7 @@ class Context:
         return any(
             view.blocks_calls(now) and view.breaker.refused_key is None
             for view in self.endpoints()
-            if view.route in {Route.UPLOAD, Route.CREATE}
+            if view.route in {EndpointGroup.UPLOAD, EndpointGroup.CREATE}
         )
 
     def enqueue(self, actor_name: str, **kwargs: UUID) -> None:

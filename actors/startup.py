@@ -30,13 +30,13 @@ from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
 from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
-from llamaparse.egress.transport import guarded_client
 from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
 from models.db.startup import configure_budget, store_url, wait_for
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
+from parsegate.egress.transport import guarded_client
 
 
 def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> Context:

@@ -19,8 +19,8 @@ from bench.kit import Spread, Table, interleaved
 from bench.races import ONE, ZONE, attempts, race
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
-from domain.ratelimit.policy import Limits, Route
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period
+from domain.ratelimit.policy import EndpointGroup, Limits
 from domain.settings import Rate
 from llamaparse.simulator import SimulatorSettings, serve
 from models.db.database import close_connection, database, open_database, server_now, transaction
@@ -29,7 +29,7 @@ from models.migrations import migrate
 from models.money.budgets import set_budget
 from models.money.ledger import reserve, settle
 from models.ratelimit.limiter import Granted, RateLimiter
-from models.service_tables import Slot
+from models.service_tables import Permit
 from tests.support.arrange import enqueue
 from tests.support.money import a_job
 from tests.support.system.servers import Postgres
@@ -89,7 +89,7 @@ def admit(world: World) -> Mapping[str, float]:
 
 def take(limiter: RateLimiter, holder: UUID) -> None:
     """Take a permit for a create call, and finish it."""
-    taken = limiter.acquire(Route.CREATE, holder)
+    taken = limiter.acquire(EndpointGroup.CREATE, holder)
     assert isinstance(taken, Granted)
     limiter.finish(taken.permit_id)
 
@@ -97,7 +97,7 @@ def take(limiter: RateLimiter, holder: UUID) -> None:
 def measure(work: Callable[[UUID], None], count: int) -> Mapping[str, float]:
     """How many a second, and how long one takes."""
     done = race(THREADS, attempts(count, datetime.now(UTC)), work)
-    Slot.delete().execute()
+    Permit.delete().execute()
     return {"rate": count / done.seconds, "p50_ms": median(done.each_ms)}
 
 
@@ -114,12 +114,12 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         simulator = serve(SimulatorSettings(), "127.0.0.1", 0)
         stack.callback(simulator.stop)
         world = stack.enter_context(world_of(simulator, folder))
-        shards = [BudgetKey(Scope.TENANT, Period.DAY, f"shard{number}") for number in range(SHARDS)]
+        shards = [BudgetKey(BudgetScope.TENANT, Period.DAY, f"shard{number}") for number in range(SHARDS)]
         for key in (GLOBAL_DAY, *shards):
             set_budget(key, Millicredits(10**12), who="bench", now=datetime.now(UTC), zone=ZONE)
         # As with the provider's own limits: what it publishes is not tried with each call.
-        limits = Limits(dict.fromkeys(Route, (ENOUGH,)), explicit=frozenset(Route))
-        limiter = RateLimiter(limits, server_now, published=dict.fromkeys(Route, ENOUGH))
+        limits = Limits(dict.fromkeys(EndpointGroup, (ENOUGH,)), explicit=frozenset(EndpointGroup))
+        limiter = RateLimiter(limits, server_now, published=dict.fromkeys(EndpointGroup, ENOUGH))
         count = max(THREADS, round(COUNT_A_S * seconds))
         subjects: dict[str, Callable[[], Mapping[str, float]]] = {
             "commits of one row": partial(measure, commit, count),

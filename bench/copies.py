@@ -9,11 +9,11 @@ from typing import Any, Final
 import psycopg
 from psycopg import sql
 
-from domain.money.budgets import BudgetKey, Period, Scope
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 
 APART: Final = timedelta(seconds=7)
 """Interval between the copies' creation times."""
-EXHAUSTED: Final = BudgetKey(Scope.TENANT, Period.DAY, "waiting")
+EXHAUSTED: Final = BudgetKey(BudgetScope.TENANT, Period.DAY, "waiting")
 """The budget that all deferred jobs are waiting for."""
 
 _KEYS: Final = {"document_id": "d", "job_id": "j", "attempt_id": "a", "delivery_id": "e"}

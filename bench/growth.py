@@ -112,7 +112,7 @@ def finish(world: World, job: Job) -> Job:
 def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
     """What its pages ask for again every three seconds, beside the list."""
     settings, now = world.services.settings, world.now()
-    admin, [job] = Bearer(uuid4(), "admin", tokens.Scope.ADMIN, "default"), list_jobs(JobFilter(), 1)
+    admin, [job] = Bearer(uuid4(), "admin", tokens.TokenScope.ADMIN, "default"), list_jobs(JobFilter(), 1)
     return {
         f"{DASHBOARD}money": partial(load_overview, admin, now, settings),
         f"{DASHBOARD}rate limits": lambda: (list_limits(configured_limits(settings), now), list_waiting_jobs(PAGE)),

@@ -27,7 +27,7 @@ from pika.exceptions import ChannelClosedByBroker
 from bench.kit import ROOT, Spread, Table, busy_s, cpu_s, interleaved, is_full, is_installed, ratio
 from bench.peers.steps import EVENTS, SCHEMA
 from bench.webhooks import as_module
-from domain.ratelimit.policy import PUBLISHED, Route
+from domain.ratelimit.policy import PUBLISHED, EndpointGroup
 from tests.support.samples.documents import TestDocument
 from tests.support.samples.fifty_documents import submit_message
 from tests.support.system.installation import start_processes
@@ -44,7 +44,7 @@ QUICK: Final = 4
 """How many in a quick run."""
 LIMIT_S: Final = 300.0
 START_S: Final = 30.0
-PACE: Final = PUBLISHED[Route.CREATE]
+PACE: Final = PUBLISHED[EndpointGroup.CREATE]
 """What Parsegate keeps, as where it is used: beyond what is published each call would also try whether the limit holds.
 So a round orders no more documents than this lets through at once."""
 PROVIDER_LIMITS: Final = ("--parse-limit", "100000/1", "--upload-limit", "100000/1")

@@ -1,30 +1,30 @@
 """Parsegate's errors, grouped by how the caller should react.
 
     ParsegateError
-    ├── Waiting                  postpone the job; no retry is used
-    ├── Transient                retry with backoff
-    │   ├── ProviderUnavailable      no response, or 5xx, 408, 409 or 425; safe to repeat
-    │   │   └── AnswerLost           the request may have taken effect; check before repeating it
-    │   ├── ProviderBusy             429; may say how long to wait
-    │   ├── OddAnswer                unexpected response (a proxy's HTML, truncated JSON, an unknown status)
-    │   ├── SourceUnavailable        a document's source or a callback receiver is not responding
-    │   └── StoreUnavailable         the database, broker or file store is unavailable
-    │       ├── StoreRefused             access denied; start-up fails, running processes wait
-    │       └── ListenerFull             one consumer's queue rejected an event; the others received it
-    ├── Permanent                retrying cannot help; the job fails
-    │   ├── OrderRefused             invalid request: malformed, empty, too large, unreadable source
-    │   │   ├── OrderConflict        the id is already in use, or the job has finished
-    │   │   └── StorageQuotaExceeded the tenant must delete documents first
-    │   ├── DocumentRefused          the provider or the local parser cannot read the document
-    │   ├── CallRefused              the provider rejected the request (400, 404, 413, 415, 422; 403 for one file)
-    │   └── NotFound                 no such job, document or result
-    │       ├── FileArchived         an object is in an archive storage class and must be restored first
-    │       └── ResultLost           the result file is missing or damaged; the provider may still have it
-    └── Misconfigured            an operator must act; sending stops
-        ├── BadSetting               a setting is missing or invalid
-        ├── WrongSchema              the database schema does not match this version
-        ├── CredentialRefused        401, or 403 for the API key itself
-        └── CreditsExhausted         402; the provider account has no credits until its plan renews
+    ├── Waiting                       postpone the job; no retry is used
+    ├── Transient                     retry with backoff
+    │   ├── ProviderUnavailable       no response, or 5xx, 408, 409 or 425; safe to repeat
+    │   │   └── ProviderResponseLost  the request may have taken effect; check before repeating it
+    │   ├── ProviderBusy              429; may say how long to wait
+    │   ├── InvalidResponse           unexpected response (a proxy's HTML, truncated JSON, an unknown status)
+    │   ├── SourceUnavailable         a document's source or a callback receiver is not responding
+    │   └── StoreUnavailable          the database, broker or file store is unavailable
+    │       ├── StoreRefused          access denied; start-up fails, running processes wait
+    │       └── EventQueueFull        one consumer's queue rejected an event; the others received it
+    ├── Permanent                     retrying cannot help; the job fails
+    │   ├── RequestRejected           invalid request: malformed, empty, too large, unreadable source
+    │   │   ├── RequestConflict       the id is already in use, or the job has finished
+    │   │   └── StorageQuotaExceeded  the tenant must delete documents first
+    │   ├── DocumentRefused           the provider or the local parser cannot read the document
+    │   ├── ProviderRejected          the provider rejected the request (400, 404, 413, 415, 422; 403 for one file)
+    │   └── NotFound                  no such job, document or result
+    │       ├── FileArchived          an object is in an archive storage class and must be restored first
+    │       └── ResultLost            the result file is missing or damaged; the provider may still have it
+    └── Misconfigured                 an operator must act; sending stops
+        ├── BadSetting                a setting is missing or invalid
+        ├── WrongSchema               the database schema does not match this version
+        ├── CredentialRefused         401, or 403 for the API key itself
+        └── CreditsExhausted          402; the provider account has no credits until its plan renews
 
 `reason` is a stable code (``PDF_IS_BROKEN``, ``http_422``). The message is for people and may change.
 """
@@ -65,7 +65,7 @@ class ProviderUnavailable(Transient):
     reason = "provider_unavailable"
 
 
-class AnswerLost(ProviderUnavailable):
+class ProviderResponseLost(ProviderUnavailable):
     """The request was at least partly sent, but no usable response arrived. It may have taken effect."""
 
     reason = "answer_lost"
@@ -85,7 +85,7 @@ class ProviderBusy(Transient):
         self.retry_after_s = retry_after_s
 
 
-class OddAnswer(Transient):
+class InvalidResponse(Transient):
     """An unexpected response, such as a proxy's error page or truncated JSON.
 
     Args:
@@ -117,7 +117,7 @@ class StoreRefused(StoreUnavailable):
     reason = "store_refused"
 
 
-class ListenerFull(StoreUnavailable):
+class EventQueueFull(StoreUnavailable):
     """A queue bound to the events exchange rejected an event. The other queues received it."""
 
     reason = "listener_full"
@@ -129,19 +129,19 @@ class Permanent(ParsegateError):
     reason = "permanent"
 
 
-class OrderRefused(Permanent):
+class RequestRejected(Permanent):
     """The request is invalid."""
 
     reason = "order_refused"
 
 
-class OrderConflict(OrderRefused):
+class RequestConflict(RequestRejected):
     """The id was already used for a different request, or the job has already finished."""
 
     reason = "order_conflict"
 
 
-class StorageQuotaExceeded(OrderRefused):
+class StorageQuotaExceeded(RequestRejected):
     """The file does not fit in the tenant's storage quota."""
 
     reason = "storage_quota_exceeded"
@@ -153,7 +153,7 @@ class DocumentRefused(Permanent):
     reason = "document_refused"
 
 
-class CallRefused(Permanent):
+class ProviderRejected(Permanent):
     """The provider rejected the request.
 
     Args:
@@ -227,6 +227,14 @@ class CreditsExhausted(Misconfigured):
     reason = "credits_exhausted"
 
 
+# Earlier releases used these names, and they remain public.
+AnswerLost = ProviderResponseLost
+OddAnswer = InvalidResponse
+OrderRefused = RequestRejected
+OrderConflict = RequestConflict
+CallRefused = ProviderRejected
+ListenerFull = EventQueueFull
+
 PERMANENT_FAILURES = {
     "UNSUPPORTED_FILE_TYPE": "The provider does not support this file type. Convert the file, for example to PDF.",
     "PDF_IS_PROTECTED": "The PDF is password-protected. Remove the password and submit it again.",
@@ -277,7 +285,7 @@ def error_for_status(
     if status == 429:
         return ProviderBusy(text, retry_after_s=retry_after_s)
     if status in {408, 409, 425} or status >= 500:
-        return AnswerLost(text) if paid_call else ProviderUnavailable(text)
+        return ProviderResponseLost(text) if paid_call else ProviderUnavailable(text)
     if status >= 400:
-        return CallRefused(text, status=status)
-    return OddAnswer(f"the provider returned an unexpected HTTP {status}", evidence=detail)
+        return ProviderRejected(text, status=status)
+    return InvalidResponse(f"the provider returned an unexpected HTTP {status}", evidence=detail)

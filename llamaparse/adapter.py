@@ -14,29 +14,29 @@ from uuid import UUID
 from domain.errors import (
     PERMANENT_FAILURES,
     TRANSIENT_FAILURES,
-    CallRefused,
     CredentialRefused,
     DocumentRefused,
+    InvalidResponse,
     NotFound,
-    OddAnswer,
-    OrderRefused,
     ParsegateError,
+    ProviderRejected,
     ProviderUnavailable,
+    RequestRejected,
     Transient,
     failure_reason,
 )
 from domain.job.page_ranges import take_target_pages
 from domain.job.page_sets import PageSet
 from domain.job.provider_options import to_provider_options
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.result.artifacts import has_links
 from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
-from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.expansions import COST, Expansions, ResultRequest
 from llamaparse.provider import Forbidden, Gate, JobRequest, JobStatus, Missing, ProviderJob, Tags, Unsearchable, Upload
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import Job, JobPage, ParseRequest, ParseResult, WebhookConfiguration
+from parsegate.egress.address_guard import AddressGuard
 
 TAG_KEYS: Final = {
     "instance": "parsegate_instance",
@@ -56,7 +56,7 @@ _NOT_SUPPORTED: Final = {HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED, HT
 _MAY_CONCERN_ONE_PART: Final = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY}
 
 
-def _no_gate(route: Route, is_listing: bool) -> AbstractContextManager[None]:
+def _no_gate(route: EndpointGroup, is_listing: bool) -> AbstractContextManager[None]:
     return nullcontext()
 
 
@@ -79,7 +79,7 @@ class LlamaParseProvider:
 
     def upload(self, content: BinaryIO, filename: str, attempt_id: UUID) -> Upload:
         content_type = mimetypes.guess_type(filename)[0] or "application/octet-stream"
-        with self._request(Route.UPLOAD):
+        with self._request(EndpointGroup.UPLOAD):
             file = self.client.upload_file(
                 content, filename, content_type=content_type, external_file_id=str(attempt_id)
             )
@@ -87,7 +87,7 @@ class LlamaParseProvider:
 
     def create(self, request: JobRequest, *, until: float | None = None) -> ProviderJob:
         body = to_parse_request(request)
-        with self._request(Route.CREATE):
+        with self._request(EndpointGroup.CREATE):
             created = self.client.create_job(body, until=until)
         return to_provider_job(created.job, server_date=created.server_date)
 
@@ -104,7 +104,7 @@ class LlamaParseProvider:
             expand = expansions.choose(request)
             try:
                 body = fetch(sorted(expand))
-            except CallRefused as error:
+            except ProviderRejected as error:
                 # A 404 may be about a file that the job never made. If the job is gone, the narrowest request fails.
                 message = "" if isinstance(error, Missing) else str(error)
                 if error.status not in _MAY_CONCERN_ONE_PART or not expansions.narrow(request, expand, message):
@@ -127,7 +127,7 @@ class LlamaParseProvider:
         expand = frozenset(filter(has_links, self._expansions.choose(request)))
         try:
             body = self._get_result(job_id, sorted(expand))
-        except (CallRefused, ProviderUnavailable):
+        except (ProviderRejected, ProviderUnavailable):
             # The error may be about one expansion, which `fetch_result` finds and leaves out.
             return self.fetch_result(job_id, tier, options)
         fetch = partial(self._get_result, job_id)
@@ -161,7 +161,7 @@ class LlamaParseProvider:
             try:
                 with self._request():
                     listed = self.client.list_files(external_file_id=attempt_id).items
-            except CallRefused as error:
+            except ProviderRejected as error:
                 if error.status in _NOT_SUPPORTED:
                     raise Unsearchable(str(error), status=error.status) from None
                 raise
@@ -173,7 +173,7 @@ class LlamaParseProvider:
             if len(own) < len(listed):
                 # More of the attempt's files may be on pages that were not read.
                 raise Unsearchable("the provider's file list ignores the filter", status=HTTPStatus.OK)
-        raise OddAnswer("The provider still lists files that it reported as deleted.")
+        raise InvalidResponse("The provider still lists files that it reported as deleted.")
 
     def get_versions(self) -> Mapping[str, Any]:
         with self._request():
@@ -184,7 +184,7 @@ class LlamaParseProvider:
             return self.client.get_result(job_id, expand)
 
     def _list(self, **filters: Any) -> JobPage:
-        with self._gate(Route.READ, True):
+        with self._gate(EndpointGroup.READ, True):
             return self.client.list_jobs(**filters)
 
     def _delete(self, delete: Callable[[str], object], resource_id: str) -> bool:
@@ -193,20 +193,20 @@ class LlamaParseProvider:
                 delete(resource_id)
         except NotFound:
             return False
-        except CallRefused as error:
+        except ProviderRejected as error:
             if error.status not in {HTTPStatus.NOT_FOUND, HTTPStatus.GONE}:
                 raise
             return False
         return True
 
     @contextmanager
-    def _request(self, route: Route = Route.READ) -> Iterator[None]:
+    def _request(self, route: EndpointGroup = EndpointGroup.READ) -> Iterator[None]:
         """Wrap one request about a job or file."""
         try:
             with self._gate(route, False):
                 try:
                     yield
-                except (CallRefused, CredentialRefused) as error:
+                except (ProviderRejected, CredentialRefused) as error:
                     if error.status == HTTPStatus.NOT_FOUND:
                         raise Missing(str(error), status=error.status) from None
                     if error.status == HTTPStatus.FORBIDDEN:
@@ -214,13 +214,13 @@ class LlamaParseProvider:
                     raise
         except Forbidden:
             # A 403 may be about the key or about one resource. The list names none, so it fails only for a bad key.
-            with suppress(CallRefused):
+            with suppress(ProviderRejected):
                 self._list(page_size=1)
             raise
 
 
 def to_parse_request(request: JobRequest) -> ParseRequest:
-    """The create call's body. Raises `OrderRefused` if the options are invalid."""
+    """The create call's body. Raises `RequestRejected` if the options are invalid."""
     options = to_provider_options(request.options)
     version, disable_cache = options.pop("version", None), options.pop("disable_cache", None)
     target = (options.pop("page_ranges", None) or {}).get("target_pages")
@@ -283,7 +283,7 @@ def decode_tags(metadata: Mapping[str, str]) -> Tags:
 def _parse_pages(text: str | None) -> PageSet | None:
     try:
         return PageSet.parse(text) or None
-    except OrderRefused:
+    except RequestRejected:
         return None
 
 

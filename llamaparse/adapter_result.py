@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import structlog
 
-from domain.errors import CallRefused, Misconfigured, OddAnswer, Transient
+from domain.errors import InvalidResponse, Misconfigured, ProviderRejected, Transient
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.result.artifacts import LINK_FIELD, Artifact, ResumePoint, describe, find_links, has_links
 from llamaparse.downloads import Downloader, media_type
@@ -80,7 +80,7 @@ class LlamaParseResult:
         self._may_renew = False
         try:
             self._links.urls |= _Links(self.fetch(sorted(filter(has_links, self.expand)))).urls
-        except (Transient, Misconfigured, CallRefused) as error:
+        except (Transient, Misconfigured, ProviderRejected) as error:
             log.warning("could not renew download links", error=str(error))
 
     def _storable_part(self, name: str) -> bytes | memoryview:
@@ -118,10 +118,13 @@ def _without_private_fields(value: object) -> object:
 
 
 def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
-    """Convert the pages. Raises `OddAnswer` if there are none, one appears twice, or text or Markdown is missing."""
+    """Convert the pages.
+
+    Raises `InvalidResponse` if there are none, one appears twice, or text or Markdown is missing.
+    """
     markdown_pages, text_pages = result.markdown_pages, result.text_pages
     if text_pages is None or (markdown_pages is None and tier != "fast"):
-        raise OddAnswer("The provider job completed, but part of its result is missing.")
+        raise InvalidResponse("The provider job completed, but part of its result is missing.")
     texts = {page.page_number: page.text for page in text_pages}
     if not texts and not markdown_pages:
         raise NoPages("The provider job completed, but its result has no pages.")
@@ -139,5 +142,5 @@ def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
             for page in markdown_pages
         }
     if len(pages) != len(text_pages if markdown_pages is None else markdown_pages):
-        raise OddAnswer("The provider's result contains the same page twice.")
+        raise InvalidResponse("The provider's result contains the same page twice.")
     return ParsedDocument(tuple(pages[number] for number in sorted(pages)))

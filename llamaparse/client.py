@@ -18,15 +18,15 @@ import httpx
 
 from domain.clock import format_utc
 from domain.config.proxies import Proxies
-from domain.errors import NotFound, OddAnswer, OrderRefused
+from domain.errors import InvalidResponse, NotFound, RequestRejected
 from llamaparse.downloads import Downloader
-from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.identity import ExpectedProvider
 from llamaparse.provider import JobStatus
 from llamaparse.responses import JsonResponse
 from llamaparse.result_body import FullResult, read_full_result
 from llamaparse.schemas import Created, Deleted, File, FilePage, Job, JobPage, ParseRequest, ParseResult, Versions
-from llamaparse.session import Call, Session, Timeouts, UploadStream
+from llamaparse.session import ApiSession, Call, Timeouts, UploadStream
+from parsegate.egress.address_guard import AddressGuard
 
 __all__ = ["LlamaParseClient", "Timeouts"]
 
@@ -45,8 +45,9 @@ FULL_RESULT_FACTOR: Final = 4
 class LlamaParseClient:
     """A client for LlamaParse or a compatible API. Thread-safe.
 
-    Every call may raise `ProviderUnavailable`, `ProviderBusy`, `OddAnswer`, `CallRefused`, `CredentialRefused` or
-    `CreditsExhausted`. The two calls that create a job raise `AnswerLost` whenever the job may exist.
+    Every call may raise `ProviderUnavailable`, `ProviderBusy`, `InvalidResponse`, `ProviderRejected`,
+    `CredentialRefused` or `CreditsExhausted`. The two calls that create a job raise `ProviderResponseLost` whenever the
+    job may exist.
 
     Args:
         base_url: such as ``https://api.cloud.llamaindex.ai``; it may include a path.
@@ -73,7 +74,7 @@ class LlamaParseClient:
         expected: ExpectedProvider | None = None,
     ) -> None:
         self._proxies = proxies or Proxies(os.environ)
-        self._session = Session(
+        self._session = ApiSession(
             base_url, api_key, timeouts=timeouts, transport=transport, proxies=self._proxies, expected=expected
         )
         self._timeouts = timeouts
@@ -151,11 +152,11 @@ class LlamaParseClient:
             until: nothing is sent after this time, in `domain.clock.boot_seconds`, even if the process was suspended.
 
         Raises:
-            AnswerLost: the job may exist. Search the provider's job list before paying again.
-            OrderRefused: the request is invalid and was not sent.
+            ProviderResponseLost: the job may exist. Search the provider's job list before paying again.
+            RequestRejected: the request is invalid and was not sent.
         """
         if (request.file_id is None) == (request.source_url is None):
-            raise OrderRefused("a job needs either a file_id or a source_url")
+            raise RequestRejected("a job needs either a file_id or a source_url")
         body = _encode_request(request)
         response = self._request("POST", PARSE, body=body, paid=True, secrets=_secrets(request), until=until)
         return Created(response.parse(Job), response.raw.server_date)
@@ -168,11 +169,11 @@ class LlamaParseClient:
         Prefer `upload_file` and `create_job`: the billable call is shorter, so its outcome is less often unknown.
 
         Raises:
-            AnswerLost: the job may exist.
-            OrderRefused: the request is invalid and was not sent.
+            ProviderResponseLost: the job may exist.
+            RequestRejected: the request is invalid and was not sent.
         """
         if request.file_id is not None or request.source_url is not None:
-            raise OrderRefused("a job with an uploaded file must not have a file_id or source_url")
+            raise RequestRejected("a job with an uploaded file must not have a file_id or source_url")
         response = self._request(
             "POST",
             f"{PARSE}/upload",
@@ -271,7 +272,10 @@ class LlamaParseClient:
 
 
 def follow_pages(fetch_page: Callable[..., JobPage]) -> Iterator[Job]:
-    """Yield the jobs of all pages. Raises `OddAnswer` if they do not end: a partial list proves no job's absence."""
+    """Yield the jobs of all pages.
+
+    Raises `InvalidResponse` if they do not end: a partial list proves no job's absence.
+    """
     token: str | None = None
     seen: set[str] = set()
     for _ in range(MAX_LIST_PAGES):
@@ -281,9 +285,9 @@ def follow_pages(fetch_page: Callable[..., JobPage]) -> Iterator[Job]:
         if token is None:
             return
         if token in seen:
-            raise OddAnswer("the provider's job list returned the same page token twice")
+            raise InvalidResponse("the provider's job list returned the same page token twice")
         seen.add(token)
-    raise OddAnswer(f"the provider's job list has more than {MAX_LIST_PAGES:,} pages")
+    raise InvalidResponse(f"the provider's job list has more than {MAX_LIST_PAGES:,} pages")
 
 
 def _path_segment(opaque_id: str, kind: str) -> str:
@@ -300,7 +304,7 @@ def _encode_request(request: ParseRequest) -> bytes:
     try:
         return json.dumps(request.body(), allow_nan=False).encode()
     except (TypeError, ValueError, RecursionError) as error:
-        raise OrderRefused(f"the options cannot be serialized as JSON: {error}") from error
+        raise RequestRejected(f"the options cannot be serialized as JSON: {error}") from error
 
 
 def _secrets(request: ParseRequest) -> list[str | None]:
@@ -319,6 +323,6 @@ def _format_time(moment: datetime | None) -> str | None:
 
 
 def _check_id(actual: str, expected: str, response: JsonResponse) -> None:
-    """Raise `OddAnswer` if a cache or proxy mixed up responses, so that one job is never settled with another's."""
+    """Raise `InvalidResponse` if a cache or proxy mixed up responses, so that no job is settled with another's."""
     if actual != expected:
         raise response.invalid("the response has a different id than the request")

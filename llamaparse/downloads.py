@@ -16,14 +16,14 @@ from typing import Final
 import httpx
 
 from domain.config.proxies import Proxies
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.result.artifacts import ResumePoint
-from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.egress.redirects import follow_redirects
-from llamaparse.egress.transport import DeadlineTransport, UncheckedHost, no_cookies
-from llamaparse.egress.tunnel import ProxyFailed
 from llamaparse.provider import Download, DownloadFailed
 from llamaparse.session import Timeouts
+from parsegate.egress.address_guard import AddressGuard
+from parsegate.egress.redirects import follow_redirects
+from parsegate.egress.transport import DeadlineTransport, UncheckedHost, no_cookies
+from parsegate.egress.tunnel import ProxyFailed
 
 MAX_FILE_BYTES: Final = 2 * 1024**3
 MIN_BYTES_PER_S: Final = 10 * 1024
@@ -217,7 +217,7 @@ def _translate_errors() -> Iterator[None]:
     """Raise `DownloadFailed` instead. httpx's errors can quote the link, so only their type is kept."""
     try:
         yield
-    except OrderRefused as error:
+    except RequestRejected as error:
         raise DownloadFailed(f"the link was rejected: {error}", permanent=True) from None
     except (httpx.InvalidURL, httpx.TooManyRedirects) as error:
         raise DownloadFailed(type(error).__name__, permanent=True) from None

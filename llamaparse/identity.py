@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from domain.config.proxies import Proxies
-from llamaparse.egress.transport import DeadlineTransport
+from parsegate.egress.transport import DeadlineTransport
 
 SIMULATOR_HEADER: Final = "Parsegate-Simulator"
 PROBE_HEADER: Final = "Parsegate-Probe"

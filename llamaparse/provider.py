@@ -10,27 +10,27 @@ from enum import StrEnum
 from typing import Any, BinaryIO, Protocol
 from uuid import UUID
 
-from domain.errors import CallRefused, OddAnswer, ParsegateError
+from domain.errors import InvalidResponse, ParsegateError, ProviderRejected
 from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
 from domain.money.amounts import Millicredits
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.result.artifacts import Artifact, ResumePoint
 
 
-class Missing(CallRefused):
+class Missing(ProviderRejected):
     """The provider does not have the job or file."""
 
 
-class Forbidden(CallRefused):
+class Forbidden(ProviderRejected):
     """The provider accepts the key, but not for this job or file."""
 
 
-class Unsearchable(CallRefused):
+class Unsearchable(ProviderRejected):
     """The provider cannot list an attempt's uploads, so some may remain."""
 
 
-class NoPages(OddAnswer):
+class NoPages(InvalidResponse):
     """A completed job has no pages. That is the expected result of a range that begins after the document's end."""
 
 
@@ -179,20 +179,20 @@ class ProviderResult(Protocol):
         """The linked files."""
 
     def document(self) -> ParsedDocument:
-        """The pages. Raises `OddAnswer` if they are missing or inconsistent."""
+        """The pages. Raises `InvalidResponse` if they are missing or inconsistent."""
 
     def download(self, file: Artifact, resume_at: ResumePoint | None = None) -> AbstractContextManager[Download]:
         """Start downloading one of `files`. Raises `DownloadFailed`; an expired link is renewed for the next try."""
 
 
-Gate = Callable[[Route, bool], AbstractContextManager[None]]
+Gate = Callable[[EndpointGroup, bool], AbstractContextManager[None]]
 """Wraps each API request for the rate limiter. The arguments are its route, and whether it reads the job list."""
 
 
 class Provider(Protocol):
     """A parsing service. Thread-safe.
 
-    Every call may raise `Transient`, `Misconfigured` or `CallRefused`, and `NotFound` for a malformed id.
+    Every call may raise `Transient`, `Misconfigured` or `ProviderRejected`, and `NotFound` for a malformed id.
     """
 
     @property
@@ -213,8 +213,8 @@ class Provider(Protocol):
             until: nothing is sent after this time, in `domain.clock.boot_seconds`.
 
         Raises:
-            AnswerLost: the job may exist. Search the job list before paying again.
-            OrderRefused: the request is invalid and was not sent.
+            ProviderResponseLost: the job may exist. Search the job list before paying again.
+            RequestRejected: the request is invalid and was not sent.
         """
 
     def get(self, job_id: str, *, with_cost: bool = False) -> ProviderJob:

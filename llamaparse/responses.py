@@ -1,7 +1,7 @@
 """Reads the provider's responses and maps the bad ones to errors.
 
 The provider's own errors are JSON with a `detail`; a proxy's are not. After a paid call (one that creates a job), any
-failure that is not provably the provider's is an `AnswerLost`, because the job may exist.
+failure that is not provably the provider's is an `ProviderResponseLost`, because the job may exist.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from pydantic import BaseModel, ValidationError
 
 from domain.errors import (
     MAX_EVIDENCE_CHARS,
-    AnswerLost,
-    OddAnswer,
+    InvalidResponse,
     ParsegateError,
+    ProviderResponseLost,
     ProviderUnavailable,
     error_for_status,
 )
@@ -90,9 +90,9 @@ class ResponsePolicy:
         text = body if isinstance(body, str) else body[:MAX_ERROR_BYTES].decode("utf-8", "replace")
         evidence = self.printable(text)[:MAX_EVIDENCE_CHARS]
         if not self.paid:
-            return OddAnswer(message, evidence=evidence)
+            return InvalidResponse(message, evidence=evidence)
         suffix = f": {evidence!r}" if evidence else ""
-        return AnswerLost(f"the job may have been created, but {message}{suffix}")
+        return ProviderResponseLost(f"the job may have been created, but {message}{suffix}")
 
     def transport_error(self, error: Exception) -> ParsegateError:
         """The error for a missing or incomplete response."""
@@ -100,7 +100,7 @@ class ResponsePolicy:
         if isinstance(error, NOTHING_SENT):
             return ProviderUnavailable(f"the provider could not be reached and nothing was sent ({cause})")
         if self.paid:
-            return AnswerLost(f"the request may have reached the provider, but no response arrived ({cause})")
+            return ProviderResponseLost(f"the request may have reached the provider, but no response arrived ({cause})")
         return ProviderUnavailable(f"the provider did not respond ({cause})")
 
 
@@ -130,7 +130,7 @@ def read_response(response: httpx.Response, limit_bytes: int, policy: ResponsePo
     """Read the body, up to its limit. An error's body may be incomplete, since the status is enough.
 
     Raises:
-        OddAnswer: the body is too large or does not match its headers (AnswerLost after a paid call).
+        InvalidResponse: the body is too large or does not match its headers (ProviderResponseLost after a paid call).
         httpx.TransportError: the connection failed.
     """
     body = io.BytesIO()  # unlike a bytearray, it becomes bytes without a copy
@@ -179,7 +179,7 @@ def status_error(raw: RawResponse, policy: ResponsePolicy) -> ParsegateError | N
     """The error for an HTTP status, or None for a 2xx.
 
     A 400, 404 or 422 fails a document permanently, so its body must look like the provider's; otherwise it is an
-    `OddAnswer`. The same goes for a 403, which stops all sending: content filters send one because of a single
+    `InvalidResponse`. The same goes for a 403, which stops all sending: content filters send one because of a single
     document, and may block the response to a paid call after the job was created.
     """
     if 200 <= raw.status < 300:

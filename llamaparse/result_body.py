@@ -37,7 +37,7 @@ class FullResult(ParseResult):
 
 
 def read_full_result(raw: RawResponse, policy: ResponsePolicy) -> tuple[FullResult, JsonResponse]:
-    """The result in a 2xx response. Raises `OddAnswer` if the body is not a JSON object of the expected shape."""
+    """The result in a 2xx response. Raises `InvalidResponse` if the body is not a JSON object of the expected shape."""
     encoded, decoded = _split(raw, policy)
     response = JsonResponse(decoded, raw, policy)
     parts = {name: part for name, part in encoded.items() if name != "job" and memoryview(part) != memoryview(b"null")}

@@ -23,7 +23,7 @@ from pydantic import (
     model_validator,
 )
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import Millicredits, from_credits
 from domain.wire.strict_json import check_text
 from llamaparse.provider import JobStatus
@@ -270,7 +270,7 @@ class ParseRequest:
         options: other API fields (`processing_options`, `output_options`, ...), sent unchanged.
 
     Raises:
-        OrderRefused: `options` sets one of the fields above, or a page limit is empty, which the provider would
+        RequestRejected: `options` sets one of the fields above, or a page limit is empty, which the provider would
             treat as no limit.
     """
 
@@ -289,11 +289,11 @@ class ParseRequest:
         reserved = {"page_ranges", *self.__dataclass_fields__} - {"options"}
         clashing = sorted(reserved & set(self.options))
         if clashing:
-            raise OrderRefused(f"the options must not set {', '.join(clashing)}")
+            raise RequestRejected(f"the options must not set {', '.join(clashing)}")
         if self.max_pages is not None and self.max_pages < 1:
-            raise OrderRefused("max_pages must be at least 1")
+            raise RequestRejected("max_pages must be at least 1")
         if self.target_pages is not None and not self.target_pages.strip():
-            raise OrderRefused("target_pages must not be empty")
+            raise RequestRejected("target_pages must not be empty")
 
     def body(self) -> dict[str, object]:
         """The JSON object for the API, without unset fields."""

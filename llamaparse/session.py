@@ -18,7 +18,6 @@ from domain.config.proxies import Proxies
 from domain.errors import BadSetting, ParsegateError, ProviderUnavailable, StoreUnavailable
 from domain.settings import SIMULATOR_KEY
 from domain.telemetry.traces import tracer
-from llamaparse.egress.transport import DeadlineTransport
 from llamaparse.identity import ExpectedProvider, probe_through, response_is_simulator
 from llamaparse.responses import (
     JsonResponse,
@@ -29,6 +28,7 @@ from llamaparse.responses import (
     sort_secrets,
     status_error,
 )
+from parsegate.egress.transport import DeadlineTransport
 
 _ID: Final = re.compile(r"/[^/]*-[^/]*")
 _IS_SIMULATOR: Final = (
@@ -148,7 +148,7 @@ class Call:
     secrets: Sequence[str | None] = field(default=(), repr=False)
 
 
-class Session:
+class ApiSession:
     """Sends calls to one base URL with one key. Thread-safe. Raises `BadSetting` for an invalid setting."""
 
     def __init__(

@@ -131,7 +131,7 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
         return None
     if change.wakes_duplicates:
         # A statement of its own, which sees a duplicate that began to wait while the one above waited for its lock.
-        write_batch([update(Job, {"due_at": now, "twin_of": None}, twin_of=job.job_id)])
+        write_batch([update(Job, {"due_at": now, "leader_job_id": None}, leader_job_id=job.job_id)])
     for kind in change.follow_ups:
         follow_ups.start(job.job_id, kind, now)
     _publish(after, change, environment)

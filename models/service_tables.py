@@ -8,13 +8,13 @@ from domain.ids import CallerId
 from models.db.database import Base, OptionalUtcField, UtcField
 
 
-class Slot(Base):
+class Permit(Base):
     """A rate-limit permit for one provider call: granted for `at`, then used, then finished.
 
     Once it is used, `at` is when its lease was last renewed.
     """
 
-    slot_id = BigAutoField()
+    permit_id = BigAutoField(column_name="slot_id")
     route = TextField()
     holder = UUIDField()
     job_id = UUIDField(null=True)
@@ -24,19 +24,22 @@ class Slot(Base):
     done_at = OptionalUtcField()
     outcome = TextField(null=True)
 
+    class Meta:
+        table_name = "slot"
+
 
 class PastCall(Base):
     """A finished provider call or a late webhook, kept for the job's timeline outside the limiter's small table."""
 
     job_id = UUIDField()
-    slot_id = BigIntegerField()
+    permit_id = BigIntegerField(column_name="slot_id")
     route = TextField()
     used_at = UtcField()
     done_at = UtcField()
     outcome = TextField()
 
     class Meta:
-        primary_key = CompositeKey("job_id", "slot_id")
+        primary_key = CompositeKey("job_id", "permit_id")
 
 
 class PastMessage(Base):
@@ -53,7 +56,7 @@ class PastMessage(Base):
         primary_key = CompositeKey("job_id", "actor", "fate")
 
 
-class Pace(Base):
+class RateLimitState(Base):
     """Rate-limit and circuit-breaker state for one route, for the hourly limit, or for the in-flight limit.
 
     `override` is a limit set at run time. `ceiling`, `cut_at`, `proven` and `window_s` are the limit learned from 429
@@ -69,7 +72,7 @@ class Pace(Base):
     cut_at = OptionalUtcField()
     proven = IntegerField(null=True)
     window_s = IntegerField(null=True)
-    hold_until = OptionalUtcField()
+    paused_until = OptionalUtcField(column_name="hold_until")
     seen_at = OptionalUtcField()
     acquisitions = BigIntegerField(default=0)
     revision = TextField(default="")
@@ -81,9 +84,12 @@ class Pace(Base):
     recovered_at = OptionalUtcField()
     refused_key = TextField(null=True)
 
+    class Meta:
+        table_name = "pace"
+
 
 class RejectedWebhook(Base):
-    """A webhook that was rejected or had no effect. `said` summarizes the payload if the signature was valid."""
+    """A webhook that was rejected or had no effect. `payload` is a summary, kept if the signature was valid."""
 
     rejection_id = BigAutoField()
     at = UtcField()
@@ -91,7 +97,7 @@ class RejectedWebhook(Base):
     reason = TextField()
     job_id = TextField(null=True)
     headers = JSONField()
-    said = JSONField()
+    payload = JSONField(column_name="said")
     body_sha256 = TextField(null=True)
     body_bytes = BigIntegerField(null=True)
 

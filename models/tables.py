@@ -24,14 +24,14 @@ from models.service_tables import (
     Change,
     Endpoint,
     IdempotencyKey,
-    Pace,
     PastCall,
     PastMessage,
+    Permit,
+    RateLimitState,
     RejectedWebhook,
     RejectionCount,
     Setting,
     SettledSum,
-    Slot,
     StorageChange,
     Token,
 )
@@ -42,7 +42,7 @@ class Document(Base):
 
     The row remains after deletion as a tombstone, so that a redelivered message cannot submit it again.
 
-    `order_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
+    `request_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
     store. After a correction, `pending_bytes` counts towards the storage quota until then.
 
     `external_id` and `external_user_id` are the caller's ids if they are not UUIDs (`domain.ids`).
@@ -51,7 +51,7 @@ class Document(Base):
     document_id = UUIDField(primary_key=True)
     user_id = UUIDField()
     tenant = TextField()
-    order_sha256 = TextField()
+    request_sha256 = TextField(column_name="order_sha256")
     source = TextField(null=True)
     filename = TextField()
     raw_path = TextField()
@@ -72,7 +72,7 @@ class Document(Base):
     @property
     def pending_path(self) -> str:
         """Where a corrected upload waits until it replaces the file."""
-        return pending_path(self.user_id, self.document_id, self.order_sha256)
+        return pending_path(self.user_id, self.document_id, self.request_sha256)
 
     @property
     def given_id(self) -> CallerId:
@@ -90,7 +90,7 @@ class ReplacedSubmission(Base):
 
     replaced_by = UUIDField(primary_key=True)
     document = ForeignKeyField(Document, column_name="document_id", on_delete="RESTRICT")
-    order_sha256 = TextField()
+    request_sha256 = TextField(column_name="order_sha256")
     raw_path = TextField()
     raw_sha256 = TextField(null=True)
 
@@ -102,8 +102,8 @@ class Job(Base):
 
     `pages` is the number of pages priced, `parsed_pages` the number in the result. `turn` is the job's position in the
     admission queue, and `waits_for` the budget that refused it. `mode` is set if the submission chose one. `work_key`
-    is equal for duplicates; `twin_of` is the running duplicate that this job waits for, `reused_from` the job whose
-    result it copied, and `redoes` the job that it repeats. `user_metadata` comes from callers of the
+    is equal for duplicates; `leader_job_id` is the running duplicate that this job waits for, `reused_from` the job
+    whose result it copied, and `redoes` the job that it repeats. `user_metadata` comes from callers of the
     LlamaCloud-compatible API. `token` names the submitter's API token; it is None for queue messages and before
     migration 0018. `erased_at` mirrors `Document.deleted_at`, which is authoritative, for the sake of a partial index.
 
@@ -164,7 +164,7 @@ class Job(Base):
     parsed_pages = IntegerField(null=True)
     mode = TextField(null=True)
     work_key = TextField(null=True)
-    twin_of = UUIDField(null=True)
+    leader_job_id = UUIDField(null=True, column_name="twin_of")
     reused_from = UUIDField(null=True)
     redoes = UUIDField(null=True)
     user_metadata = JSONField(null=True)
@@ -202,9 +202,10 @@ class Attempt(Base):
     is in millicredits. `assumed` marks an attempt settled at its estimate because the provider reported no cost, or
     zero.
 
-    `told_of` is a provider job id known only from a signed webhook: a hint until a `GET` confirms it. `asked_in_vain`
-    counts failures to fetch an earlier paid result in place of this attempt. `page_limit` is the number of pages
-    reserved, if the page count is an estimate. `download_failures` counts how often a linked file failed to download.
+    `hinted_job_id` is a provider job id known only from a signed webhook: a hint until a `GET` confirms it.
+    `fetch_failures` counts failures to fetch an earlier paid result in place of this attempt. `page_limit` is the
+    number of pages reserved, if the page count is an estimate. `download_failures` counts how often a linked file
+    failed to download.
 
     `borrowed` means that the provider's cache answered with an earlier job: this attempt did not create
     `provider_job_id`, pays nothing for it, and must never cancel or delete it. `started_at` is when the provider's job
@@ -238,8 +239,8 @@ class Attempt(Base):
     page_price = BigIntegerField(null=True)
     page_limit = IntegerField(null=True)
     key_id = TextField(null=True)
-    told_of = TextField(null=True)
-    asked_in_vain = IntegerField(default=0)
+    hinted_job_id = TextField(null=True, column_name="told_of")
+    fetch_failures = IntegerField(default=0, column_name="asked_in_vain")
     download_failures = IntegerField(default=0)
     borrowed = BooleanField(default=False)
     started_at = OptionalUtcField()
@@ -404,7 +405,7 @@ ALL_TENANTS: Final = ""
 """A tenant's name is never empty."""
 
 
-class TenantTurn(Base):
+class TenantQueuePosition(Base):
     """The last queue position given to a tenant at a priority. For `ALL_TENANTS`, the last position admitted."""
 
     priority = IntegerField()
@@ -413,6 +414,7 @@ class TenantTurn(Base):
 
     class Meta:
         primary_key = CompositeKey("priority", "tenant")
+        table_name = "tenant_turn"
 
 
 class UploadFile(Base):
@@ -430,13 +432,16 @@ class UploadFile(Base):
     created_at = UtcField()
 
 
-class MadeCall(Base):
+class CompatibleApiCall(Base):
     """The job created by a call to the LlamaCloud-compatible API, keyed by the call's hash to detect repeats."""
 
     call_sha256 = TextField(primary_key=True)
     job_id = UUIDField(null=True)
     was_repeat = BooleanField()
     made_at = UtcField()
+
+    class Meta:
+        table_name = "made_call"
 
 
 class JobWebhook(Base):
@@ -456,7 +461,7 @@ class Batch(Base):
 
     batch_id = UUIDField(primary_key=True)
     tenant = TextField()
-    order_sha256 = TextField()
+    request_sha256 = TextField(column_name="order_sha256")
     ordered_by = TextField()
     callback_url = TextField(null=True)
     correlation_id = UUIDField()
@@ -479,15 +484,18 @@ class Erasure(Base):
     finished_at = OptionalUtcField()
 
 
-class ErasedThing(Base):
+class ErasedItem(Base):
     """An item that an erasure removed. `place` is a path in the store or a URL at the provider."""
 
-    thing_id = BigAutoField()
+    item_id = BigAutoField(column_name="thing_id")
     document = ForeignKeyField(Erasure, column_name="document_id", on_delete="RESTRICT")
     what = TextField()
     place = TextField()
     outcome = TextField()
     at = UtcField()
+
+    class Meta:
+        table_name = "erased_thing"
 
 
 class PendingWrite(Base):
@@ -505,10 +513,10 @@ class PendingWrite(Base):
 
 TABLES = (
     *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, History),
-    *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantTurn),
-    *(Slot, PastCall, PastMessage, Pace),
+    *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantQueuePosition),
+    *(Permit, PastCall, PastMessage, RateLimitState),
     *(RejectedWebhook, RejectionCount),
-    *(UploadFile, MadeCall, JobWebhook),
-    *(Erasure, ErasedThing, PendingWrite, StorageChange),
+    *(UploadFile, CompatibleApiCall, JobWebhook),
+    *(Erasure, ErasedItem, PendingWrite, StorageChange),
     *(ReplacedSubmission, Batch, Endpoint, Change, IdempotencyKey),
 )

@@ -1,1 +1,1 @@
-"""The command line, process wiring and demo."""
+"""The command line, process wiring and demo, and the outgoing HTTP that all layers share (`egress`)."""

@@ -23,7 +23,7 @@ from contextlib import suppress
 from dataclasses import astuple
 from typing import Any, BinaryIO, Final
 
-from domain.errors import DocumentRefused, OrderRefused
+from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import ParsedPage
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
@@ -89,7 +89,7 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
     except MemoryError:
         error = resource_limit_error()
         return {"refused": [type(error).__name__, str(error), error.reason]}
-    except (DocumentRefused, OrderRefused) as error:
+    except (DocumentRefused, RequestRejected) as error:
         return {"refused": [type(error).__name__, str(error), error.reason]}
     except Exception as error:  # noqa: BLE001 - the parent raises it
         return {"mistake": f"{type(error).__name__}: {error}"}

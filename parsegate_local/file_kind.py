@@ -8,7 +8,7 @@ import re
 from pathlib import PurePosixPath
 from typing import BinaryIO, Final, Literal
 
-from domain.errors import DocumentRefused, OrderRefused
+from domain.errors import DocumentRefused, RequestRejected
 from parsegate_local.archives import open_archive
 
 FileKind = Literal[
@@ -70,12 +70,12 @@ def reject_media(content: BinaryIO, filename: str) -> None:
     """Reject audio and video by name or content. They are billed by the minute, which no page limit caps.
 
     Raises:
-        OrderRefused: with the reason ``not_priced``.
+        RequestRejected: with the reason ``not_priced``.
     """
     content.seek(0)
     head, suffix = content.read(HEAD_BYTES), file_suffix(filename)
     if suffix in _MEDIA_SUFFIXES or (_MEDIA_MAGIC.match(head) and _is_binary(head) and not _kind_by_magic(head)):
-        raise OrderRefused(
+        raise RequestRejected(
             f"Audio and video files{f' ({suffix[:12]})' if suffix else ''} are billed by the minute and cannot be "
             "priced in advance. Submit a transcript, or send the file to the provider directly.",
             reason="not_priced",

@@ -52,7 +52,7 @@ def parse_locally(
     Raises:
         DocumentRefused: with one of the provider's reason codes: UNSUPPORTED_FILE_TYPE, PDF_IS_PROTECTED,
             PDF_IS_BROKEN, NO_DATA_FOUND_IN_FILE, DOCUMENT_TOO_LARGE or TOO_MANY_PAGES.
-        OrderRefused: `target_pages` is malformed.
+        RequestRejected: `target_pages` is malformed.
     """
     spans = parse_target_pages(target_pages) if target_pages is not None else [(1, max_pages or _ALL_PAGES)]
 

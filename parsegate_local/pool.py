@@ -33,7 +33,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Any, BinaryIO, Final
 
-from domain.errors import DocumentRefused, OrderRefused, ParsegateError, StoreUnavailable, Waiting
+from domain.errors import DocumentRefused, ParsegateError, RequestRejected, StoreUnavailable, Waiting
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
@@ -82,7 +82,7 @@ _INHERITED_VARIABLES: Final = (
 """A child reads untrusted files, so it must not inherit keys or passwords."""
 _SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
 """With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
-_REFUSALS: Final = {"DocumentRefused": DocumentRefused, "OrderRefused": OrderRefused}
+_REFUSALS: Final = {kind.__name__: kind for kind in (DocumentRefused, RequestRejected)}
 
 
 class ParserInternalError(Exception):
@@ -153,7 +153,7 @@ class ParserPool:
 
         Raises:
             DocumentRefused: also DOCUMENT_TOO_LARGE if the document exceeds the memory or time limit.
-            OrderRefused: `target_pages` is malformed.
+            RequestRejected: `target_pages` is malformed.
             Waiting: every child is busy.
             StoreUnavailable: the document cannot be read, or no child could be started.
             ParserInternalError: the parser raised an unexpected exception.

@@ -20,14 +20,14 @@ from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
 from actors.steps.reuse import completed_work_keys, find_duplicates
 from actors.transitions import apply
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job import events
+from domain.job.engines import Engine
 from domain.job.states import JobState, Provenance
 from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
 from domain.money.budgets import BudgetKey
 from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
-from llamaparse.router import Engine
 from models.db.database import reading
 from models.jobs import attempts, queue, records
 from models.jobs.snapshot import Snapshot, get_snapshot
@@ -124,7 +124,7 @@ def _admit_next(context: Context, admission_pass: AdmissionPass) -> bool:
 
 def _next_in_turn(context: Context, admission_pass: AdmissionPass) -> Job | None:
     """The next job to admit, skipping those that a budget refused before and still has no room for."""
-    if context.route() is Engine.LOCAL:
+    if context.engine_in_mode() is Engine.LOCAL:
         return queue.next_waiting(admission_pass.blocked, free=True)
     while heads := queue.queue_heads(admission_pass.blocked):
         refused = _still_refused(context, heads)
@@ -165,7 +165,7 @@ def _follows_duplicate(context: Context, snapshot: Snapshot) -> bool:
     if duplicates.result_id is not None:
         admit_job(context, snapshot, Provenance.CACHED, reused_from=duplicates.result_id)
         queue.record_admitted(job)
-    elif duplicates.leader_id is not None and context.route_of(job) is not Engine.LOCAL:
+    elif duplicates.leader_id is not None and context.engine_for(job) is not Engine.LOCAL:
         follow_duplicate(context, snapshot, duplicates.leader_id, context.clock() + DUPLICATE_WAIT)
     else:
         return False
@@ -174,7 +174,7 @@ def _follows_duplicate(context: Context, snapshot: Snapshot) -> bool:
 
 def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: AdmissionPass) -> None:
     job = snapshot.job
-    if context.route_of(job) is Engine.LOCAL:
+    if context.engine_for(job) is Engine.LOCAL:
         admit_job(context, snapshot, Provenance.MOCK)
     elif (unsent := queue.backlog().unsent) >= MAX_UNSENT:
         admission_pass.blocked.paying = True
@@ -215,7 +215,7 @@ def handle_shortage(context: Context, snapshot: Snapshot, shortage: Shortage) ->
     if is_new and may_fall_back(context, snapshot.job):
         admit_job(context, snapshot, Provenance.MOCK)
     elif is_new and context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        error = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
+        error = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
         apply(context, snapshot, events.Rejected(error))
     else:
         defer(context, snapshot, shortage)
@@ -262,7 +262,7 @@ def may_fall_back(context: Context, job: Job) -> bool:
     return context.settings.on_budget_exhausted is OnExhausted.MOCK and job.mode != Mode.REAL
 
 
-def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> OrderRefused:
+def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> RequestRejected:
     """The error for a job whose estimate exceeds a budget's whole limit."""
     price = context.settings.prices_at(context.clock()).usd_per_credit
     needed, whole = (
@@ -274,7 +274,7 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
     elif plan.is_estimate:
         cost = f"an estimated {needed} for about {plan.estimated:,} page{'s' * (plan.estimated != 1)}"
     budget = key.description if key.is_private else f"{key.description}, which is {whole}"
-    return OrderRefused(
+    return RequestRejected(
         f"The job costs {cost}. That exceeds {budget}. Raise the budget, {smaller} or choose a cheaper tier.",
         reason="over_a_whole_window",
     )

@@ -7,7 +7,7 @@ from typing import Final
 
 from actors.admission.admission_pass import budget_keys
 from actors.context import Context
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.coverage import is_spreadsheet, needed_pages, runs_in_ranges
 from domain.job.events import Reservation
 from domain.job.page_sets import PageSet
@@ -26,7 +26,7 @@ def plan_of(context: Context, job: Job) -> PagePlan:
     pages, prices = job.pages or 1, context.settings.prices_at(context.clock())
     try:
         whole = replan_pages(pages, job.page_count, job.tier, job.options, prices)
-    except OrderRefused:
+    except RequestRejected:
         if not runs_in_ranges(job):
             return PagePlan(pages, pages, pages, job.estimate or 0, pages)
         whole = PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)

@@ -12,13 +12,13 @@ from actors.admission.page_plans import min_reservation, plan_of
 from actors.context import LEASE, Context
 from actors.steps.reuse import find_duplicates
 from actors.transitions import apply
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.coverage import runs_in_ranges
+from domain.job.engines import Engine
 from domain.job.states import WAITING, Provenance
 from domain.money.amounts import Millicredits
 from domain.settings import Mode
-from llamaparse.router import Engine
 from models.jobs import queue, records
 from models.jobs.snapshot import Snapshot, build_row, get_snapshot, locked
 from models.lifecycle import NoBudget
@@ -46,7 +46,7 @@ def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) 
     if not (queued := apply(context, snapshot, events.Priced(pricing))) or admit_free(context, queued.snapshot.job):
         return
     began_at = context.clock()
-    is_full = backlog.unsent >= admit.MAX_UNSENT and context.route() is not Engine.LOCAL
+    is_full = backlog.unsent >= admit.MAX_UNSENT and context.engine_in_mode() is not Engine.LOCAL
     _keep_waiting(context, job, AdmissionPass() if is_full else admit.admit_waiting(context, job.job_id), began_at)
 
 
@@ -74,7 +74,7 @@ def admit_free(context: Context, job: Job) -> bool:
 
 def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
     """The common case, in as few statements as possible: nothing waits, there is no duplicate, and the job fits."""
-    is_local = context.route_of(snapshot.job) is Engine.LOCAL
+    is_local = context.engine_for(snapshot.job) is Engine.LOCAL
     if not is_local and context.exhausted() is not None:
         return False
     try:
@@ -92,9 +92,9 @@ def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -
     return True
 
 
-def _oversized_error(context: Context, job: Job) -> OrderRefused | None:
+def _oversized_error(context: Context, job: Job) -> RequestRejected | None:
     """The error for a job that exceeds a budget's whole limit, unless it can be parsed locally or copied."""
-    if context.route_of(job) is Engine.LOCAL or admit.may_fall_back(context, job):
+    if context.engine_for(job) is Engine.LOCAL or admit.may_fall_back(context, job):
         return None
     plan = plan_of(context, job)
     for balance in find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):

@@ -13,7 +13,7 @@ from dramatiq.middleware import SkipMessage
 
 from actors.context import log
 from domain.errors import CredentialRefused, ParsegateError, ProviderBusy, StoreUnavailable, Transient
-from domain.ratelimit.policy import Outcome, Route
+from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from llamaparse.provider import Forbidden
 from models.ratelimit.limiter import Granted, RateLimiter
 
@@ -47,7 +47,7 @@ class MessagePermits:
     """
 
     limiter: RateLimiter
-    route: Route
+    route: EndpointGroup
     sleep: Callable[[float], None]
     holder: UUID | None = None
     job_id: UUID | None = None
@@ -80,9 +80,9 @@ class MessagePermits:
                 raise SkipMessage(f"waiting for a {self.route} permit at {answer.at:%H:%M:%S.%f} UTC: {answer.why}")
             self.sleep(max(wait_s, MIN_PAUSE_S))
 
-    def begin_call(self, route: Route, is_listing: bool) -> int:
+    def begin_call(self, route: EndpointGroup, is_listing: bool) -> int:
         """Return the permit for a call that starts now."""
-        if route is not Route.READ and not (route is self.route and self._has_taken):
+        if route is not EndpointGroup.READ and not (route is self.route and self._has_taken):
             raise _missing_permit(route)
         self._has_listed |= is_listing
         permit_id = None
@@ -112,11 +112,11 @@ class MessagePermits:
                 if permit_id == self._unused:
                     self.limiter.release(permit_id)
                 else:
-                    self.limiter.finish(permit_id, Outcome.UNKNOWN)
+                    self.limiter.finish(permit_id, CallOutcome.UNKNOWN)
             except StoreUnavailable as error:
                 log.warning("could not return permit, its lease will expire", error=str(error))
 
-    def _wait_for_extra(self, route: Route, remaining_s: float) -> int:
+    def _wait_for_extra(self, route: EndpointGroup, remaining_s: float) -> int:
         holder = uuid4()
         while not isinstance(answer := self.limiter.acquire(route, holder), Granted):
             wait_s = max(MIN_PAUSE_S, self.limiter.seconds_until(answer.at))
@@ -152,7 +152,7 @@ def take_permit(holder: UUID, job_id: UUID | None = None, *, min_interval_s: flo
 
 
 @contextmanager
-def limited_call(route: Route, is_listing: bool, *, key_id: str) -> Iterator[None]:
+def limited_call(route: EndpointGroup, is_listing: bool, *, key_id: str) -> Iterator[None]:
     """Surround one request to the provider: no request is sent without a permit.
 
     Raises:
@@ -171,20 +171,20 @@ def limited_call(route: Route, is_listing: bool, *, key_id: str) -> Iterator[Non
     permits.end_call(permit_id, None, key_id)
 
 
-def classify_error(error: ParsegateError | None) -> Outcome:
+def classify_error(error: ParsegateError | None) -> CallOutcome:
     """What a call says about the provider's health. Rejecting a request or reporting no credits is healthy."""
     match error:
         case ProviderBusy():
-            return Outcome.BUSY
+            return CallOutcome.BUSY
         case CredentialRefused():
-            return Outcome.REFUSED
+            return CallOutcome.REFUSED
         case StoreUnavailable() | Forbidden():
-            return Outcome.UNKNOWN
+            return CallOutcome.UNKNOWN
         case Transient():
-            return Outcome.FAILED
+            return CallOutcome.FAILED
         case _:
-            return Outcome.OK
+            return CallOutcome.OK
 
 
-def _missing_permit(route: Route) -> NoPermit:
+def _missing_permit(route: EndpointGroup) -> NoPermit:
     return NoPermit(f"The {route} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)

@@ -14,7 +14,7 @@ from peewee import DatabaseError
 from actors.context import Context, log
 from actors.middleware.limited_client import MessagePermits, current_permits
 from domain.errors import StoreUnavailable
-from domain.ratelimit.policy import RENEW_INTERVAL_S, Route
+from domain.ratelimit.policy import RENEW_INTERVAL_S, EndpointGroup
 from models.db.database import close_connection
 
 
@@ -50,7 +50,9 @@ class RateLimit(Middleware):
             subject = message.kwargs.get("job_id") or message.kwargs.get("document_id")
             holder = None if subject is None else UUID(str(subject))
             job_id = holder if "job_id" in message.kwargs else None
-            current_permits.set(MessagePermits(self._context().limiter, Route(route), self._sleep, holder, job_id))
+            current_permits.set(
+                MessagePermits(self._context().limiter, EndpointGroup(route), self._sleep, holder, job_id)
+            )
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None

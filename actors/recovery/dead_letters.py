@@ -11,7 +11,7 @@ from peewee import DatabaseError
 
 from actors.context import Context, log
 from actors.transitions import apply
-from domain.errors import OrderConflict, Permanent, StoreUnavailable
+from domain.errors import Permanent, RequestConflict, StoreUnavailable
 from domain.job.events import Failed
 from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter, read_malformed
@@ -81,7 +81,7 @@ def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
     # Only the reason code is shown to the sender: the error text may contain paths and values.
     kind = letter.reason.partition(":")[0]
     # A conflicting message has another submission's id, even if a restored database does not know that one yet.
-    if message.actor_name != "submit_document" or kind == OrderConflict.reason:
+    if message.actor_name != "submit_document" or kind == RequestConflict.reason:
         return False
     text = f"The submit message could not be processed ({kind}). An operator can replay it from the dead letters."
     error = Permanent(text, reason=DEAD_SUBMISSION)
@@ -98,5 +98,5 @@ def _fail(context: Context, submission: Submission, error: Permanent, placeholde
             if accepted.created:
                 apply(context, accepted.snapshot, Failed(error, WHO))
             return accepted.created
-    except OrderConflict:
+    except RequestConflict:
         return False

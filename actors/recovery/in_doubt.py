@@ -23,7 +23,15 @@ from actors.results.deadlines import OPERATOR_WAIT, is_overdue, next_poll_at
 from actors.results.settlement import provider_for
 from actors.steps.retry import retry_job
 from actors.transitions import apply
-from domain.errors import CallRefused, DocumentRefused, Misconfigured, NotFound, ParsegateError, ProviderBusy, Transient
+from domain.errors import (
+    DocumentRefused,
+    Misconfigured,
+    NotFound,
+    ParsegateError,
+    ProviderBusy,
+    ProviderRejected,
+    Transient,
+)
 from domain.job import events
 from domain.job.states import FINAL, AttemptState
 from domain.money.amounts import ZERO
@@ -91,9 +99,9 @@ def cancel_provider_job(provider: Provider | None, provider_job_id: str) -> bool
         return False
     try:
         provider.cancel(provider_job_id)
-    except (Transient, Misconfigured, CallRefused) as error:
+    except (Transient, Misconfigured, ProviderRejected) as error:
         log.warning("could not cancel provider job", provider_job_id=provider_job_id, error=str(error))
-        return isinstance(error, CallRefused)
+        return isinstance(error, ProviderRejected)
     return True
 
 
@@ -154,7 +162,7 @@ def _search_alone(context: Context, search: Search, attempt: Attempt, renew_leas
     postpone(attempt, search.began + LEASE)
     try:
         found = next((provider_job for match, provider_job in search.run(renew) if match is not None), None)
-    except (Transient, Misconfigured, CallRefused) as error:
+    except (Transient, Misconfigured, ProviderRejected) as error:
         found = None
         with suppress(Transient, Misconfigured):
             found = _fetch_own_hinted_job(context, search.provider, attempt)
@@ -208,11 +216,11 @@ def fetch_hinted_job(provider: Provider, attempt: Attempt, instance: str) -> Pro
 
     Raises Transient or Misconfigured if the provider is unavailable.
     """
-    if attempt.told_of is None or attempt.provider_job_id is not None or attempt.base_url != provider.base_url:
+    if attempt.hinted_job_id is None or attempt.provider_job_id is not None or attempt.base_url != provider.base_url:
         return None
     try:
-        provider_job = provider.get(attempt.told_of)
-    except (CallRefused, NotFound):
+        provider_job = provider.get(attempt.hinted_job_id)
+    except (ProviderRejected, NotFound):
         return None
     tags = provider_job.tags
     return provider_job if tags.instance == instance and tags.job_id == attempt.job_id else None

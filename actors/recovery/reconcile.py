@@ -20,7 +20,7 @@ from actors.recovery.search import (
     search_start,
 )
 from actors.results.deadlines import is_overdue, schedule_poll, start_timeout
-from domain.errors import CallRefused, Misconfigured, OddAnswer, ParsegateError, Transient
+from domain.errors import InvalidResponse, Misconfigured, ParsegateError, ProviderRejected, Transient
 from domain.job.states import AttemptState, JobState, Provenance
 from llamaparse.provider import Provider, ProviderJob
 from models.jobs.attempts import count_sent_since, last_sent_before
@@ -117,7 +117,7 @@ def _run(
     try:
         orphans = select_orphans(_handle_matches(context, search.run(renew)))
         same_project = scan is None or scan.restored_at is None or _covers_restore_gap(search, scan.restored_at)
-    except (Transient, Misconfigured, CallRefused) as error:
+    except (Transient, Misconfigured, ProviderRejected) as error:
         log.warning("could not list the provider's jobs", asked=len(search.missing), error=str(error))
         for attempt in search.missing.values():
             _handle_failure(context, attempt, error)
@@ -161,7 +161,7 @@ def _handle_missing(context: Context, search: Search, attempt: Attempt) -> None:
 def _handle_failure(context: Context, attempt: Attempt, error: ParsegateError) -> None:
     if is_in_doubt(attempt):
         handle_list_failure(context, attempt, error)
-    elif isinstance(error, OddAnswer):
+    elif isinstance(error, InvalidResponse):
         # Another job's row may be the unreadable one, every time, so poll this job by its id.
         context.enqueue("ingest_result", job_id=attempt.job_id)
     else:

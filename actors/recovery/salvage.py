@@ -18,7 +18,7 @@ from actors.results.settlement import cost_of, read_bill
 from actors.results.truncation import inherited_page_limit, is_cut_too_short
 from actors.steps.finish import complete_job
 from actors.transitions import apply
-from domain.errors import CallRefused, NotFound, OddAnswer, ProviderBusy, ProviderUnavailable, Transient
+from domain.errors import InvalidResponse, NotFound, ProviderBusy, ProviderRejected, ProviderUnavailable, Transient
 from domain.job import events
 from domain.job.coverage import document_numbers, is_spreadsheet, needed_pages
 from domain.job.documents import ParsedDocument
@@ -82,7 +82,7 @@ def _confirm_hint(salvage: _Salvage, attempt: Attempt) -> bool:
     """Adopt or record the provider job that a webhook named for the attempt. Return True if it exists."""
     try:
         provider_job = fetch_hinted_job(salvage.provider, attempt, salvage.context.instance)
-    except (ProviderUnavailable, OddAnswer) as error:
+    except (ProviderUnavailable, InvalidResponse) as error:
         salvage.errors.append(error)
         return False
     if provider_job is not None:
@@ -108,9 +108,9 @@ def _adopt_orphan(salvage: _Salvage) -> bool:
                 continue
             has_only_failed = False
             result.document()  # Raises if the pages are unusable.
-        except (CallRefused, NotFound):
+        except (ProviderRejected, NotFound):
             has_only_failed = False  # deleted at the provider, or in another project
-        except (ProviderUnavailable, OddAnswer) as error:
+        except (ProviderUnavailable, InvalidResponse) as error:
             has_only_failed = False
             salvage.errors.append(error)
         else:
@@ -152,7 +152,7 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
 
 def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
     """Use the result of an attempt that completed after its job had ended, or after it was taken as never created."""
-    context, job, provider_job_id = salvage.context, salvage.job, paid.provider_job_id or paid.told_of
+    context, job, provider_job_id = salvage.context, salvage.job, paid.provider_job_id or paid.hinted_job_id
     if paid.base_url != salvage.provider.base_url or provider_job_id is None or not _may_help(job, paid):
         return False
     try:
@@ -165,9 +165,9 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
                 return False
             _complete_from(salvage, paid, parsed, why=f"provider job {provider_job_id} was already paid for")
             return True
-    except (CallRefused, NotFound, NoPages):
+    except (ProviderRejected, NotFound, NoPages):
         return False  # deleted at the provider, or a range after the document's end
-    except (ProviderUnavailable, OddAnswer) as error:
+    except (ProviderUnavailable, InvalidResponse) as error:
         salvage.errors.append(error)
         return False
 
@@ -204,10 +204,10 @@ def _count_failed_fetch(provider: Provider, attempt: Attempt) -> bool:
     Raises Transient or Misconfigured, without counting, if the provider answers no other call either.
     """
     assert attempt.file_id is not None, "it is about to be sent"
-    with suppress(CallRefused):
+    with suppress(ProviderRejected):
         provider.get_upload(attempt.file_id)
-    failures = attempt.asked_in_vain + 1
-    attempts.set_attempt(attempt, asked_in_vain=failures)
+    failures = attempt.fetch_failures + 1
+    attempts.set_attempt(attempt, fetch_failures=failures)
     return failures < MAX_FAILED_FETCHES
 
 

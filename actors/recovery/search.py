@@ -9,7 +9,7 @@ from typing import Final
 from uuid import UUID
 
 from actors.context import Context
-from domain.errors import CallRefused
+from domain.errors import ProviderRejected
 from domain.job.states import AttemptState
 from llamaparse.provider import Provider, ProviderJob
 from models.jobs import attempts
@@ -136,7 +136,7 @@ def is_same_project(provider: Provider, attempt: Attempt) -> bool:
         return True
     try:
         return attempt.file_id is not None and provider.get_upload(attempt.file_id).project_id == attempt.project_id
-    except CallRefused:
+    except ProviderRejected:
         return False
 
 

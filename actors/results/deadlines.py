@@ -11,7 +11,7 @@ from typing import Final
 
 from actors.context import Context, log
 from actors.results.settlement import provider_for
-from domain.errors import CallRefused, Misconfigured, ProviderBusy, Transient
+from domain.errors import Misconfigured, ProviderBusy, ProviderRejected, Transient
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
@@ -118,7 +118,7 @@ def _listed_progress(context: Context, attempt: Attempt, provider_job: ProviderJ
         idle = provider.time_since_progress(provider_job, now)
     except ProviderBusy:
         raise
-    except (Transient, Misconfigured, CallRefused) as error:
+    except (Transient, Misconfigured, ProviderRejected) as error:
         log.warning("could not list the provider's running jobs", job_id=str(attempt.job_id), reason=error.reason)
         return None
     return None if idle is None else now - idle

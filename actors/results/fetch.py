@@ -34,7 +34,7 @@ def collect_result(context: Context, job: Job, attempt: Attempt, result: Provide
     """Download a completed job's files and yield the result. Call `complete_job` inside the block.
 
     Raises:
-        OddAnswer: the response has no usable result.
+        InvalidResponse: the response has no usable result.
         ProviderBusy: a linked file could not be downloaded; `attempt` counts this. Fetch again after `retry_after_s`.
     """
     parsed = result.document()

@@ -20,7 +20,7 @@ from actors.steps.finish import complete_job
 from actors.steps.parse_locally import finish_local_parse
 from actors.steps.reuse import finish_reuse
 from actors.transitions import apply
-from domain.errors import CallRefused, Misconfigured, NotFound, OddAnswer, ProviderBusy, Transient
+from domain.errors import InvalidResponse, Misconfigured, NotFound, ProviderBusy, ProviderRejected, Transient
 from domain.job import events
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.pricing import has_mixed_prices
@@ -101,7 +101,7 @@ def _fetch(poll: Poll, provider_job_id: str) -> tuple[ProviderJob, ProviderResul
         else:
             result = provider.fetch_result(provider_job_id, job.tier, job.options)
             provider_job = result.job
-    except (OddAnswer, CallRefused, NotFound) as error:
+    except (InvalidResponse, ProviderRejected, NotFound) as error:
         log.warning("could not fetch result", job_id=str(job.job_id), error=poll.describe(error))
         poll.handle_refusal(error)
         return None
@@ -141,5 +141,5 @@ def _store(poll: Poll, result: ProviderResult, event_id: str | None) -> None:
             )
     except ProviderBusy as error:
         poll.again(str(error), context.after(error.retry_after_s or 1.0))
-    except OddAnswer as error:
+    except InvalidResponse as error:
         poll.handle_unusable_result(result.job, error)

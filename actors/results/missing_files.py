@@ -16,7 +16,7 @@ from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
 from actors.results.downloads import DownloadPass
 from actors.results.fetch import lease_renewer
-from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
+from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
 from domain.job.follow_ups import FREQUENT_DOWNLOADS_FOR, STOP_DOWNLOADS_AFTER, FollowUpKind, download_delay
 from domain.result.artifacts import Artifact, ResumePoint
 from domain.result.missing_files import has_missing_files, with_missing_files
@@ -146,7 +146,7 @@ class _Sources:
         except (Missing, NotFound):
             # A 404 in the first minutes may be part of the outage.
             return DownloadFailed("the provider no longer has the job", permanent=self.age >= FREQUENT_DOWNLOADS_FOR)
-        except (Transient, Misconfigured, CallRefused) as error:
+        except (Transient, Misconfigured, ProviderRejected) as error:
             # Only the reason: the text could quote a borrowed job's name.
             log.warning("could not fetch download links", job_id=str(job.job_id), reason=error.reason)
             return DownloadFailed(f"the provider returned no links: {error.reason}")

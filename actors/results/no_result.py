@@ -16,7 +16,7 @@ from actors.steps.retry import retry_job
 from actors.transitions import apply
 from domain.errors import (
     DocumentRefused,
-    OddAnswer,
+    InvalidResponse,
     ParsegateError,
     Permanent,
     ProviderBusy,
@@ -106,7 +106,7 @@ class Poll:
 
     # The provider answered
 
-    def handle_unusable_result(self, provider_job: ProviderJob, error: OddAnswer) -> None:
+    def handle_unusable_result(self, provider_job: ProviderJob, error: InvalidResponse) -> None:
         """Retry until the deadline when a completed job's pages are missing or inconsistent."""
         if isinstance(error, NoPages) and self.job.pages_guessed and self.job.paid_pages:
             self._store(provider_job, NO_PAGES, AttemptState.COMPLETED, "the document has no more pages")

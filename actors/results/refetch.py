@@ -17,7 +17,7 @@ from actors.results.missing_files import fetch_missing_files, knows_origins
 from actors.results.provider_cache import CACHE_HOURS
 from actors.results.settlement import provider_for
 from actors.steps.finish import replace_files
-from domain.errors import CallRefused, Misconfigured, NotFound, ResultLost, StoreUnavailable, Transient
+from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
 from domain.job.documents import ParsedDocument
 from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
@@ -81,7 +81,7 @@ def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) ->
         parsed = _as_stored(job, result.document())
     except StoreUnavailable:
         raise
-    except (Transient, Misconfigured, CallRefused, NotFound) as error:
+    except (Transient, Misconfigured, ProviderRejected, NotFound) as error:
         log.error("lost result could not be fetched again", job_id=str(job_id), error=str(error))
         return
     if parsed is None:

@@ -10,7 +10,7 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.provider_cache import is_expected_hit, is_possible_hit
 from actors.transitions import apply
-from domain.errors import FAILURES_BEFORE_PARSING, CallRefused, Misconfigured, ProviderBusy, Transient
+from domain.errors import FAILURES_BEFORE_PARSING, Misconfigured, ProviderBusy, ProviderRejected, Transient
 from domain.job.events import Cost, CostCorrected, CostPending, CostReported
 from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
@@ -133,7 +133,7 @@ def fetch_cost(context: Context, attempt: Attempt) -> ProviderJob | None:
         return provider.get(attempt.provider_job_id, with_cost=True)
     except ProviderBusy:
         raise
-    except (Transient, Misconfigured, CallRefused) as error:
+    except (Transient, Misconfigured, ProviderRejected) as error:
         log.warning("could not fetch cost", job_id=str(attempt.job_id), error=str(error))
         return None
 

@@ -12,9 +12,9 @@ from actors.admission.budget_alerts import report_thresholds
 from actors.context import Context, log
 from actors.steps.batches import finish_batches
 from domain.errors import StoreUnavailable
+from domain.job.engines import Engine
 from domain.job.follow_ups import FollowUpKind
 from domain.job.states import JobState
-from llamaparse.router import Engine
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
 from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
@@ -121,7 +121,7 @@ def run_scheduler(context: Context, stop: Event) -> None:
             is_upkeep_due = context.clock() >= upkeep_at
             found = sweep(context, ahead=LOOKAHEAD, waiting=is_upkeep_due)
             if is_upkeep_due:
-                context.limiter.maintain(local=context.route() is Engine.LOCAL)
+                context.limiter.maintain(local=context.engine_in_mode() is Engine.LOCAL)
                 reprice_budgets(context)
                 report_thresholds(context)
                 finish_batches(context)

@@ -13,7 +13,7 @@ from actors.steps.carry_over import carry_over
 from actors.steps.reuse import work_key_of
 from actors.steps.route_pages import route_pages
 from actors.transitions import apply
-from domain.errors import FileArchived, NotFound, OrderRefused, Permanent, Waiting
+from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
 from domain.job.documents import PageCount
 from domain.job.options import check_options
@@ -93,7 +93,7 @@ def _count_pages(context: Context, job: Job) -> PageCount:
     """Count or estimate the pages of a stored document.
 
     Raises:
-        OrderRefused: the document cannot be priced.
+        RequestRejected: the document cannot be priced.
         NotFound: the document is missing from the store.
         Waiting: every parser is busy.
     """
@@ -108,7 +108,7 @@ def _count_pages(context: Context, job: Job) -> PageCount:
             f"The document is missing from the file store. Submit it with a new document_id. {error}"
         ) from error
     if counted.pages > MAX_PAGES:
-        raise OrderRefused(
+        raise RequestRejected(
             f"The document declares {counted.pages:,} pages, and the limit is {MAX_PAGES:,}. Split it.",
             reason="TOO_MANY_PAGES",
         )

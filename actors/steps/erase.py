@@ -8,7 +8,7 @@ from typing import Final
 from uuid import UUID
 
 from actors.context import Context, log
-from domain.errors import CallRefused, Misconfigured, Transient
+from domain.errors import Misconfigured, ProviderRejected, Transient
 from llamaparse.provider import Unsearchable
 from models.storage import erasures
 from models.storage.erasures import ProviderResource, Removal, ResourceKind
@@ -55,7 +55,7 @@ def _remove_at_provider(context: Context, erasure: Erasure) -> str | None:
             continue
         try:
             outcome = _remove(context, resource)
-        except (Transient, Misconfigured, CallRefused) as error:
+        except (Transient, Misconfigured, ProviderRejected) as error:
             if context.clock() < erasure.asked_at + GIVE_UP_AFTER:
                 blocker = f"{resource.url}: {error}"
                 continue

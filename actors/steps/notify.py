@@ -12,10 +12,10 @@ import httpx
 from actors.context import Context, log
 from domain.errors import (
     BadSetting,
-    ListenerFull,
+    EventQueueFull,
     Misconfigured,
-    OrderRefused,
     ParsegateError,
+    RequestRejected,
     ResultLost,
     SourceUnavailable,
     StoreUnavailable,
@@ -73,7 +73,7 @@ def _deliver(context: Context, delivery: Delivery) -> None:
             _publish(context, delivery)
         elif not _post_within_bulkhead(context, delivery):
             return
-    except (Misconfigured, OrderRefused, SourceUnavailable, StoreUnavailable) as error:
+    except (Misconfigured, RequestRejected, SourceUnavailable, StoreUnavailable) as error:
         _record_failure(context, delivery, error)
         return
     deliveries.mark_delivered(delivery.delivery_id, context.clock())
@@ -119,7 +119,7 @@ def _check_enabled(delivery: Delivery, failing: Endpoint | None) -> None:
         )
 
 
-class EndpointDisabled(OrderRefused):
+class EndpointDisabled(RequestRejected):
     """The callback endpoint has failed for days. It is disabled until it is enabled or a manual retry succeeds."""
 
     reason = "endpoint_disabled"
@@ -144,7 +144,7 @@ def _post(context: Context, delivery: Delivery) -> None:
     except httpx.TransportError as error:
         raise SourceUnavailable(f"The endpoint did not respond: {str(error) or type(error).__name__}") from error
     except httpx.InvalidURL as error:
-        raise OrderRefused(f"Invalid callback URL: {error}") from None
+        raise RequestRejected(f"Invalid callback URL: {error}") from None
     if not 200 <= status < 300:
         raise SourceUnavailable(f"The endpoint returned HTTP {status}.")
 
@@ -193,11 +193,11 @@ def _llamacloud_request(context: Context, delivery: Delivery, body: bytes) -> tu
 def _record_failure(context: Context, delivery: Delivery, error: ParsegateError) -> None:
     now = context.clock()
     due_at: datetime | None
-    refused = isinstance(error, ListenerFull)
+    refused = isinstance(error, EventQueueFull)
     if delivery.target == deliveries.EVENTS and not refused:
         # An outage of our own broker is temporary, so never give up.
         due_at = context.retry_at(delivery.tries, max_s=MAX_EXCHANGE_WAIT_S)
-    elif isinstance(error, OrderRefused) or deliveries.is_given_up(delivery, now, refused=refused):
+    elif isinstance(error, RequestRejected) or deliveries.is_given_up(delivery, now, refused=refused):
         due_at = None
     else:
         due_at = context.retry_at(delivery.tries, max_s=MAX_WAIT_S)

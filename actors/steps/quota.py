@@ -9,7 +9,7 @@ from actors.context import Context, log
 from actors.steps.parse_locally import parse_locally
 from actors.transitions import apply
 from domain.clock import format_utc
-from domain.errors import CreditsExhausted, OrderRefused
+from domain.errors import CreditsExhausted, RequestRejected
 from domain.job import events
 from domain.settings import OnExhausted
 from domain.wire.events import EventType
@@ -25,7 +25,7 @@ def handle_exhausted_credits(context: Context, snapshot: Snapshot, attempt: Atte
     if may_fall_back(context, snapshot.job):
         parse_locally(context, snapshot, attempt, why=str(error))
     elif context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        refusal = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="credits_exhausted")
+        refusal = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="credits_exhausted")
         apply(context, snapshot, events.Rejected(refusal, attempt.attempt_id))
     else:
         defer(context, snapshot, shortage, attempt.attempt_id)

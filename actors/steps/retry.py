@@ -31,7 +31,7 @@ def retry_job(
         current, cost = snapshot.get(attempt.attempt_id), None
         if ended is not AttemptState.NEVER_MADE:
             cost = cost_of(context, current, bill)
-        elif current.told_of != attempt.told_of:
+        elif current.hinted_job_id != attempt.hinted_job_id:
             return Outcome(snapshot)
         # Before any budget row: the same lock order as for the billable call.
         duplicates.lock_work_key(snapshot.job)

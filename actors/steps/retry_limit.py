@@ -11,13 +11,13 @@ from typing import Final
 
 from actors.context import Context
 from actors.steps.reuse import lock_duplicates
-from domain.errors import CredentialRefused, DocumentRefused, OddAnswer, ParsegateError, ProviderUnavailable
+from domain.errors import CredentialRefused, DocumentRefused, InvalidResponse, ParsegateError, ProviderUnavailable
 from llamaparse.provider import Forbidden
 from models.jobs import attempts
 from models.jobs.attempts import any_created_between, failed_since_last_accepted
 from models.tables import Job
 
-NEVER_TAKEN: Final = "never_taken"
+NEVER_ACCEPTED: Final = "never_taken"
 MAX_CALLS: Final = 20
 """Failed calls, over about an hour, before the job fails. Only calls made while other documents succeed count."""
 MAX_ATTEMPTS: Final = 6
@@ -42,7 +42,7 @@ def blame_api_key(context: Context, error: ParsegateError) -> CredentialRefused 
 
 def is_document_fault(context: Context, error: ParsegateError) -> bool:
     """Whether a provider error is probably caused by this document, because other documents were recently accepted."""
-    return isinstance(error, (OddAnswer, ProviderUnavailable)) and _accepted_others(context.clock())
+    return isinstance(error, (InvalidResponse, ProviderUnavailable)) and _accepted_others(context.clock())
 
 
 def apply_call_limit(context: Context, job: Job, error: ParsegateError) -> ParsegateError:
@@ -66,5 +66,5 @@ def _accepted_others(at: datetime) -> bool:
 
 def _limit_error(detail: str) -> DocumentRefused:
     return DocumentRefused(
-        f"The provider accepts other documents, but did not accept this one in {detail}", reason=NEVER_TAKEN
+        f"The provider accepts other documents, but did not accept this one in {detail}", reason=NEVER_ACCEPTED
     )

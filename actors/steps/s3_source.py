@@ -8,7 +8,15 @@ from pathlib import Path
 
 from actors.steps.source import DEADLINE_S
 from domain.clock import boot_seconds
-from domain.errors import BadSetting, FileArchived, NotFound, OrderRefused, SourceUnavailable, StoreUnavailable, Waiting
+from domain.errors import (
+    BadSetting,
+    FileArchived,
+    NotFound,
+    RequestRejected,
+    SourceUnavailable,
+    StoreUnavailable,
+    Waiting,
+)
 from domain.settings import Settings
 from models.storage.remote.files import RemoteFiles
 from models.storage.remote.urls import resolve
@@ -20,7 +28,7 @@ def read_s3_source(source: str, settings: Settings, raw_path: str) -> Iterator[b
     """Stream an object. `raw_path` is the document's own path in the store.
 
     Raises:
-        OrderRefused: the object is missing, archived, forbidden or outside the roots.
+        RequestRejected: the object is missing, archived, forbidden or outside the roots.
         SourceUnavailable: the download took too long.
         Waiting: the service is unavailable or misconfigured, which is not the document's fault.
     """
@@ -32,12 +40,12 @@ def read_s3_source(source: str, settings: Settings, raw_path: str) -> Iterator[b
                 raise SourceUnavailable(f"Downloading {source} took more than {DEADLINE_S:.0f} s.")
             yield chunk
     except FileArchived as error:
-        raise OrderRefused(str(error), reason=error.reason) from None
+        raise RequestRejected(str(error), reason=error.reason) from None
     except NotFound:
-        raise OrderRefused(f"Object {source} not found.", reason="source_missing") from None
+        raise RequestRejected(f"Object {source} not found.", reason="source_missing") from None
     except (StoreUnavailable, BadSetting) as error:
         if isinstance(error.__cause__, PermissionError):
-            raise OrderRefused(f"The worker has no permission to read {source}.", reason="source_refused") from None
+            raise RequestRejected(f"The worker has no permission to read {source}.", reason="source_refused") from None
         raise Waiting(f"Cannot read {source} yet, will retry: {error.__cause__ or error}") from error
 
 

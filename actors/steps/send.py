@@ -24,29 +24,29 @@ from actors.results.ownership import Origin, classify_created
 from actors.steps.create_request import build_request
 from actors.steps.parse_locally import parse_locally
 from actors.steps.quota import handle_exhausted_credits
-from actors.steps.retry_limit import NEVER_TAKEN, apply_call_limit, blame_api_key, is_document_fault
+from actors.steps.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_api_key, is_document_fault
 from actors.steps.reuse import find_abandoned, lock_duplicates, reuse_result
 from actors.transitions import apply
 from domain.clock import boot_seconds
 from domain.errors import (
-    AnswerLost,
     BadSetting,
-    CallRefused,
     CreditsExhausted,
     Misconfigured,
-    OrderRefused,
     ParsegateError,
     Permanent,
     ProviderBusy,
+    ProviderRejected,
+    ProviderResponseLost,
     ProviderUnavailable,
+    RequestRejected,
     Transient,
 )
 from domain.job import events
+from domain.job.engines import Engine
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from llamaparse.file_names import has_document_extension, with_extension
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob
-from llamaparse.router import Engine
 from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
@@ -119,7 +119,7 @@ def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Pro
         return None
     if attempt.provenance == Provenance.CACHED:
         reuse_result(context, snapshot, attempt)
-    elif context.route_of(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.MOCK:
+    elif context.engine_for(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.MOCK:
         parse_locally(context, snapshot, attempt, why="parsed locally")
         admit_if_waiting(context)
     elif (account := context.exhausted()) is not None:
@@ -208,9 +208,9 @@ def _create_job(
         return
     try:
         provider_job = provider.create(request, until=until)
-    except AnswerLost as error:
+    except ProviderResponseLost as error:
         mark_in_doubt(context, snapshot, attempt.attempt_id, why=str(error))
-    except (CallRefused, OrderRefused) as error:
+    except (ProviderRejected, RequestRejected) as error:
         if attempts.count_reopenings(attempt, FILE_GONE) < MAX_REUPLOADS.get(type(error), 0):
             # Upload it again, which is free.
             gone = Transient(f"The provider no longer has the uploaded file: {error}", reason=FILE_GONE)
@@ -255,7 +255,7 @@ def _handle_send_error(context: Context, snapshot: Snapshot, attempt: Attempt, e
     if isinstance(error, Permanent):
         with locked(snapshot) as current:
             # A duplicate job may still provide a result.
-            duplicate_id = lock_duplicates(context, current.job).job_id if error.reason == NEVER_TAKEN else None
+            duplicate_id = lock_duplicates(context, current.job).job_id if error.reason == NEVER_ACCEPTED else None
             if duplicate_id is None:
                 apply(context, current, events.Unsendable(attempt.attempt_id, error))
             else:
@@ -278,7 +278,7 @@ def _handle_send_error(context: Context, snapshot: Snapshot, attempt: Attempt, e
 def _should_fall_back(context: Context, job: Job) -> bool:
     """Whether to use the local parser. The breakers are read again, because this failure may have opened one."""
     context.endpoints.invalidate()
-    return context.route_of(job) is Engine.LOCAL
+    return context.engine_for(job) is Engine.LOCAL
 
 
 def _retry_later(context: Context, job: Job, attempt: Attempt, error: Transient) -> None:

@@ -18,12 +18,12 @@ import httpx
 from domain.clock import boot_seconds
 from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.config.trial_locations import TRIAL_FOLDER, trial_file
-from domain.errors import OrderRefused, SourceUnavailable
+from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
-from llamaparse.egress.redirects import MAX_REDIRECTS, follow_redirects
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 from models.trial.open_data import is_aside
+from parsegate.egress.redirects import MAX_REDIRECTS, follow_redirects
 
 DEADLINE_S: Final = 600.0
 """The time limit for fetching one document."""
@@ -50,14 +50,14 @@ class AllowedPaths:
     secret: Sequence[Path] = ()
 
     def check(self, path: Path, given_path: str) -> None:
-        """Raise `OrderRefused` if the resolved `path` is not allowed. The message quotes `given_path`."""
+        """Raise `RequestRejected` if the resolved `path` is not allowed. The message quotes `given_path`."""
         roots, stored, secret, secret_files = self._resolved
         name = os.path.join(path, "")
         is_allowed = name.startswith(roots) and not name.startswith(stored)
         is_allowed = is_allowed or any(path.is_relative_to(shared) for shared in self.shared)
         # A hard link is refused too: opening and closing the database file would drop its locks.
         if not is_allowed or name.startswith(secret) or _file_identity(path) in secret_files:
-            raise OrderRefused(
+            raise RequestRejected(
                 f"{given_path} is outside the allowed folders. Use a file under PARSEGATE_SOURCE_ROOTS.",
                 reason="source_refused",
             )
@@ -95,14 +95,14 @@ def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> It
         http: a client that refuses private addresses. It is also used for each redirect.
 
     Raises:
-        OrderRefused: the source can never be read: a missing file, a folder, a forbidden path or host, or a 4xx.
+        RequestRejected: the source can never be read: a missing file, a folder, a forbidden path or host, or a 4xx.
         SourceUnavailable: the source cannot be read now.
     """
     if _scheme(source) in {"http", "https"}:
         return _read_http(source, http)
     if _scheme(source) == "file":
         return _read_file(source, allowed)
-    raise OrderRefused("The source must begin with file://, http://, https:// or s3://.", reason="source_refused")
+    raise RequestRejected("The source must begin with file://, http://, https:// or s3://.", reason="source_refused")
 
 
 def _scheme(source: str) -> str:
@@ -116,15 +116,15 @@ def _scheme(source: str) -> str:
 def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
     parts = urlsplit(source)
     if parts.netloc not in {"", "localhost"} or not parts.path.startswith("/"):
-        raise OrderRefused("Invalid file source. Use the form file:///folder/name.", reason="source_refused")
+        raise RequestRejected("Invalid file source. Use the form file:///folder/name.", reason="source_refused")
     given_path = unquote(parts.path)
     if "\0" in given_path:
-        raise OrderRefused("The source path contains a NUL character.", reason="source_refused")
+        raise RequestRejected("The source path contains a NUL character.", reason="source_refused")
     path = Path(os.path.realpath(given_path))
     try:
         allowed.check(path, given_path)
         if path.is_dir():
-            raise OrderRefused(
+            raise RequestRejected(
                 f"{given_path} is a folder. Submit each file in it separately.", reason="source_is_folder"
             )
         # Check the opened file again, because the path may have been swapped since the first check. O_NONBLOCK keeps a
@@ -133,16 +133,16 @@ def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
         with os.fdopen(descriptor, "rb") as file:
             allowed.check(Path(os.readlink(f"/proc/self/fd/{descriptor}")), given_path)
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-                raise OrderRefused(f"{given_path} is not a regular file.", reason="source_refused")
+                raise RequestRejected(f"{given_path} is not a regular file.", reason="source_refused")
             while chunk := file.read(CHUNK_BYTES):
                 yield chunk
     except FileNotFoundError:
-        raise OrderRefused(f"File {given_path} not found.", reason="source_missing") from None
+        raise RequestRejected(f"File {given_path} not found.", reason="source_missing") from None
     except PermissionError:
-        raise OrderRefused(f"The worker has no permission to read {given_path}.", reason="source_refused") from None
+        raise RequestRejected(f"The worker has no permission to read {given_path}.", reason="source_refused") from None
     except OSError as error:
         if error.errno in {errno.ELOOP, errno.ENXIO, errno.ENAMETOOLONG}:
-            raise OrderRefused(f"{given_path} is not a regular file.", reason="source_refused") from None
+            raise RequestRejected(f"{given_path} is not a regular file.", reason="source_refused") from None
         raise SourceUnavailable(f"Could not read {given_path}: {error.strerror}.") from error
 
 
@@ -195,12 +195,12 @@ def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:
             if response.status_code in {408, 425, 429} or response.status_code >= 500:
                 raise SourceUnavailable(f"The source at {host} returned HTTP {response.status_code}.")
             if response.status_code != 200:
-                raise OrderRefused(
+                raise RequestRejected(
                     f"The source at {host} returned HTTP {response.status_code}. Check the URL and its permissions.",
                     reason=f"source_http_{response.status_code}",
                 )
             if response.headers.get("Content-Encoding", "identity").lower() != "identity":
-                raise OrderRefused(
+                raise RequestRejected(
                     f"The source at {host} sent an unsupported compressed response. Upload the file instead.",
                     reason="source_refused",
                 )
@@ -208,11 +208,11 @@ def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:
     except httpx.TransportError as error:
         raise SourceUnavailable(f"Could not reach {host}: {str(error) or type(error).__name__}") from error
     except httpx.TooManyRedirects:
-        raise OrderRefused(
+        raise RequestRejected(
             f"The source at {host} redirects more than {MAX_REDIRECTS} times. Submit its final URL.",
             reason="source_too_many_redirects",
         ) from None
     except httpx.InvalidURL:
-        raise OrderRefused(
+        raise RequestRejected(
             "The source, or an address that it redirects to, is not a valid URL.", reason="source_refused"
         ) from None

@@ -13,7 +13,7 @@ from actors.context import LEASE, Context, log
 from actors.steps.s3_source import read_s3_source
 from actors.steps.source import DEADLINE_S, allowed_paths, is_remote, read_source
 from actors.transitions import apply
-from domain.errors import NotFound, OrderRefused, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
+from domain.errors import NotFound, RequestRejected, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
 from domain.job import events
 from domain.job.states import WAITING, JobState
 from domain.job.submission import Submission
@@ -47,7 +47,7 @@ def submit_document(context: Context, submission: Submission) -> None:
     the fetch is scheduled.
 
     Raises:
-        OrderConflict: the `document_id` belongs to a different submission that cannot be corrected.
+        RequestConflict: the `document_id` belongs to a different submission that cannot be corrected.
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
     now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
@@ -79,7 +79,7 @@ def _is_source_corrected(context: Context, job: Job) -> bool:
     staged = staged_path(job.job_id)
     try:
         content = context.store.write(staged, _read(context, job.document), max_bytes=context.settings.max_file_bytes)
-    except (OrderRefused, SourceUnavailable, Waiting):
+    except (RequestRejected, SourceUnavailable, Waiting):
         return False
     context.store.discard(staged)
     return content.sha256 != job.document.raw_sha256 and _fits(context, job.document, content)
@@ -119,8 +119,8 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
             check_not_full(settings.storage_quotas, job.tenant)
         chunks = _read(context, job.document)
         content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
-    except (OrderRefused, SourceUnavailable) as error:
-        if isinstance(error, OrderRefused) or job.tries + 1 >= MAX_FETCH_TRIES:
+    except (RequestRejected, SourceUnavailable) as error:
+        if isinstance(error, RequestRejected) or job.tries + 1 >= MAX_FETCH_TRIES:
             apply(context, snapshot, events.SourceFailed(error))
         else:
             records.postpone(job, context.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")
@@ -156,7 +156,7 @@ def _read_corrected_upload(context: Context, document: Document) -> Iterator[byt
             while chunk := content.read(CHUNK_BYTES):
                 yield chunk
     except NotFound:
-        raise OrderRefused("The upload is missing from the file store. Submit it with a new document_id.") from None
+        raise RequestRejected("The upload is missing from the file store. Submit it with a new document_id.") from None
 
 
 def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> None:

@@ -125,7 +125,7 @@ class Change:
         if is_final:
             self.job["finished_at"] = self.now
         if after not in WAITING:
-            self.job |= {"turn": None, "waits_for": None, "twin_of": None}
+            self.job |= {"turn": None, "waits_for": None, "leader_job_id": None}
 
     def add_attempt(self, attempt_id: UUID, state: AttemptState, why: str, columns: Mapping[str, Any]) -> None:
         """Add the job's next attempt."""

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, WithJsonSchema
 from pydantic_core import ErrorDetails
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.page_ranges import MAX_TARGET_CHARS, TARGET_PATTERN, billable_pages
 from domain.money.prices import TIER_NAMES
 
@@ -265,18 +265,18 @@ def check_options(tier: str, options: Mapping[str, Any], tiers: Collection[str] 
     """Reject options that are out of range, unavailable on the tier, or impossible to price.
 
     Raises:
-        OrderRefused: the message names the option.
+        RequestRejected: the message names the option.
     """
     check_tier(tier, tiers)
     unknown = sorted(set(options) - ALLOWED_OPTIONS)
     if unknown:
-        raise OrderRefused(
+        raise RequestRejected(
             f"Option {unknown[0][:80]!r} is not supported. Supported options: {', '.join(sorted(ALLOWED_OPTIONS))}."
         )
     try:
         processing = _Options.model_validate(dict(options)).processing_options
     except ValidationError as error:
-        raise OrderRefused(_describe(error.errors()[0])) from None
+        raise RequestRejected(_describe(error.errors()[0])) from None
     billable_pages(1, options.get("page_ranges") or {})
     if processing is None:
         return
@@ -284,9 +284,11 @@ def check_options(tier: str, options: Mapping[str, Any], tiers: Collection[str] 
     for rule in processing.auto_mode_configuration or ():
         _check_priced(rule.parsing_conf, UNPRICED_IN_RULES)
     if processing.forms == "enrich" and tier == "fast":
-        raise OrderRefused("Option 'forms' is not available on the 'fast' tier. Use another tier or remove the option.")
+        raise RequestRejected(
+            "Option 'forms' is not available on the 'fast' tier. Use another tier or remove the option."
+        )
     if processing.cost_optimizer and processing.cost_optimizer.enable and tier not in OPTIMIZED_TIERS:
-        raise OrderRefused(
+        raise RequestRejected(
             f"Option 'cost_optimizer' is not available on the {tier!r} tier. Use {' or '.join(OPTIMIZED_TIERS)}."
         )
 
@@ -300,9 +302,9 @@ def normalize_options(options: Mapping[str, Any]) -> dict[str, Any] | None:
 
 
 def check_tier(tier: str, tiers: Collection[str]) -> None:
-    """Raise `OrderRefused` for a tier that has no price."""
+    """Raise `RequestRejected` for a tier that has no price."""
     if tier not in tiers:
-        raise OrderRefused(f"Unknown tier {tier[:80]!r}. Use one of: {', '.join(tiers)}.")
+        raise RequestRejected(f"Unknown tier {tier[:80]!r}. Use one of: {', '.join(tiers)}.")
 
 
 def _check_priced(section: _PricedSection, unpriced: Mapping[str, str]) -> None:
@@ -310,7 +312,7 @@ def _check_priced(section: _PricedSection, unpriced: Mapping[str, str]) -> None:
         value = getattr(section, name)
         # By identity: 0 equals False in Python, but not for the provider.
         if value is not None and value is not False and value != "default":
-            raise OrderRefused(f"Option {name!r} cannot be priced: {why}. Remove the option.")
+            raise RequestRejected(f"Option {name!r} cannot be priced: {why}. Remove the option.")
 
 
 def _describe(error: ErrorDetails) -> str:

@@ -10,7 +10,7 @@ from itertools import accumulate, pairwise
 from operator import itemgetter
 from typing import Any, Final
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 
 PROVIDER_MAX_PAGES: Final = 10_000
 """The most pages that the provider parses in one job; headroom beyond it is useless."""
@@ -32,18 +32,18 @@ def billable_pages(pages: int, ranges: Mapping[str, Any]) -> int:
     """How many of `pages` pages the ranges leave. `target_pages` wins over `max_pages`, as at the provider.
 
     Raises:
-        OrderRefused: malformed ranges, or a page named twice.
+        RequestRejected: malformed ranges, or a page named twice.
     """
     unknown = sorted(set(ranges) - {"target_pages", "max_pages"})
     if unknown:
-        raise OrderRefused(f"Unknown field {unknown[0]!r} in page_ranges. Use max_pages or target_pages.")
+        raise RequestRejected(f"Unknown field {unknown[0]!r} in page_ranges. Use max_pages or target_pages.")
     target, limit = ranges.get("target_pages"), ranges.get("max_pages")
     if limit is not None and (not isinstance(limit, int) or isinstance(limit, bool) or limit < 1):
-        raise OrderRefused("max_pages must be a whole number of 1 or more.")
+        raise RequestRejected("max_pages must be a whole number of 1 or more.")
     if target is None:
         return pages if limit is None else min(pages, limit)
     if not isinstance(target, str) or len(target) > MAX_TARGET_CHARS:
-        raise OrderRefused(
+        raise RequestRejected(
             f"target_pages must be a string such as '1,3,5-8', of at most {MAX_TARGET_CHARS:,} characters."
         )
     return count_target_pages(target, pages)
@@ -83,19 +83,19 @@ def parse_target_pages(target: str) -> list[tuple[int, int]]:
     """The ranges of ``1,3,5-8`` as (first, last), sorted.
 
     Raises:
-        OrderRefused: malformed, or a page named twice (the provider refuses that too).
+        RequestRejected: malformed, or a page named twice (the provider refuses that too).
     """
     spans: list[tuple[int, int]] = []
     for part in target.split(","):
         match = _PAGE_RANGE.fullmatch(part)
         if match is None:
-            raise OrderRefused(f"Invalid target_pages {target[:80]!r}. Use pages and ranges, such as '1,3,5-8'.")
+            raise RequestRejected(f"Invalid target_pages {target[:80]!r}. Use pages and ranges, such as '1,3,5-8'.")
         first, last = int(match[1]), int(match[2] or match[1])
         if first < 1 or last < first:
-            raise OrderRefused(f"Invalid target_pages {target[:80]!r}. Pages start at 1, and ranges must ascend.")
+            raise RequestRejected(f"Invalid target_pages {target[:80]!r}. Pages start at 1, and ranges must ascend.")
         spans.append((first, last))
     spans.sort()
     for (_, last), (first, _) in pairwise(spans):
         if first <= last:
-            raise OrderRefused(f"Invalid target_pages {target[:80]!r}. Page {first} is listed twice.")
+            raise RequestRejected(f"Invalid target_pages {target[:80]!r}. Page {first} is listed twice.")
     return spans

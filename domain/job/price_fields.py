@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.options import ALLOWED_OPTIONS
 from domain.job.submission import Submission
 from domain.spelling import canonical_name, parse_boolean
@@ -73,12 +73,12 @@ def refuse_ignored(
         advice: one sentence that says where the field belongs.
 
     Raises:
-        OrderRefused: with the reason `field_ignored`.
+        RequestRejected: with the reason `field_ignored`.
     """
     for given, value in fields:
         name = field_name(given)
         if name in names and not _is_harmless(value, effective.get(name)):
-            raise OrderRefused(
+            raise RequestRejected(
                 f"{given[:80]!r} can change the price, but has no effect where it was sent. {advice}",
                 reason="field_ignored",
             )

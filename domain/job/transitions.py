@@ -96,7 +96,7 @@ def _pages_lost(event: events.PagesLost, change: Change) -> None:
 @_rule.register
 def _priced(event: events.Priced, change: Change) -> None:
     _require_waiting(change, is_queued=False)
-    change.job |= asdict(event.pricing) | {"twin_of": None, "due_at": change.now + RECHECK_AFTER}
+    change.job |= asdict(event.pricing) | {"leader_job_id": None, "due_at": change.now + RECHECK_AFTER}
     change.queue = "back"
 
 
@@ -153,7 +153,7 @@ def _duplicate_found(event: events.DuplicateFound, change: Change) -> None:
     if event.attempt_id is not None:
         change.move_job(JobState.DEFERRED, "start_parse", f"duplicate of job {event.leader_id}", event.due_at)
     _require(change.state in WAITING)
-    change.job |= {"turn": None, "twin_of": event.leader_id, "due_at": event.due_at, "message": event.message}
+    change.job |= {"turn": None, "leader_job_id": event.leader_id, "due_at": event.due_at, "message": event.message}
 
 
 # Sending
@@ -206,7 +206,7 @@ def _submitting(event: events.Submitting, change: Change) -> None:
 @_rule.register
 def _created(event: events.Created, change: Change) -> None:
     attempt = change.attempt(event.attempt_id, AttemptState.SUBMITTING, AttemptState.IN_DOUBT)
-    _bind(change, event, attempt.told_of)
+    _bind(change, event, attempt.hinted_job_id)
 
 
 @_rule.register
@@ -347,10 +347,10 @@ def _hinted(event: events.Hinted, change: Change) -> None:
     # the job. So the latest attempt that may have created it keeps the id, even if that attempt was given up.
     attempts, hint = change.snapshot.attempts, event.provider_job_id
     _require(hint and hint.isprintable())
-    _require(all(hint not in (attempt.provider_job_id, attempt.told_of) for attempt in attempts))
+    _require(all(hint not in (attempt.provider_job_id, attempt.hinted_job_id) for attempt in attempts))
     unanswered = [attempt for attempt in attempts if attempt.submitted_at and attempt.provider_job_id is None]
     _require(unanswered)
-    change.set_attempt(unanswered[-1].attempt_id, told_of=hint)
+    change.set_attempt(unanswered[-1].attempt_id, hinted_job_id=hint)
 
 
 @_rule.register
@@ -370,7 +370,7 @@ def _adopted(event: events.Adopted, change: Change) -> None:
     sent = {"base_url": event.base_url, "key_id": event.key_id}
     change.move_attempt(attempt_id, AttemptState.SUBMITTING, why, submitted_at=change.now, **sent)
     change.move_job(JobState.SUBMITTING, "reconciler", why, change.now)
-    _bind(change, event.created, None if event.reservation else change.attempt(attempt_id).told_of)
+    _bind(change, event.created, None if event.reservation else change.attempt(attempt_id).hinted_job_id)
 
 
 @_rule.register

@@ -17,13 +17,13 @@ from typing import Final
 from urllib.parse import unquote
 from zoneinfo import ZoneInfo
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
 from domain.money.amounts import Millicredits, parse_amount_or_unlimited
 from domain.spelling import canonical_name
 
 
-class Scope(StrEnum):
+class BudgetScope(StrEnum):
     """What a budget applies to: all spending, a tenant, a user or a token."""
 
     GLOBAL = "global"
@@ -51,7 +51,7 @@ class BudgetKey:
         tenant: the only tenant in which a user's budget applies; otherwise empty.
     """
 
-    scope: Scope
+    scope: BudgetScope
     period: Period
     subject: str = ""
     tenant: str = ""
@@ -77,7 +77,7 @@ class BudgetKey:
     def description(self) -> str:
         """A phrase for messages, such as ``the daily budget of tenant acme``."""
         adjective = "daily" if self.period is Period.DAY else "monthly"
-        if self.scope is Scope.GLOBAL:
+        if self.scope is BudgetScope.GLOBAL:
             return f"the {adjective} budget"
         where = f" in tenant {self.tenant}" if self._names_tenant else ""
         return f"the {adjective} budget of {self.scope.value} {self.subject}{where}"
@@ -85,10 +85,10 @@ class BudgetKey:
     @property
     def is_private(self) -> bool:
         """Whether messages that other callers can read must omit this budget's amounts."""
-        return self.scope is Scope.TOKEN
+        return self.scope is BudgetScope.TOKEN
 
 
-GLOBAL_DAY: Final = BudgetKey(Scope.GLOBAL, Period.DAY)
+GLOBAL_DAY: Final = BudgetKey(BudgetScope.GLOBAL, Period.DAY)
 
 
 def parse_budget_key(text: str) -> BudgetKey:
@@ -98,7 +98,7 @@ def parse_budget_key(text: str) -> BudgetKey:
     than a name.
 
     Raises:
-        OrderRefused: the key is malformed.
+        RequestRejected: the key is malformed.
     """
     owner, slash, period = text.rpartition("/")
     period = canonical_name(period, Period)
@@ -106,34 +106,34 @@ def parse_budget_key(text: str) -> BudgetKey:
     if not has_period:
         owner, period = text.strip(), Period.DAY
     scope, _, subject = owner.partition(":")
-    scope = canonical_name(scope, Scope)
-    uuid = loose_uuid(subject) if scope == Scope.USER else None
+    scope = canonical_name(scope, BudgetScope)
+    uuid = loose_uuid(subject) if scope == BudgetScope.USER else None
     tenant = None
     if scope.startswith("user@"):
-        scope, tenant = Scope.USER, unquote(scope.removeprefix("user@"))
+        scope, tenant = BudgetScope.USER, unquote(scope.removeprefix("user@"))
     is_valid_tenant = tenant is None or (0 < len(tenant) <= 255 and "\0" not in tenant)
-    is_known_scope = scope in {item.value for item in Scope} and is_valid_tenant
+    is_known_scope = scope in {item.value for item in BudgetScope} and is_valid_tenant
     is_bad_subject = len(subject) > 255 or ("/" in subject and not has_period)
-    if not is_known_scope or is_bad_subject or (scope == Scope.GLOBAL) == bool(subject):
-        raise OrderRefused(
+    if not is_known_scope or is_bad_subject or (scope == BudgetScope.GLOBAL) == bool(subject):
+        raise RequestRejected(
             f"Invalid budget {text[:80]!r}. "
             "Use global, tenant:NAME, token:NAME, user:ID or user@TENANT:ID, optionally followed by /day or /month. "
             "A name or id that contains a slash needs the period."
         )
-    if scope == Scope.USER:
+    if scope == BudgetScope.USER:
         try:
             return user_budget(tenant, uuid or parse_caller_id(subject), Period(period))
         except ValueError:
-            raise OrderRefused(f"Invalid budget {text[:80]!r}. The user id must be {ID_RULE}.") from None
-    return BudgetKey(Scope(scope), Period(period), subject)
+            raise RequestRejected(f"Invalid budget {text[:80]!r}. The user id must be {ID_RULE}.") from None
+    return BudgetKey(BudgetScope(scope), Period(period), subject)
 
 
 def user_budget(tenant: str | None, user_id: CallerId, period: Period) -> BudgetKey:
     """Return the key of a user's budget in one tenant. For what None means, see `BudgetKey`."""
     if isinstance(user_id, str):
-        return BudgetKey(Scope.USER, period, user_id, tenant or DEFAULT_TENANT)
+        return BudgetKey(BudgetScope.USER, period, user_id, tenant or DEFAULT_TENANT)
     assert not is_derived(user_id), "a budget is named by the user's id as given"
-    return BudgetKey(Scope.USER, period, str(user_id), tenant or "")
+    return BudgetKey(BudgetScope.USER, period, str(user_id), tenant or "")
 
 
 def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Sequence[BudgetKey]:
@@ -143,9 +143,9 @@ def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Seq
         user_id: as given by the caller.
         token: the name of the submitting token; None for a submission by message.
     """
-    owners = [(Scope.GLOBAL, ""), (Scope.TENANT, tenant)]
+    owners = [(BudgetScope.GLOBAL, ""), (BudgetScope.TENANT, tenant)]
     if token is not None:
-        owners.append((Scope.TOKEN, token))
+        owners.append((BudgetScope.TOKEN, token))
     keys = [BudgetKey(scope, period, subject) for scope, subject in owners for period in Period]
     keys += [user_budget(tenant, user_id, period) for period in Period]
     if not isinstance(user_id, str):
@@ -183,12 +183,12 @@ def parse_limit(text: str, usd_per_credit: Decimal) -> Millicredits | None:
     """Parse a limit: dollars (``12.50``, ``$12.50``), credits (``8000credits``) or ``unlimited`` (None).
 
     Raises:
-        OrderRefused: the amount is not a number, is negative, or exceeds a million dollars.
+        RequestRejected: the amount is not a number, is negative, or exceeds a million dollars.
     """
     try:
         amount = parse_amount_or_unlimited(text)
     except ValueError as error:
-        raise OrderRefused(f"Invalid amount {text[:40]!r}. It {error}.") from None
+        raise RequestRejected(f"Invalid amount {text[:40]!r}. It {error}.") from None
     return None if amount is None else amount.millicredits(usd_per_credit)
 
 

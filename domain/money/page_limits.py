@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.change import Row
 from domain.job.documents import PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
@@ -59,12 +59,12 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     """Plan a document's page limits from its page count and the request's ranges and prices.
 
     Raises:
-        OrderRefused: the count is exact and the request selects no pages.
+        RequestRejected: the count is exact and the request selects no pages.
     """
     estimated = billable_pages(count.pages, terms.ranges)
     if not count.guessed:
         if not estimated:
-            raise OrderRefused(
+            raise RequestRejected(
                 f"target_pages selects no pages. The document's last page is {count.pages}.", reason="no_such_pages"
             )
         return PagePlan(estimated, estimated, estimated, terms.page_price)
@@ -111,7 +111,7 @@ def replan_pages(
     """Rebuild a stored job's plan. Without `page_count`, `pages` is exact or an earlier version's fixed limit.
 
     Raises:
-        OrderRefused: the job can no longer be priced.
+        RequestRejected: the job can no longer be priced.
     """
     terms = pricing_terms(tier, options, prices)
     if page_count is None:

@@ -82,7 +82,7 @@ class Terms:
 
 
 def price(pages: int, tier: str, options: Mapping[str, Any], prices: Prices = LATEST_PRICES) -> Quote:
-    """Validate the options and return a document's maximum cost. Raise `OrderRefused` if they are invalid."""
+    """Validate the options and return a document's maximum cost. Raise `RequestRejected` if they are invalid."""
     check_options(tier, options, prices.tiers)
     return pricing_terms(tier, options, prices).quote(pages)
 
@@ -95,7 +95,7 @@ def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Term
         prices: the prices of the day on which the document is sent.
 
     Raises:
-        OrderRefused: a tier has no price.
+        RequestRejected: a tier has no price.
     """
     processing = options.get("processing_options") or {}
     tiers = {tier, *(rule["parsing_conf"].get("tier") or tier for rule in _auto_rules(processing))}
@@ -119,7 +119,7 @@ def price_counted(pages: int, tier: str, options: Mapping[str, Any], prices: Pri
     """Like `price`, for validated options and a page count to which the page ranges were already applied.
 
     Raises:
-        OrderRefused: a tier no longer has a price.
+        RequestRejected: a tier no longer has a price.
     """
     return Quote(tier, pages, pricing_terms(tier, options, prices).page_price)
 

@@ -17,7 +17,7 @@ class DriftKind(StrEnum):
     UNDER_PRICE = "under_price"
     WRONG_TIER = "wrong_tier"
     UNEXPLAINED_ZERO = "unexplained_zero"
-    NEVER_TOLD = "never_told"
+    NEVER_REPORTED = "never_told"
     SURPLUS = "surplus"
 
 
@@ -88,7 +88,7 @@ def decide_settlement(
     """
     if bill.reported is None:
         amount = ZERO if bill.failed_before_parsing else reserved
-        return Settlement(amount, assumed=True, drift=DriftKind.NEVER_TOLD) if overdue else None
+        return Settlement(amount, assumed=True, drift=DriftKind.NEVER_REPORTED) if overdue else None
     if bill.reported == ZERO and bill.has_pages and not bill.cached and reserved:
         return Settlement(reserved, assumed=True, drift=DriftKind.UNEXPLAINED_ZERO)
     return Settlement(

@@ -37,7 +37,7 @@ MAX_PAUSE_S: Final = 3600.0
 """The longest `Retry-After` that is obeyed."""
 
 
-class Route(StrEnum):
+class EndpointGroup(StrEnum):
     """A group of provider endpoints that share a rate limit."""
 
     UPLOAD = "upload"
@@ -45,7 +45,7 @@ class Route(StrEnum):
     READ = "read"
 
 
-class Outcome(StrEnum):
+class CallOutcome(StrEnum):
     """How a call ended, for the limiter and the circuit breakers.
 
     `busy` is a 429, `failed` a transient error, and `refused` a rejected API key. `unknown` says nothing about the
@@ -59,16 +59,20 @@ class Outcome(StrEnum):
     UNKNOWN = "unknown"
 
 
-_FIELDS: Final = {Route.UPLOAD: "upload_limit", Route.CREATE: "parse_limit", Route.READ: "read_limit"}
-PUBLISHED: Final[dict[Route, Rate]] = {
+_FIELDS: Final = {
+    EndpointGroup.UPLOAD: "upload_limit",
+    EndpointGroup.CREATE: "parse_limit",
+    EndpointGroup.READ: "read_limit",
+}
+PUBLISHED: Final[dict[EndpointGroup, Rate]] = {
     route: Settings.model_fields[field].default[0] for route, field in _FIELDS.items()
 }
 """The provider's published limits, which are also the default settings. The read limit is unpublished and a guess."""
 
 ABANDONED_AFTER: Final = {
-    Route.UPLOAD: timedelta(seconds=930),
-    Route.CREATE: timedelta(seconds=90),
-    Route.READ: timedelta(seconds=330),
+    EndpointGroup.UPLOAD: timedelta(seconds=930),
+    EndpointGroup.CREATE: timedelta(seconds=90),
+    EndpointGroup.READ: timedelta(seconds=330),
 }
 """After this long a call has certainly ended: the client's deadline plus a margin."""
 PERMIT_LEASE: Final = timedelta(seconds=15)
@@ -87,10 +91,10 @@ class Limits:
         explicit: the routes whose limit was set by an operator instead of by default.
     """
 
-    routes: dict[Route, tuple[Rate, ...]]
+    routes: dict[EndpointGroup, tuple[Rate, ...]]
     hourly: tuple[Rate, ...] = ()
     in_flight: int | None = None
-    explicit: frozenset[Route] = frozenset()
+    explicit: frozenset[EndpointGroup] = frozenset()
 
     @property
     def longest_window(self) -> timedelta:
@@ -238,13 +242,13 @@ def learning_window_s(windows: Sequence[Rate]) -> int:
     return min(MAX_LEARNING_WINDOW_S, *(rate.seconds for rate in windows)) if windows else MAX_LEARNING_WINDOW_S
 
 
-def is_trusted(route: Route, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
+def is_trusted(route: EndpointGroup, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
     """True if the limit needs no probing, because it does not exceed the published one.
 
     The create limit must also have been set explicitly, or reached once. Some accounts, such as those on the free plan,
     get less than the published limit, and a full burst would draw as many 429s.
     """
-    if route is Route.CREATE and not explicit and proven < min(rate.count for rate in windows):
+    if route is EndpointGroup.CREATE and not explicit and proven < min(rate.count for rate in windows):
         return False
     return any(
         rate.count <= published.count and rate.count * published.seconds <= published.count * rate.seconds

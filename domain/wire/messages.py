@@ -14,10 +14,10 @@ from uuid import UUID, uuid4
 
 from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.wire.strict_json import parse_json, write_json
 from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
@@ -39,7 +39,7 @@ UNLIMITED_DELIVERIES: Final = 2**31 - 1
 """The highest possible limit, because RabbitMQ 3 has no value for unlimited."""
 
 
-class MessageRefused(OrderRefused):
+class MessageRefused(RequestRejected):
     """An invalid message. It is dead-lettered with this reason."""
 
     reason = "message_refused"
@@ -128,7 +128,7 @@ class ActorSpec:
     queue: str
     payload: type[BaseModel]
     priority_delay_ms: int
-    rate_limit: Route | None = None
+    rate_limit: EndpointGroup | None = None
 
 
 ACTORS: Final[Mapping[str, ActorSpec]] = {
@@ -136,24 +136,30 @@ ACTORS: Final[Mapping[str, ActorSpec]] = {
     "fetch_source": ActorSpec("actors.steps.submit:fetch_source", "submit", JobMessage, 2000),
     "check_budget": ActorSpec("actors.steps.budget_check:check_budget", "budget-check", JobMessage, 1600),
     "check_waiting": ActorSpec("actors.steps.budget_check:check_waiting", "budget-check", QueueMessage, 1800),
-    "upload_file": ActorSpec("actors.steps.send:upload_file", "parse", JobMessage, 400, Route.UPLOAD),
-    "start_parse": ActorSpec("actors.steps.send:start_parse", "parse", JobMessage, 0, Route.CREATE),
-    "search_in_doubt": ActorSpec("actors.recovery.in_doubt:search_in_doubt", "parse", JobMessage, 800, Route.READ),
-    "reconcile": ActorSpec("actors.recovery.reconcile:reconcile", "parse", QueueMessage, 800, Route.READ),
-    "ingest_result": ActorSpec("actors.results.ingest:ingest_result", "result-ingest", EventMessage, 800, Route.READ),
+    "upload_file": ActorSpec("actors.steps.send:upload_file", "parse", JobMessage, 400, EndpointGroup.UPLOAD),
+    "start_parse": ActorSpec("actors.steps.send:start_parse", "parse", JobMessage, 0, EndpointGroup.CREATE),
+    "search_in_doubt": ActorSpec(
+        "actors.recovery.in_doubt:search_in_doubt", "parse", JobMessage, 800, EndpointGroup.READ
+    ),
+    "reconcile": ActorSpec("actors.recovery.reconcile:reconcile", "parse", QueueMessage, 800, EndpointGroup.READ),
+    "ingest_result": ActorSpec(
+        "actors.results.ingest:ingest_result", "result-ingest", EventMessage, 800, EndpointGroup.READ
+    ),
     "ingest_003": ActorSpec("actors.results.ingest_003:ingest_003", "result-ingest", Event003Message, 800),
-    "refetch_result": ActorSpec("actors.results.refetch:refetch_result", "result-ingest", JobMessage, 2400, Route.READ),
+    "refetch_result": ActorSpec(
+        "actors.results.refetch:refetch_result", "result-ingest", JobMessage, 2400, EndpointGroup.READ
+    ),
     "fetch_missing_files": ActorSpec(
-        "actors.results.missing_files:fetch_missing_files", "result-ingest", JobMessage, 2400, Route.READ
+        "actors.results.missing_files:fetch_missing_files", "result-ingest", JobMessage, 2400, EndpointGroup.READ
     ),
     "recheck_zero_costs": ActorSpec(
-        "actors.results.zero_costs:recheck_zero_costs", "result-ingest", JobMessage, 2400, Route.READ
+        "actors.results.zero_costs:recheck_zero_costs", "result-ingest", JobMessage, 2400, EndpointGroup.READ
     ),
     "refresh_versions": ActorSpec(
-        "actors.steps.versions:refresh_versions", "result-ingest", QueueMessage, 800, Route.READ
+        "actors.steps.versions:refresh_versions", "result-ingest", QueueMessage, 800, EndpointGroup.READ
     ),
     "erase_document": ActorSpec(
-        "actors.steps.erase:erase_document", "result-ingest", DocumentMessage, 2400, Route.READ
+        "actors.steps.erase:erase_document", "result-ingest", DocumentMessage, 2400, EndpointGroup.READ
     ),
     "notify": ActorSpec("actors.steps.notify:notify", "notify", DeliveryMessage, 1200),
 }
@@ -253,7 +259,7 @@ def _check_envelope(fields: Mapping[str, Any], submission: Submission) -> None:
     outside += fields.get("options", {}).items()
     try:
         refuse_ignored(outside, submission_terms(submission), "Put it in kwargs, and parse options in kwargs.options.")
-    except OrderRefused as error:
+    except RequestRejected as error:
         raise MessageRefused(str(error)) from None
 
 

@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import Any, Final
 from uuid import UUID
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.ids import ID_RULE, UUID_TEXT, CallerId, parse_caller_id
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.wire.strict_json import parse_json
@@ -40,7 +40,7 @@ _STATUS: Final[Mapping[str | None, Status003]] = {
 }
 
 
-class Malformed003(OrderRefused):
+class Malformed003(RequestRejected):
     """A webhook with a valid signature but an invalid body."""
 
     reason = "malformed_event"

@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from domain.clock import parse_duration
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.ids import ID_RULE, CallerId, parse_caller_id
 from domain.money.amounts import Amount, parse_amount, parse_amount_or_unlimited
 from domain.spelling import canonical_name
@@ -24,7 +24,7 @@ E = TypeVar("E", bound=StrEnum)
 def parse_name(label: str, text: str) -> str:
     name = text.strip()
     if not 0 < len(name) <= MAX_NAME_LENGTH or not name.isprintable():
-        raise OrderRefused(f"{label} must have 1 to {MAX_NAME_LENGTH} printable characters.")
+        raise RequestRejected(f"{label} must have 1 to {MAX_NAME_LENGTH} printable characters.")
     return name
 
 
@@ -32,14 +32,14 @@ def parse_user(label: str, text: str) -> CallerId:
     try:
         return parse_caller_id(text.strip())
     except ValueError:
-        raise OrderRefused(f"{label} must be {ID_RULE}.") from None
+        raise RequestRejected(f"{label} must be {ID_RULE}.") from None
 
 
 def parse_choice(label: str, text: str, choices: type[E]) -> E:
     try:
         return choices(canonical_name(text, choices))
     except ValueError:
-        raise OrderRefused(f"{label} must be one of {', '.join(choices)}, not {text[:40]!r}.") from None
+        raise RequestRejected(f"{label} must be one of {', '.join(choices)}, not {text[:40]!r}.") from None
 
 
 def parse_money(label: str, text: str, *, allow_unlimited: bool = True) -> Amount | None:
@@ -47,7 +47,7 @@ def parse_money(label: str, text: str, *, allow_unlimited: bool = True) -> Amoun
     try:
         return parse_amount_or_unlimited(text) if allow_unlimited else parse_amount(text)
     except ValueError as error:
-        raise OrderRefused(f"{label} {error}.") from None
+        raise RequestRejected(f"{label} {error}.") from None
 
 
 def parse_end(label: str, text: str, now: datetime, zone: ZoneInfo) -> datetime:
@@ -62,4 +62,4 @@ def parse_end(label: str, text: str, now: datetime, zone: ZoneInfo) -> datetime:
         moment = moment.replace(tzinfo=moment.tzinfo or zone).astimezone(UTC)
         moment.astimezone(zone)  # It must be possible to display it.
         return moment
-    raise OrderRefused(f"{label} must be a duration (12h, 90d), a date (2027-01-31) or a time (2027-01-31 18:00).")
+    raise RequestRejected(f"{label} must be a duration (12h, 90d), a date (2027-01-31) or a time (2027-01-31 18:00).")

@@ -19,7 +19,7 @@ from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import Operation
 from gateway.v1.documents.filters import MAX_TEXT_LENGTH
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.money import drifts
 from models.trial.open_data import is_trial
 
@@ -31,7 +31,7 @@ PageLoader = Callable[[Viewer, Formatter], Mapping[str, Any]]
 class Page:
     """A page rendered inside the common layout."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations = NO_OPERATIONS
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -88,7 +88,7 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
         "counts": {"drifts": open_drifts},
         "is_trial": is_trial(),
         "who": bearer.name,
-        "sees_all": bearer.has_scope(Scope.ADMIN),
+        "sees_all": bearer.has_scope(TokenScope.ADMIN),
         "form_key": current_session(req).form_key,
     }
 

@@ -11,14 +11,13 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
-from domain.money.budgets import GLOBAL_DAY, Period, Window, hour_starts, reached_thresholds, window_at
-from domain.money.budgets import Scope as BudgetScope
+from domain.money.budgets import GLOBAL_DAY, BudgetScope, Period, Window, hour_starts, reached_thresholds, window_at
 from domain.money.forecast import Forecast
 from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
 from domain.settings import SIMULATOR_KEY, Settings
 from gateway.v1.money.budget import can_see_budget
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.money import drifts
 from models.money.budgets import Balance, list_balances
 from models.money.forecasts import forecast_budgets
@@ -34,7 +33,7 @@ DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
     DriftKind.UNDER_PRICE: "Billed less than expected",
     DriftKind.WRONG_TIER: "Billed at another tier's price",
     DriftKind.UNEXPLAINED_ZERO: "Billed zero for no known reason",
-    DriftKind.NEVER_TOLD: "Cost never reported",
+    DriftKind.NEVER_REPORTED: "Cost never reported",
     DriftKind.SURPLUS: "More provider jobs than submitted",
 }
 
@@ -149,7 +148,7 @@ class Viewer:
 
     @property
     def is_admin(self) -> bool:
-        return self.bearer.has_scope(Scope.ADMIN)
+        return self.bearer.has_scope(TokenScope.ADMIN)
 
     @property
     def user_id(self) -> UUID | None:

@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 
 import falcon.asgi
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.states import FINAL, JobState
 from domain.money.amounts import format_credits_with_unit, format_usd
 from domain.money.budgets import Period, Window, window_at
@@ -40,13 +40,13 @@ class Days:
 
     @classmethod
     def parse(cls, params: Mapping[str, str], today: date) -> Days:
-        """Read `since` and `until`. The default is the last `DEFAULT_DAYS` days. Raises `OrderRefused`."""
+        """Read `since` and `until`. The default is the last `DEFAULT_DAYS` days. Raises `RequestRejected`."""
         last = _parse_date("To", params["until"]) if params["until"] else today
         first = _parse_date("From", params["since"]) if params["since"] else last - timedelta(days=DEFAULT_DAYS - 1)
         if last < first:
-            raise OrderRefused("The period ends before it starts. Swap the dates.")
+            raise RequestRejected("The period ends before it starts. Swap the dates.")
         if (last - first).days >= MAX_DAYS:
-            raise OrderRefused("The period is longer than two years. Shorten it, or use 'parsegate usage'.")
+            raise RequestRejected("The period is longer than two years. Shorten it, or use 'parsegate usage'.")
         return cls(first, last)
 
     def windows(self, zone: ZoneInfo) -> list[Window]:
@@ -94,7 +94,7 @@ class OverviewPage(Page):
                 return
             try:
                 await self._render_page(req, resp, "overview.html", lambda *args: self._load(params, *args))
-            except OrderRefused as error:
+            except RequestRejected as error:
                 await self._render_page(
                     req, resp, "overview.html", lambda *args: _form(params, *args), form_error=str(error)
                 )
@@ -156,5 +156,5 @@ def _parse_date(label: str, text: str) -> date:
     except ValueError:
         day = date.min
     if day.year not in YEARS:
-        raise OrderRefused(f"{label} must be a date such as 2026-11-24, not {text[:40]!r}.")
+        raise RequestRejected(f"{label} must be a date such as 2026-11-24, not {text[:40]!r}.")
     return day

@@ -10,7 +10,7 @@ import falcon
 import falcon.asgi
 import structlog
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import Unit, parse_amount
 from gateway.dashboard.admin.budgets import EditBudgetPage, NewBudgetPage
 from gateway.dashboard.admin.deliveries import DELIVERIES_PATH, DeliveriesPage
@@ -33,7 +33,7 @@ from gateway.http.threads import run_in
 from gateway.http.urls import path_prefix
 from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, parse_note
 from gateway.webhooks.rejections import RejectionLog
-from models.admin.tokens import Bearer, Scope, find_bearer, find_bearer_by_id
+from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
 from models.money import drifts
 
 INVALID_TOKEN_MESSAGE: Final = "Invalid API token. Check that it is complete and has not expired or been revoked."
@@ -70,7 +70,7 @@ def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections:
 class LogIn:
     """``/dashboard/login``."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations = NO_OPERATIONS
 
     def __init__(self, dependencies: Dependencies, sessions: Sessions) -> None:
@@ -120,7 +120,7 @@ class LogIn:
 class LogOut:
     """``POST /dashboard/logout``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.READ}
     operations = NO_OPERATIONS
 
     def __init__(self, sessions: Sessions) -> None:
@@ -135,7 +135,7 @@ class LogOut:
 class MoneyPage:
     """``GET /dashboard``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations = NO_OPERATIONS
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -166,7 +166,7 @@ class MoneyFragment(MoneyPage):
 class DriftPage(Page):
     """``/dashboard/drifts/{drift_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.ADMIN}
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
@@ -182,7 +182,7 @@ class DriftPage(Page):
         try:
             explanation = parse_note(fields.get("explanation"), _parse_credits(fields.get("billed_credits", "")))
             await run_in(self._dependencies.pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
-        except OrderRefused as error:
+        except RequestRejected as error:
             await self._render_page(
                 req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=capitalize_detail(str(error))
             )
@@ -207,4 +207,4 @@ def _parse_credits(text: str) -> Decimal | None:
     try:
         return parse_amount(text, Unit.CREDITS).value if text.strip() else None
     except ValueError as error:
-        raise OrderRefused(f"The actual cost (billed_credits) {error}.") from None
+        raise RequestRejected(f"The actual cost (billed_credits) {error}.") from None

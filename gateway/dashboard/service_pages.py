@@ -9,7 +9,7 @@ import falcon
 import falcon.asgi
 
 from domain.clock import parse_utc
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import configured_limits
@@ -28,7 +28,7 @@ from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.operations import ModeResource, check_mode
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.rejected_webhooks import count_rejections, latest_rejections
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.status import list_limits, list_waiting_jobs
@@ -46,7 +46,7 @@ MODES: Final[Mapping[Mode, str]] = {
 class ServicePage(Page):
     """``/dashboard/service``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.ADMIN}
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
@@ -67,7 +67,7 @@ class ServicePage(Page):
             else:
                 done, body = "limits", {fields.get("limit", ""): fields.get("value", "").strip() or "default"}
                 await run_in(pool, self._limits.apply, body, bearer_of(req))
-        except (OrderRefused, Problem) as error:
+        except (RequestRejected, Problem) as error:
             message = error.detail if isinstance(error, Problem) else str(error)
             await self._render_page(req, resp, "service.html", self._load, form_error=capitalize_detail(message))
             return
@@ -102,7 +102,7 @@ BREAKER_LABELS: Final = {
 class DeadLettersPage(Page):
     """``/dashboard/dead-letters``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
@@ -137,7 +137,7 @@ class DeadLettersPage(Page):
 class WebhooksPage(Page):
     """``GET /dashboard/webhooks``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
 
     def __init__(self, dependencies: Dependencies, rejections: RejectionLog) -> None:
         super().__init__(dependencies)

@@ -54,7 +54,7 @@ _NEVER_NEXT: Final = (LOGIN_PATH, "/dashboard/logout", "/dashboard/static")
 
 
 @dataclass(frozen=True)
-class Session:
+class LoginSession:
     """A logged-in session. `form_key` is its CSRF token."""
 
     token_id: UUID
@@ -91,12 +91,12 @@ class Sessions:
         """Clear the session cookie."""
         resp.set_cookie(COOKIE, "", expires=EPOCH, path=url(HOME), secure=False, http_only=True, same_site="Strict")
 
-    def from_request(self, req: falcon.asgi.Request) -> Session | None:
+    def from_request(self, req: falcon.asgi.Request) -> LoginSession | None:
         """Return the request's session, or None if it is missing, invalid or expired."""
         cookies = req.get_cookie_values(COOKIE) or []
         return self.read(cookies[0]) if len(cookies) == 1 else None
 
-    def read(self, cookie: str) -> Session | None:
+    def read(self, cookie: str) -> LoginSession | None:
         if not 0 < len(cookie) <= MAX_COOKIE_CHARS:
             return None
         sealed = cookie.translate(_FROM_URL) + "=" * (-len(cookie) % 4)
@@ -104,7 +104,7 @@ class Sessions:
             payload = unseal(self._keys, sealed, PURPOSE)
         except BadSetting:
             return None
-        session = Session(UUID(payload["token"]), datetime.fromtimestamp(payload["at"], UTC), payload["form"])
+        session = LoginSession(UUID(payload["token"]), datetime.fromtimestamp(payload["at"], UTC), payload["form"])
         age = self._clock() - session.logged_in_at
         return session if -MAX_CLOCK_SKEW <= age < SESSION_LIFETIME else None
 
@@ -113,13 +113,15 @@ _TO_URL: Final = str.maketrans("+/", "-_")
 _FROM_URL: Final = str.maketrans("-_", "+/")
 
 
-def current_session(req: falcon.asgi.Request) -> Session:
+def current_session(req: falcon.asgi.Request) -> LoginSession:
     """Return the session of an authenticated request."""
-    session: Session = req.context.session
+    session: LoginSession = req.context.session
     return session
 
 
-async def read_form(req: falcon.asgi.Request, session: Session | None, max_fields: int = MAX_FIELDS) -> dict[str, str]:
+async def read_form(
+    req: falcon.asgi.Request, session: LoginSession | None, max_fields: int = MAX_FIELDS
+) -> dict[str, str]:
     """Read a URL-encoded form and check its CSRF token.
 
     Args:
@@ -152,7 +154,7 @@ async def read_form(req: falcon.asgi.Request, session: Session | None, max_field
     return fields
 
 
-def check_form_key(key: str, session: Session) -> None:
+def check_form_key(key: str, session: LoginSession) -> None:
     """Raise a 403 `Problem` unless `key` is the session's CSRF token."""
     if not hmac.compare_digest(key.encode(), session.form_key.encode()):
         raise Problem(403, "foreign_form", FOREIGN_FORM_MESSAGE)

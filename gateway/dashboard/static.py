@@ -13,7 +13,7 @@ import falcon.asgi
 from domain.errors import NotFound
 from gateway.http.urls import url
 from gateway.openapi.description import Operation
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 FOLDER: Final = Path(__file__).parent / "static"
 TYPES: Final[Mapping[str, str]] = {
@@ -58,7 +58,7 @@ def asset_url(name: str) -> str:
 class StaticFile:
     """``GET /dashboard/static/{digest}/{name}``."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, digest: str, name: str) -> None:

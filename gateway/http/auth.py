@@ -16,12 +16,12 @@ import falcon.asgi
 
 from domain.clock import Clock
 from domain.settings import Rate
-from gateway.dashboard.session import Session, Sessions, check_origin, login_redirect
+from gateway.dashboard.session import LoginSession, Sessions, check_origin, login_redirect
 from gateway.http.middleware import ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation
-from models.admin.tokens import Bearer, Scope, find_bearer, find_bearer_by_id
+from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
 
 CACHE_S: Final = 2.0
 """How long a revoked token may keep working. The documented bound is 5 s."""
@@ -36,7 +36,7 @@ class Resource(Protocol):
     `operations` describes each method for ``/openapi.json``.
     """
 
-    scopes: Mapping[str, Scope] | None
+    scopes: Mapping[str, TokenScope] | None
     operations: Mapping[str, Operation]
 
 
@@ -96,7 +96,7 @@ class Authentication:
             req.context.look_again = None
             return
         bearer = await self._authenticate(req)
-        needed = resource.scopes.get(req.method, Scope.ADMIN)
+        needed = resource.scopes.get(req.method, TokenScope.ADMIN)
         if not bearer.has_scope(needed):
             raise Problem(403, "scope_missing", f"This request requires a token with the {needed.value!r} scope.")
         wait_s = self._rates.count_request(bearer.token_id)
@@ -138,7 +138,7 @@ class Authentication:
         req.context.session = session
         return bearer
 
-    async def _from_session(self, session: Session, known_for_s: float) -> Bearer | None:
+    async def _from_session(self, session: LoginSession, known_for_s: float) -> Bearer | None:
         return await self._find(session.token_id, partial(find_bearer_by_id, session.token_id), known_for_s)
 
     async def _find(

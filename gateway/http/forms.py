@@ -9,7 +9,7 @@ import falcon.asgi
 from falcon.asgi.multipart import BodyPart, MultipartForm
 from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.submission import safe_filename
 from gateway.http.bodies import check_text, media_type
 from gateway.http.middleware import header_text
@@ -31,7 +31,7 @@ async def read_form(
 
     Raises:
         Problem: 400 malformed form, 415 not a form.
-        OrderRefused: a text field is unknown or invalid.
+        RequestRejected: a text field is unknown or invalid.
     """
     if media_type(req) != FORM:
         raise Problem(415, "unsupported_media_type", f"Send {FORM} with a part named 'file'.")
@@ -50,12 +50,12 @@ async def read_form(
         elif allowed is None or name in allowed:
             fields.setdefault(name, []).append(await _text(part, name))
         else:
-            raise OrderRefused(f"Unknown field {name[:80]!r}. Valid fields: file, {', '.join(sorted(allowed))}.")
+            raise RequestRejected(f"Unknown field {name[:80]!r}. Valid fields: file, {', '.join(sorted(allowed))}.")
     return fields
 
 
-def file_missing() -> OrderRefused:
-    return OrderRefused("The form has no file. Send it in a part named 'file'.", reason="file_missing")
+def file_missing() -> RequestRejected:
+    return RequestRejected("The form has no file. Send it in a part named 'file'.", reason="file_missing")
 
 
 async def _text(part: BodyPart, name: str) -> str:
@@ -63,7 +63,7 @@ async def _text(part: BodyPart, name: str) -> str:
         text = (await part.get_data()).decode()
         check_text(text)
     except UnicodeDecodeError:
-        raise OrderRefused(f"Field {name!r} is not valid UTF-8.") from None
+        raise RequestRejected(f"Field {name!r} is not valid UTF-8.") from None
     except ValueError as error:
-        raise OrderRefused(f"Invalid field {name!r}: {error}") from None
+        raise RequestRejected(f"Invalid field {name!r}: {error}") from None
     return text

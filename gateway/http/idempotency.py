@@ -15,7 +15,7 @@ from uuid import UUID, uuid5
 import falcon.asgi
 from pydantic import Field
 
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.middleware import header_text, raw_headers
@@ -55,7 +55,7 @@ def idempotent_transaction(key_id: UUID | None, stands_for: str, now: datetime) 
     Yields True if this is the key's first use.
 
     Raises:
-        OrderConflict: the key is bound to something else.
+        RequestConflict: the key is bound to something else.
     """
     with transaction():
         yield key_id is not None and bind_key(key_id, stands_for, now)
@@ -75,7 +75,7 @@ class InFlightKeys:
 
         Raises:
             Problem: 400 invalid key, 409 a request with this key is running (section 2.6 of the draft), 422 the
-                block raised `OrderConflict` for a request with a key.
+                block raised `RequestConflict` for a request with a key.
         """
         key_id = derived_id(req)
         if key_id is None:
@@ -87,7 +87,7 @@ class InFlightKeys:
         try:
             async with self._lock_in_database(key_id):
                 yield
-        except OrderConflict as error:
+        except RequestConflict as error:
             # Programs rely on this status and code for every conflict, and take a 409 to mean "still in progress".
             detail = str(error)
             if await run_in(self._pool, was_key_used, key_id):

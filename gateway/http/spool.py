@@ -10,7 +10,7 @@ from typing import IO, Final
 from uuid import UUID
 from weakref import WeakValueDictionary
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.submission import describe_size_limit
 from gateway.http.bodies import ByteQuota, in_chunks
 from gateway.http.threads import run_in
@@ -34,7 +34,7 @@ class Spool:
         """Copy a stream to a temporary file that exists for the duration of the block.
 
         Raises:
-            OrderRefused: the file is empty or too large.
+            RequestRejected: the file is empty or too large.
             Problem: 503, the token's quota is exhausted.
             OSError: the file cannot be written.
         """
@@ -47,10 +47,10 @@ class Spool:
                 size += len(chunk)
                 if size > self._max_bytes:
                     detail = f"File {filename!r} exceeds {describe_size_limit(self._max_bytes)}."
-                    raise OrderRefused(detail, reason="file_too_large")
+                    raise RequestRejected(detail, reason="file_too_large")
                 await run_in(self._pool, copy.write, chunk)
             if not size:
-                raise OrderRefused(f"File {filename!r} is empty.", reason="file_empty")
+                raise RequestRejected(f"File {filename!r} is empty.", reason="file_empty")
             yield copy
         finally:
             try:

@@ -15,7 +15,7 @@ from uuid import uuid4
 import falcon.asgi
 
 from domain.config.storage_quotas import StorageQuotas
-from domain.errors import OrderRefused, StoreUnavailable
+from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.submission import Submission, describe_size_limit, pending_path, raw_path
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import declared_length, in_chunks
@@ -77,7 +77,7 @@ class Upload:
 
     def _may_correct(self, last: Job, submission: Submission, quotas: StorageQuotas) -> bool:
         document = last.document
-        if document.deleted_at is not None or submission.repeats(document.order_sha256, self.content.sha256):
+        if document.deleted_at is not None or submission.repeats(document.request_sha256, self.content.sha256):
             return False
         growth = self.content.size - document.counted_bytes
         return why_not_correctable(last, submission) is None and has_room(quotas, submission.tenant, growth)
@@ -95,7 +95,7 @@ class RefusedFile:
     """One of a form's several files, which is empty or too large."""
 
     filename: str | None
-    error: OrderRefused
+    error: RequestRejected
 
 
 class UploadReceiver:
@@ -126,7 +126,7 @@ class UploadReceiver:
 
         Raises:
             Problem: 400 malformed form, 415 not a form, 503 too busy, 401 token no longer valid.
-            OrderRefused: an unknown field, or a missing, second, empty or oversized file.
+            RequestRejected: an unknown field, or a missing, second, empty or oversized file.
             StoreUnavailable: the file cannot be stored.
         """
         async with self.receive_form(req) as (_, upload):
@@ -139,7 +139,7 @@ class UploadReceiver:
         """Like `receive`, for a form whose file is optional."""
         declared = declared_length(req)
         if declared is not None and declared > self._max_bytes + MAX_PARTS * MAX_FIELD_BYTES:
-            raise OrderRefused(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
+            raise RequestRejected(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
         bearer, upload = bearer_of(req), None
         staged = _StagedFile(self._store, self._pool, self._max_bytes)
         async with self._bulkhead.permit(bearer.tenant, bearer.token_id):
@@ -165,7 +165,7 @@ class UploadReceiver:
 
         async def receive_file(content: AsyncIterable[bytes], filename: str | None) -> None:
             if len(files) == max_files:
-                raise OrderRefused(f"The form has more than {max_files} files. Submit fewer at a time.")
+                raise RequestRejected(f"The form has more than {max_files} files. Submit fewer at a time.")
             files.append(await self._stage(content, filename, fields))
 
         async with self._bulkhead.permit(bearer.tenant, bearer.token_id):
@@ -186,7 +186,7 @@ class UploadReceiver:
             await staged.write(content, filename)
             assert staged.writer is not None
             stored = await run_in(self._pool, staged.writer.commit)
-        except OrderRefused as error:
+        except RequestRejected as error:
             # Its traceback would keep the last chunk in memory.
             return RefusedFile(filename, error.with_traceback(None))
         finally:
@@ -211,7 +211,7 @@ class _StagedFile:
     async def write(self, content: AsyncIterable[bytes], filename: str | None) -> None:
         if self.writer is not None:
             detail = "The form has more than one file. Submit each document in its own request."
-            raise OrderRefused(detail, reason="two_files")
+            raise RequestRejected(detail, reason="two_files")
         self.filename = filename
         self.writer = await run_in(self.pool, self.store.new_writer, self.path, max_bytes=self.max_bytes)
         async for chunk in in_chunks(content):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from functools import partial
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.duplicates import keyed_options, work_key_for
 from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
@@ -80,7 +80,7 @@ class BudgetPrecheck:
         terms = pricing_terms(submission.tier, submission.options, self._settings.prices_at(now))
         try:
             whole = None if counted is None else plan_pages(counted.pages, terms)
-        except OrderRefused:
+        except RequestRejected:
             return None  # no requested page exists, so the job fails at no cost
         plan = None if counted is None or whole is None else without_local_pages(whole, counted.local_pages or 0)
         min_cost = terms.page_price if plan is None else plan.amount(plan.minimum)

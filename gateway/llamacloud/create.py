@@ -14,7 +14,7 @@ import falcon.asgi
 from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.submission import Submission
 from domain.money.pricing import OPTIONS_SCHEMA, TIERS
 from domain.result.reader_format import ReaderFormat
@@ -95,19 +95,19 @@ class JobCreator:
         Raises:
             Problem: 400 for invalid JSON; 402 if the budget is exhausted under the `reject` policy.
             NotFound: the file does not exist.
-            OrderRefused: the request is invalid.
+            RequestRejected: the request is invalid.
         """
         request, fields, extras = await self._read_bounded(
             req, len(body), lambda: self._parse_request(parse_json_body(body))
         )
         file_id, url = request.get("file_id"), request.get("source_url")
         if (file_id is None) == (url is None):
-            raise OrderRefused("Specify exactly one of file_id and source_url.")
+            raise RequestRejected("Specify exactly one of file_id and source_url.")
         call = await self._identify_call(req, request, "")
         if url is not None:
             return await self._create_from_url(req, call, url, fields, extras)
         if not isinstance(file_id, str):
-            raise OrderRefused("file_id must be a string.")
+            raise RequestRejected("file_id must be a string.")
         file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
         submission = self._submissions.validate(req, fields | {"filename": file.name, "document_id": str(uuid4())})
         staged = f"{STAGING}/{uuid4()}"
@@ -123,7 +123,7 @@ class JobCreator:
         """Create a job for a file sent with the request. Raises as `from_reference` does."""
         request, fields, extras = self._parse_request(request)
         if request.get("file_id") is not None or request.get("source_url") is not None:
-            raise OrderRefused("file_id and source_url cannot be combined with an upload.")
+            raise RequestRejected("file_id and source_url cannot be combined with an upload.")
         call = await self._identify_call(req, request, _upload_fingerprint(upload))
         return await self._create_from_upload(req, call, upload, fields, extras)
 

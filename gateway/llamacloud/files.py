@@ -14,7 +14,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.clock import parse_utc
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
@@ -35,7 +35,7 @@ from gateway.llamacloud.parameters import (
 from gateway.llamacloud.views import FileResponse, file_view, parse_id
 from gateway.openapi.description import FORM, JSON, NO_CONTENT, Operation, Parameter, json_response
 from gateway.v1.documents.submission import FILE
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.storage.files import SORT_KEYS, FileFilter, add_file, delete_file, get_file, list_files
 from models.storage.placement import placing
 from models.storage.usage import has_room
@@ -95,7 +95,7 @@ class DownloadUrlResponse(TypedDict):
 class Files:
     """``POST``, ``GET /api/v1/beta/files``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT, "GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT, "GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "uploadFile", {200: json_response(FileResponse)}, errors=(413, 415, 422), body={FORM: FileForm}
@@ -126,7 +126,7 @@ class Files:
 
         Raises:
             Problem: 400.
-            OrderRefused: 413, 422.
+            RequestRejected: 413, 422.
             StoreUnavailable: 503.
         """
         bearer = bearer_of(req)
@@ -136,10 +136,10 @@ class Files:
     def _save(self, upload: Upload, bearer: Bearer) -> FileResponse:
         fields = {name: values[0] for name, values in upload.fields.items() if values[0]}
         if fields.get("purpose") not in PURPOSES:
-            raise OrderRefused(f"Invalid purpose. Use one of {', '.join(PURPOSES)}.")
+            raise RequestRejected(f"Invalid purpose. Use one of {', '.join(PURPOSES)}.")
         external_id = fields.get("external_file_id")
         if external_id is not None and len(external_id) > MAX_EXTERNAL_ID_CHARS:
-            raise OrderRefused(f"external_file_id must have at most {MAX_EXTERNAL_ID_CHARS} characters.")
+            raise RequestRejected(f"external_file_id must have at most {MAX_EXTERNAL_ID_CHARS} characters.")
         file_id = uuid4()
         file = UploadFile(
             file_id=file_id,
@@ -182,7 +182,7 @@ class Files:
 class FilesQuery:
     """``POST /api/v1/beta/files/query``: deprecated by LlamaCloud in favour of the list; older clients call it."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "queryFiles",
@@ -206,7 +206,7 @@ class FilesQuery:
         filters = body.get("filter") if isinstance(body, dict) else body
         filters = {} if isinstance(body, dict) and filters is None else filters
         if not isinstance(body, dict) or not isinstance(filters, dict):
-            raise OrderRefused("The request body and its filter must be JSON objects.")
+            raise RequestRejected("The request body and its filter must be JSON objects.")
         file_filter = FileFilter(
             bearer_of(req).tenant,
             _string_field(filters, "external_file_id"),
@@ -216,14 +216,14 @@ class FilesQuery:
         default_size, size, token = page_size_param(req), body.get("page_size"), _string_field(body, "page_token")
         size = default_size if size is None else size
         if not isinstance(size, int) or isinstance(size, bool) or size <= 0:
-            raise OrderRefused("page_size must be a whole number greater than 0.")
+            raise RequestRejected("page_size must be a whole number greater than 0.")
         resp.media = await run_in(self._pool, _list_page, file_filter, "created_at", min(size, MAX_PAGE_SIZE), token)
 
 
 class FileItem:
     """``GET``, ``DELETE /api/v1/beta/files/{file_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "DELETE": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "DELETE": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getFile", {200: json_response(FileResponse)}, errors=(404,)),
         "DELETE": Operation("deleteFile", {204: NO_CONTENT}, errors=(403, 404)),
@@ -269,7 +269,7 @@ _EXPIRES: Final = Parameter(
 class FileContent:
     """``GET /api/v1/beta/files/{file_id}/content``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getFileContent", {200: json_response(DownloadUrlResponse)}, errors=(404, 422), parameters=[_EXPIRES]
@@ -326,7 +326,7 @@ def _decode_page_token(token: str, order_by: str) -> tuple[Any, UUID]:
 def _string_field(fields: Mapping[str, Any], name: str) -> str | None:
     value = fields.get(name)
     if value is not None and not isinstance(value, str):
-        raise OrderRefused(f"{name} must be a string.")
+        raise RequestRejected(f"{name} must be a string.")
     return value
 
 
@@ -335,5 +335,5 @@ def _file_ids_field(fields: Mapping[str, Any]) -> Sequence[UUID] | None:
     if value is None:
         return None
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-        raise OrderRefused("file_ids must be a list of strings.")
+        raise RequestRejected("file_ids must be a list of strings.")
     return [parsed for parsed in map(parse_id, value) if parsed is not None]

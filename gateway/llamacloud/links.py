@@ -25,7 +25,7 @@ from gateway.llamacloud.views import parse_id
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.parts import open_parts
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.jobs.redo import job_with_result
 from models.storage.files import get_file_of_any_tenant
@@ -97,7 +97,7 @@ class LinkSigner:
 class Downloads:
     """``GET /downloads/{kind}/{about}``."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "download",
@@ -136,7 +136,7 @@ class Downloads:
 class ArtifactDownloads:
     """``GET /downloads/artifacts/{job_id}/{name}``."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "downloadArtifact",

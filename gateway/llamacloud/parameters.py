@@ -10,7 +10,7 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import Field
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.pricing import billable_pages, check_options
 from gateway.http.bodies import check_text
 from gateway.http.problems import Problem
@@ -45,18 +45,18 @@ def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] |
     """Split a create request into submission fields, user metadata and unvalidated webhook configurations.
 
     Raises:
-        OrderRefused: a field is missing, malformed or cannot be priced.
+        RequestRejected: a field is missing, malformed or cannot be priced.
     """
     if not isinstance(body, dict):
-        raise OrderRefused("The request body must be a JSON object.")
+        raise RequestRejected("The request body must be a JSON object.")
     given = {name: value for name, value in body.items() if value is not None}
     for name, hint in UNSUPPORTED_FIELDS.items():
         if given.get(name):
-            raise OrderRefused(f"{name} is not supported. {hint}", reason="not_priced")
+            raise RequestRejected(f"{name} is not supported. {hint}", reason="not_priced")
         given.pop(name, None)
     for name in ("tier", "version"):
         if not isinstance(given.get(name), str):
-            raise OrderRefused(f"{name} is required.")
+            raise RequestRejected(f"{name} is required.")
     if given.get("fast_options") == {}:
         del given["fast_options"]  # an SDK field that has no options yet
     options = {name: value for name, value in given.items() if name not in NON_OPTION_FIELDS}
@@ -64,7 +64,7 @@ def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] |
     if isinstance(ranges, dict) and isinstance(ranges.get("target_pages"), str):
         try:
             billable_pages(1, {"target_pages": ranges["target_pages"]})
-        except OrderRefused as error:
+        except RequestRejected as error:
             location = {"loc": ["body", "page_ranges", "target_pages"]}
             raise Problem(422, error.reason, str(error), members=location) from None
     check_options(given["tier"], options)
@@ -76,10 +76,10 @@ def _parse_metadata(metadata: object) -> dict[str, str] | None:
     if metadata is None:
         return None
     if not isinstance(metadata, dict) or len(metadata) > MAX_METADATA_ENTRIES:
-        raise OrderRefused(f"user_metadata must be an object with at most {MAX_METADATA_ENTRIES} entries.")
+        raise RequestRejected(f"user_metadata must be an object with at most {MAX_METADATA_ENTRIES} entries.")
     for name, value in metadata.items():
         if not isinstance(value, str) or len(name) > MAX_KEY_CHARS or len(value) > MAX_VALUE_CHARS:
-            raise OrderRefused(
+            raise RequestRejected(
                 f"user_metadata must map keys of at most {MAX_KEY_CHARS} characters to strings "
                 f"of at most {MAX_VALUE_CHARS} "
                 "characters."

@@ -14,7 +14,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.errors import NotFound, OrderConflict, OrderRefused, ResultLost, StoreUnavailable
+from domain.errors import NotFound, RequestConflict, RequestRejected, ResultLost, StoreUnavailable
 from domain.job.coverage import shows_result
 from domain.job.states import FINAL, JobState
 from gateway.dependencies import Dependencies
@@ -54,7 +54,7 @@ from gateway.v1.documents.submission import FILE
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import open_parts
 from models.admin.runtime_settings import instance_id
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
 from models.jobs.listing import JobFilter, list_jobs
@@ -114,7 +114,7 @@ class ExpandedJob(TypedDict):
 class ParseJobs:
     """``POST``, ``GET /api/v2/parse``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT, "GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT, "GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "createParseJob",
@@ -147,7 +147,7 @@ class ParseJobs:
         Raises:
             Problem: 400, 415.
             NotFound: 404, no such file.
-            OrderRefused: 422.
+            RequestRejected: 422.
         """
         _send_job(resp, await self._creator.from_reference(req, await read_json_body(req, MAX_JSON, USAGE)))
 
@@ -187,7 +187,7 @@ class ParseJobs:
 class ParseUpload:
     """``POST /api/v2/parse/upload``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "createParseJobOfUpload",
@@ -207,18 +207,18 @@ class ParseUpload:
 
         Raises:
             Problem: 400.
-            OrderRefused: 413, 422.
+            RequestRejected: 413, 422.
         """
         async with self._uploads.receive(req) as upload:
             configuration = upload.fields.get("configuration")
             if configuration is None or len(configuration) != 1:
-                raise OrderRefused(
+                raise RequestRejected(
                     "The 'configuration' field is required. Send the parse options in it as a JSON string."
                 )
             try:
                 request = await self._read(req, len(configuration[0]), lambda: parse_json(configuration[0]))
             except ValueError as error:
-                raise OrderRefused(f"Invalid configuration: {error}") from None
+                raise RequestRejected(f"Invalid configuration: {error}") from None
             _send_job(resp, await self._creator.from_upload(req, upload, request))
 
 
@@ -232,7 +232,7 @@ class DeletedJobResponse(TypedDict):
 class ParseJob:
     """``GET``, ``DELETE /api/v2/parse/{job_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "DELETE": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "DELETE": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getParseJob",
@@ -304,7 +304,7 @@ class ParseJob:
 class ParseCancel:
     """``POST /api/v2/parse/{job_id}/cancel``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation("cancelParseJob", {200: json_response(ParseJobResponse, **_STATE_HEADER)}, errors=(400, 404))
     }
@@ -332,7 +332,7 @@ class ParseCancel:
             return cancel_job(
                 job.job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange
             )
-        except OrderConflict as error:
+        except RequestConflict as error:
             raise Problem(400, "job_has_ended", str(error)) from None
 
 

@@ -16,7 +16,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.parser_versions import read_versions
 from models.admin.runtime_settings import effective_mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 REFRESH_WAIT_S: Final = 3.0
 """How long requests wait for a worker before they get the previous copy."""
@@ -39,7 +39,7 @@ class VersionsResponse(TypedDict):
 class ParseVersions:
     """``GET /api/v2/parse/versions``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("listParseVersions", {200: json_response(VersionsResponse)})
     }

@@ -9,12 +9,12 @@ from typing import Annotated, Any, Final, Literal, NotRequired
 from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.wire.sealing import seal
 from gateway.dependencies import Dependencies
 from gateway.v1.documents.submission import HttpUrl
-from llamaparse.egress.address_guard import AddressGuard
 from models.outbox.job_webhooks import EVENTS, Webhook
+from parsegate.egress.address_guard import AddressGuard
 
 MAX_WEBHOOKS: Final = 10
 MAX_HEADERS: Final = 20
@@ -51,34 +51,34 @@ class WebhookParser:
         """Parse `webhook_configurations`.
 
         Raises:
-            OrderRefused: a configuration is malformed, or its address is not allowed.
+            RequestRejected: a configuration is malformed, or its address is not allowed.
             BadSetting: there is no secret key.
         """
         if configurations is None:
             return []
         if not isinstance(configurations, list) or len(configurations) > MAX_WEBHOOKS:
-            raise OrderRefused(f"webhook_configurations must be a list of at most {MAX_WEBHOOKS} items.")
+            raise RequestRejected(f"webhook_configurations must be a list of at most {MAX_WEBHOOKS} items.")
         return [self._parse_webhook(configuration) for configuration in configurations]
 
     def _parse_webhook(self, configuration: object) -> Webhook:
         if not isinstance(configuration, dict):
-            raise OrderRefused("Each item of webhook_configurations must be an object.")
+            raise RequestRejected("Each item of webhook_configurations must be an object.")
         unknown = sorted(set(configuration) - WEBHOOK_FIELDS)
         if unknown:
-            raise OrderRefused(f"Unknown field {unknown[0][:80]!r} in webhook_configurations.")
+            raise RequestRejected(f"Unknown field {unknown[0][:80]!r} in webhook_configurations.")
         url = configuration.get("webhook_url")
         if not isinstance(url, str) or len(url) > MAX_FIELD_CHARS:
-            raise OrderRefused("webhook_url is required.")
+            raise RequestRejected("webhook_url is required.")
         self._guard.check_url(url)
         events, output_format = configuration.get("webhook_events"), configuration.get("webhook_output_format")
         output_format = FORMATS[0] if output_format is None or output_format == "" else output_format
         if events is not None and not (isinstance(events, list) and all(event in EVENTS for event in events)):
-            raise OrderRefused(f"webhook_events must be a list of these events: {', '.join(EVENTS)}.")
+            raise RequestRejected(f"webhook_events must be a list of these events: {', '.join(EVENTS)}.")
         if output_format not in FORMATS:
-            raise OrderRefused(f"webhook_output_format must be one of {', '.join(FORMATS)}.")
+            raise RequestRejected(f"webhook_output_format must be one of {', '.join(FORMATS)}.")
         secret = configuration.get("webhook_signing_secret")
         if secret is not None and not (isinstance(secret, str) and len(secret) <= MAX_FIELD_CHARS):
-            raise OrderRefused("webhook_signing_secret must be a string.")
+            raise RequestRejected("webhook_signing_secret must be a string.")
         sealed = seal(
             self._keys, {"secret": secret or None, "headers": _parse_headers(configuration.get("webhook_headers"))}
         )
@@ -89,14 +89,14 @@ def _parse_headers(headers: object) -> Mapping[str, str]:
     if headers is None:
         return {}
     if not isinstance(headers, dict) or len(headers) > MAX_HEADERS:
-        raise OrderRefused(f"webhook_headers must be an object with at most {MAX_HEADERS} entries.")
+        raise RequestRejected(f"webhook_headers must be an object with at most {MAX_HEADERS} entries.")
     return {name.lower(): _header_value(name, value) for name, value in headers.items()}
 
 
 def _header_value(name: str, value: Any) -> str:
     text = value if isinstance(value, str) else str(value)
     if not _NAME.fullmatch(name) or name.lower() in RESERVED_HEADERS:
-        raise OrderRefused(f"Header name {name[:80]!r} in webhook_headers is invalid or reserved.")
+        raise RequestRejected(f"Header name {name[:80]!r} in webhook_headers is invalid or reserved.")
     if len(text) > MAX_FIELD_CHARS or not _VALUE.fullmatch(text):
-        raise OrderRefused(f"Header {name[:80]!r} in webhook_headers has an invalid value.")
+        raise RequestRejected(f"Header {name[:80]!r} in webhook_headers has an invalid value.")
     return text

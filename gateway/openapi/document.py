@@ -19,7 +19,7 @@ from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails,
 from gateway.http.urls import path_prefix
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.openapi.schemas import REQUEST_MODE, RESPONSE_MODE, Schemas
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 Json = dict[str, Any]
 
@@ -59,10 +59,10 @@ class RouteOperation:
         return _TEMPLATE_FIELD.sub(r"{\1}", self.template)
 
     @property
-    def scope(self) -> Scope | None:
+    def scope(self) -> TokenScope | None:
         """The required token scope; None for a public operation."""
         scopes = self.resource.scopes
-        return None if scopes is None else scopes.get(self.method.upper(), Scope.ADMIN)
+        return None if scopes is None else scopes.get(self.method.upper(), TokenScope.ADMIN)
 
     @property
     def error_statuses(self) -> set[int]:

@@ -15,13 +15,13 @@ from gateway.dashboard.session import HOME
 from gateway.http.threads import run_in
 from gateway.openapi.reference import reference_context
 from gateway.openapi.resource import OpenApi
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 
 class Root:
     """Redirects to the dashboard."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations = NO_OPERATIONS
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -31,7 +31,7 @@ class Root:
 class ApiReference:
     """The OpenAPI document as a page, built once."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations = NO_OPERATIONS
 
     def __init__(self, pool: ThreadPoolExecutor, source: OpenApi) -> None:

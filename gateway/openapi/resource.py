@@ -15,13 +15,13 @@ from gateway.http.auth import Resource
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from gateway.openapi.document import document
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 
 class OpenApi:
     """Serves the OpenAPI document. The route table may still grow until the first request."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {"GET": Operation("getOpenApi", {200: json_response(dict[str, Any])})}
 
     def __init__(self, pool: ThreadPoolExecutor, table: Mapping[str, Resource]) -> None:

@@ -22,7 +22,7 @@ from gateway.publishing.amqp_frames import FrameConnection, publish_frames
 CLOSE_TIMEOUT_S: Final = 5.0
 
 
-class Outcome(Enum):
+class PublishResult(Enum):
     """The outcome of publishing one message."""
 
     CONFIRMED = "the broker confirmed it"
@@ -62,7 +62,7 @@ class AmqpSession:
         self._channel: Any = None
         self._last_tag = 0
         self._unsent: list[Message] = []
-        self._outstanding: dict[int, tuple[str, Callable[[Outcome], None]]] = {}
+        self._outstanding: dict[int, tuple[str, Callable[[PublishResult], None]]] = {}
         self._returned: set[str] = set()
 
     @classmethod
@@ -92,7 +92,7 @@ class AmqpSession:
         self._end(StoreUnavailable("the gateway closed the RabbitMQ connection"))
         await asyncio.wait({self._disconnected}, timeout=CLOSE_TIMEOUT_S)
 
-    def publish(self, message: Message, settle: Callable[[Outcome], None]) -> None:
+    def publish(self, message: Message, settle: Callable[[PublishResult], None]) -> None:
         """Publish a persistent message in the next loop iteration. `settle` is called once with the outcome.
 
         Raises:
@@ -191,10 +191,10 @@ class AmqpSession:
             message_id, settle = self._outstanding.pop(tag, (None, None))
             if settle is None:
                 continue
-            outcome = Outcome.REJECTED if isinstance(method, spec.Basic.Nack) else Outcome.CONFIRMED
+            outcome = PublishResult.REJECTED if isinstance(method, spec.Basic.Nack) else PublishResult.CONFIRMED
             if message_id in self._returned:
                 self._returned.remove(message_id)
-                outcome = Outcome.RETURNED
+                outcome = PublishResult.RETURNED
             settle(outcome)
 
     def _on_return(self, _channel: Any, _method: Any, properties: Any, _body: bytes) -> None:
@@ -212,7 +212,7 @@ class AmqpSession:
         lost = [settle for _, settle in self._outstanding.values()]
         self._outstanding.clear()
         for settle in lost:
-            settle(Outcome.LOST)
+            settle(PublishResult.LOST)
         if self._connection is not None and not (self._connection.is_closed or self._connection.is_closing):
             self._connection.close()
 

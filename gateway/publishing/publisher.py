@@ -20,7 +20,7 @@ from domain.errors import StoreUnavailable
 from domain.job.events import Hinted
 from domain.wire.messages import Message
 from gateway.http.threads import run_in
-from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters, resolve
+from gateway.publishing.amqp_session import AmqpSession, PublishResult, amqp_parameters, resolve
 from models.db.database import transaction
 from models.jobs.schedule import wake
 from models.jobs.snapshot import find_snapshot
@@ -162,18 +162,18 @@ class AmqpPublisher:
 
     async def send(self, message: Message, timeout_s: float | None = None) -> None:
         timeout_s = timeout_s or self._confirm_timeout_s
-        ends_at, outcome = asyncio.get_running_loop().time() + timeout_s, Outcome.LOST
+        ends_at, outcome = asyncio.get_running_loop().time() + timeout_s, PublishResult.LOST
         for pause_s in (*RETRY_DELAYS_S, None):
             outcome = await self._publish_once(message, ends_at)
-            if outcome is Outcome.CONFIRMED:
+            if outcome is PublishResult.CONFIRMED:
                 self._rejections.pop(message.queue_name, None)
                 return
-            if outcome in {Outcome.LOST, Outcome.TIMED_OUT} or pause_s is None:
+            if outcome in {PublishResult.LOST, PublishResult.TIMED_OUT} or pause_s is None:
                 break
             await asyncio.sleep(pause_s)
-        if outcome is Outcome.REJECTED:
+        if outcome is PublishResult.REJECTED:
             self._record_rejection(message.queue_name)
-        if outcome is Outcome.TIMED_OUT:
+        if outcome is PublishResult.TIMED_OUT:
             raise StoreUnavailable(f"RabbitMQ did not confirm a message within {timeout_s:g} s")
         raise StoreUnavailable(f"cannot publish to {message.queue_name}: {outcome.value}")
 
@@ -187,16 +187,16 @@ class AmqpPublisher:
             self._rejections.clear()
             self._is_stale.set()
 
-    async def _publish_once(self, message: Message, ends_at: float) -> Outcome:
+    async def _publish_once(self, message: Message, ends_at: float) -> PublishResult:
         """Publish, and wait for the outcome until the loop time `ends_at`."""
         if not self._capacity.locked():
             await self._capacity.acquire()
         elif not await self._wait_for_capacity(ends_at):
-            return Outcome.TIMED_OUT
+            return PublishResult.TIMED_OUT
         loop = asyncio.get_running_loop()
         future = loop.create_future()
 
-        def settle(outcome: Outcome) -> None:
+        def settle(outcome: PublishResult) -> None:
             # Only the broker's reply frees capacity: an unconfirmed message uses memory even after a timeout.
             self._capacity.release()
             resolve(future, outcome)
@@ -209,18 +209,18 @@ class AmqpPublisher:
             raise
         seen = session.declared
         # A plain timer costs a fraction of `asyncio.timeout`, and every webhook needs one.
-        timer = loop.call_at(ends_at, resolve, future, Outcome.TIMED_OUT)
+        timer = loop.call_at(ends_at, resolve, future, PublishResult.TIMED_OUT)
         try:
-            outcome: Outcome = await future
+            outcome: PublishResult = await future
         finally:
             timer.cancel()
-        if outcome is Outcome.RETURNED:
+        if outcome is PublishResult.RETURNED:
             log.warning("queue missing, redeclaring the topology", queue=message.queue_name)
             try:
                 async with asyncio.timeout_at(ends_at):
                     await session.declare(seen)
             except TimeoutError:
-                return Outcome.TIMED_OUT
+                return PublishResult.TIMED_OUT
         return outcome
 
     async def _wait_for_capacity(self, ends_at: float) -> bool:

@@ -21,7 +21,7 @@ from gateway.http.problems import Problem
 from gateway.openapi.description import JSON, NO_CONTENT, Operation, Parameter
 from gateway.webhooks.events import event_message, log_unknown_names, parse_event
 from gateway.webhooks.rejections import RejectionLog
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 MAX_EVENT_BYTES: Final = 1024 * 1024
 JOB_ID: Final = Parameter(
@@ -42,7 +42,7 @@ Event = dict[str, Any] | Annotated[str, Field(json_schema_extra=_EMBEDDED_JSON)]
 class LlamaParseWebhook:
     """Receives the provider's webhooks. `quota` bounds the memory used by unverified bodies."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "takeEvent", {204: NO_CONTENT}, errors=(401, 404), parameters=[JOB_ID, _SIGNATURE], body={JSON: Event}

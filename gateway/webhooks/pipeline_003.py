@@ -34,7 +34,7 @@ from gateway.openapi.description import JSON, Operation, Parameter, json_respons
 from gateway.publishing.publisher import send_deadline
 from gateway.webhooks.llamaparse import JOB_ID, Event
 from gateway.webhooks.rejections import RejectionLog
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.correlation import labels_of_job
 from models.jobs.records import find_job
 from models.storage.store import Store
@@ -67,7 +67,7 @@ class Webhook003Response(TypedDict):
 class Webhook003:
     """Receives "003" webhooks, with or without a job id in the route."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "takeEvent003",

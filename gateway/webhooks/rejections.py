@@ -25,7 +25,7 @@ from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.rejected_webhooks import MAX_KEPT, Rejection, count_rejections, latest_rejections, record_rejections
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.service_tables import RejectedWebhook
 
 FLUSH_S: Final = 1.0
@@ -121,7 +121,7 @@ class RejectionListResponse(TypedDict):
 class RejectedWebhooks:
     """``GET /v1/webhooks/rejected``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listRejectedWebhooks",
@@ -159,7 +159,7 @@ def _view(row: RejectedWebhook) -> RejectionResponse:
         "reason": row.reason,
         "job_id": row.job_id,
         "headers": row.headers,
-        "said": row.said,
+        "said": row.payload,
         "body_sha256": row.body_sha256,
         "body_bytes": row.body_bytes,
     }

@@ -10,13 +10,13 @@ from zoneinfo import ZoneInfo
 
 from peewee import fn
 
-from domain.money.budgets import BudgetKey, Period, Scope
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.ratelimit.breaker import BreakerState
 from models.admin.rejected_webhooks import count_rejections
 from models.db.database import reading
 from models.money.budgets import Balance, find_balances
 from models.ratelimit.breakers import list_breakers
-from models.service_tables import Slot
+from models.service_tables import Permit
 from models.tables import Attempt, Delivery, Drift, Job
 
 CALLS_WINDOW: Final = timedelta(minutes=5)
@@ -53,7 +53,7 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
                 .where(Drift.explained_at.is_null())
                 .group_by(Drift.kind)
             ),
-            list(find_balances([BudgetKey(Scope.GLOBAL, period) for period in Period], now, zone)),
+            list(find_balances([BudgetKey(BudgetScope.GLOBAL, period) for period in Period], now, zone)),
             {view.route.value: view.state for view in list_breakers(now)},
             overdue_s(now),
             _calls(now),
@@ -70,10 +70,12 @@ def overdue_s(now: datetime) -> float:
 
 
 def _calls(now: datetime) -> dict[tuple[str, str], int]:
-    ended: Any = Slot.select(Slot.route, Slot.outcome, fn.COUNT(Slot.slot_id)).where(Slot.done_at > now - CALLS_WINDOW)
+    ended: Any = Permit.select(Permit.route, Permit.outcome, fn.COUNT(Permit.permit_id)).where(
+        Permit.done_at > now - CALLS_WINDOW
+    )
     return {
         (str(route), str(outcome)): int(count)
-        for route, outcome, count in ended.group_by(Slot.route, Slot.outcome).tuples()
+        for route, outcome, count in ended.group_by(Permit.route, Permit.outcome).tuples()
     }
 
 

@@ -59,7 +59,7 @@ def record_rejections(rejections: Sequence[Rejection], count_only: Mapping[str, 
                 "reason": rejected.reason,
                 "job_id": rejected.job_id,
                 "headers": [list(pair) for pair in rejected.headers],
-                "said": dict(rejected.payload),
+                "payload": dict(rejected.payload),
                 "body_sha256": rejected.body_sha256,
                 "body_bytes": rejected.body_bytes,
             }

@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 from peewee import IntegrityError
 
 from domain.clock import format_utc
-from domain.errors import NotFound, OrderRefused
+from domain.errors import NotFound, RequestRejected
 from domain.ids import CallerId, external_id, internal_id
 from domain.job.submission import DEFAULT_TENANT
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
@@ -25,7 +25,7 @@ PREFIX: Final = "pg_"
 LAST_USED_PRECISION: Final = timedelta(minutes=1)
 
 
-class Scope(StrEnum):
+class TokenScope(StrEnum):
     """What a token allows; `admin` allows everything, `submit` also reads."""
 
     SUBMIT = "submit"
@@ -34,9 +34,9 @@ class Scope(StrEnum):
 
 
 IMPLIED_SCOPES: Final = {
-    Scope.ADMIN: frozenset(Scope),
-    Scope.SUBMIT: frozenset({Scope.SUBMIT, Scope.READ}),
-    Scope.READ: frozenset({Scope.READ}),
+    TokenScope.ADMIN: frozenset(TokenScope),
+    TokenScope.SUBMIT: frozenset({TokenScope.SUBMIT, TokenScope.READ}),
+    TokenScope.READ: frozenset({TokenScope.READ}),
 }
 
 
@@ -46,7 +46,7 @@ class Bearer:
 
     token_id: UUID
     name: str
-    scope: Scope
+    scope: TokenScope
     tenant: str
     user_id: UUID | None = None
     external_user_id: str | None = None
@@ -59,15 +59,15 @@ class Bearer:
     @property
     def visible_tenant(self) -> str | None:
         """The only tenant that the caller can see, or None for all."""
-        return None if self.has_scope(Scope.ADMIN) else self.tenant
+        return None if self.has_scope(TokenScope.ADMIN) else self.tenant
 
-    def has_scope(self, scope: Scope) -> bool:
+    def has_scope(self, scope: TokenScope) -> bool:
         return scope in IMPLIED_SCOPES[self.scope]
 
 
 def create_token(
     name: str,
-    scope: Scope,
+    scope: TokenScope,
     *,
     now: datetime,
     tenant: str = DEFAULT_TENANT,
@@ -77,11 +77,11 @@ def create_token(
 ) -> str:
     """Create a token and return it. It cannot be retrieved later.
 
-    Raises OrderRefused if the name is taken or contains a slash, or if `expires_at` is in the past.
+    Raises RequestRejected if the name is taken or contains a slash, or if `expires_at` is in the past.
     """
     if "/" in name:
         # "token:team/day" would be ambiguous: it also names the daily budget of the token "team".
-        raise OrderRefused(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
+        raise RequestRejected(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
     _check_expiry(expires_at, now)
     token = PREFIX + secrets.token_urlsafe(32)
     try:
@@ -106,7 +106,7 @@ def create_token(
             }
             record_change(ChangeKind.TOKEN_CREATED, name, who=who, now=now, after=details)
     except IntegrityError:
-        raise OrderRefused(
+        raise RequestRejected(
             f"The token name {name!r} is taken. Choose another; names of revoked tokens cannot be reused."
         ) from None
     return token
@@ -130,7 +130,7 @@ def _find(condition: Any, now: datetime) -> Bearer | None:
     if row.last_used_at is None or now - row.last_used_at >= LAST_USED_PRECISION:
         with transaction():
             Token.update(last_used_at=now).where(Token.token_id == row.token_id).execute()
-    return Bearer(row.token_id, row.name, Scope(row.scope), row.tenant, row.user_id, row.external_user_id)
+    return Bearer(row.token_id, row.name, TokenScope(row.scope), row.tenant, row.user_id, row.external_user_id)
 
 
 def list_tokens() -> Sequence[Token]:
@@ -148,21 +148,22 @@ def get_token(token_id: UUID) -> Token:
     return row
 
 
-def update_token(token_id: UUID, scope: Scope, expires_at: datetime | None, *, now: datetime, who: str) -> None:
+def update_token(token_id: UUID, scope: TokenScope, expires_at: datetime | None, *, now: datetime, who: str) -> None:
     """Narrow an active token's scope or change its expiry. Its holder never gains permissions this way.
 
     Raises:
         NotFound: there is no such token.
-        OrderRefused: the token is revoked or expired, `scope` allows more than it has, or `expires_at` is in the past.
+        RequestRejected: the token is revoked or expired, `scope` allows more than it has, or `expires_at` is in the
+        past.
     """
     _check_expiry(expires_at, now)
     is_active = Token.revoked_at.is_null() & (Token.expires_at.is_null() | (Token.expires_at > now))
-    is_narrowed = Token.scope.in_([wider for wider in Scope if scope in IMPLIED_SCOPES[wider]])
+    is_narrowed = Token.scope.in_([wider for wider in TokenScope if scope in IMPLIED_SCOPES[wider]])
     with transaction():
         row = get_token(token_id)
         update = Token.update(scope=scope, expires_at=expires_at)
         if not update.where(Token.token_id == token_id, is_active, is_narrowed).execute():
-            raise OrderRefused(
+            raise RequestRejected(
                 "A token cannot be given a wider scope, or be changed once it is revoked or expired. Create a new one."
             )
         before, after = _terms(row.scope, row.expires_at), _terms(scope, expires_at)
@@ -176,7 +177,7 @@ def _terms(scope: str, expires_at: datetime | None) -> dict[str, str | None]:
 
 def _check_expiry(expires_at: datetime | None, now: datetime) -> None:
     if expires_at is not None and expires_at <= now:
-        raise OrderRefused(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
+        raise RequestRejected(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
 
 
 def revoke_token(name: str, now: datetime, *, who: str = OPERATOR) -> None:

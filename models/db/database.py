@@ -76,8 +76,8 @@ class UtcField(_Utc, _Moment):
 class OptionalUtcField(_Utc, _MaybeMoment):
     """A nullable UTC timestamp."""
 
-    def __init__(self) -> None:
-        super().__init__(null=True)
+    def __init__(self, *, column_name: str | None = None) -> None:
+        super().__init__(null=True, column_name=column_name)
 
 
 def open_database(url: str) -> Database:

@@ -91,7 +91,7 @@ class Bookkeeping(TypedDict, total=False):
 
     due_at: datetime
     tries: int
-    asked_in_vain: int
+    fetch_failures: int
     download_failures: int
     unreachable_since: datetime | None
     started_at: datetime

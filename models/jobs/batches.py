@@ -11,7 +11,7 @@ from uuid import UUID
 from peewee import IntegerField, fn
 
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits
@@ -32,14 +32,14 @@ class BatchSubmission:
 
     Args:
         submissions: each with a `document_id` that was not submitted before.
-        order_sha256: a hash of the whole request. Repeating the request returns the same batch.
+        request_sha256: a hash of the whole request. Repeating the request returns the same batch.
         callback_url: receives the completion event.
     """
 
     batch_id: UUID
     tenant: str
     submissions: Sequence[Submission]
-    order_sha256: str
+    request_sha256: str
     correlation_id: UUID
     callback_url: str | None = None
 
@@ -50,7 +50,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
     The jobs are due at once, and the scheduler enqueues them. `who` is the name of the submitting token.
 
     Raises:
-        OrderConflict: the batch id or a document id is already in use. Nothing is created.
+        RequestConflict: the batch id or a document id is already in use. Nothing is created.
         StorageQuotaExceeded: the batch is new, and the tenant of one of its documents has no room left.
     """
     with transaction():
@@ -58,7 +58,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
             Batch.insert(
                 batch_id=submission.batch_id,
                 tenant=submission.tenant,
-                order_sha256=submission.order_sha256,
+                request_sha256=submission.request_sha256,
                 ordered_by=who,
                 callback_url=submission.callback_url,
                 correlation_id=submission.correlation_id,
@@ -71,8 +71,8 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
         )
         batch: Batch = Batch.get_by_id(submission.batch_id)
         if not created:
-            if (batch.order_sha256, batch.tenant) != (submission.order_sha256, submission.tenant):
-                raise OrderConflict(
+            if (batch.request_sha256, batch.tenant) != (submission.request_sha256, submission.tenant):
+                raise RequestConflict(
                     f"Batch {submission.batch_id} already exists with different content. Use another batch_id."
                 )
             return batch
@@ -83,7 +83,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
             if not accept_submission(
                 document, who=who, now=now, due_at=now, batch_id=submission.batch_id, token=who
             ).created:
-                raise OrderConflict(
+                raise RequestConflict(
                     f"Document {document.document_id} was already submitted, and a batch accepts only new documents. "
                     "Remove it or use another document_id."
                 )
@@ -191,7 +191,7 @@ def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exch
     for job_id in open_jobs:
         try:
             cancel_job(job_id, who=who, now=now, instance=instance, exchange=exchange)
-        except OrderConflict:
+        except RequestConflict:
             continue
 
 

@@ -51,7 +51,7 @@ def replace_submission(document: Document, columns: Mapping[str, Any], *, job_id
     ReplacedSubmission.create(
         replaced_by=job_id,
         document=document.document_id,
-        order_sha256=document.order_sha256,
+        request_sha256=document.request_sha256,
         raw_path=document.raw_path,
         raw_sha256=document.raw_sha256,
     )
@@ -75,7 +75,7 @@ def clear_pending_bytes(document: Document) -> None:
 
 def find_replaced_job(document_id: UUID, submission: Submission, content_sha256: str | None) -> Job | None:
     """The last job of the replaced submission that this one repeats, if any."""
-    same = [row.replaced_by for row in _replaced(document_id) if submission.repeats(row.order_sha256, content_sha256)]
+    same = [row.replaced_by for row in _replaced(document_id) if submission.repeats(row.request_sha256, content_sha256)]
     if not same:
         return None
     query = Job.select().where(Job.document == document_id, Job.replaced_by.in_(same)).order_by(Job.created_at.desc())
@@ -98,7 +98,7 @@ def is_same_request(first: Job, second: Job) -> bool:
     """Whether two jobs of a document were submitted with the same request."""
     if first.replaced_by == second.replaced_by:
         return True
-    return bool(_submission_of(first).order_sha256 == _submission_of(second).order_sha256)
+    return bool(_submission_of(first).request_sha256 == _submission_of(second).request_sha256)
 
 
 def _submission_of(job: Job) -> Document | ReplacedSubmission:
@@ -135,7 +135,7 @@ def superseded_files(document: Document) -> set[str]:
     if not replaced:
         return set()
     paths = {row.raw_path for row in replaced}
-    paths |= {pending_path(document.user_id, document.document_id, row.order_sha256) for row in replaced}
+    paths |= {pending_path(document.user_id, document.document_id, row.request_sha256) for row in replaced}
     if document.raw_sha256 is None and document.deleted_at is None:
         paths.discard(document.pending_path)
     else:

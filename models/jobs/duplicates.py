@@ -105,7 +105,7 @@ def _lock_leader(job_id: Any) -> Any:
 
 
 def _abandoned(work_key: Any, document_id: Any, since: Any) -> Any:
-    named_by_webhook = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.told_of.is_null(False)
+    named_by_webhook = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.hinted_job_id.is_null(False)
     query = Attempt.select().join(Job).order_by(Attempt.created_at)
     return query.where(
         Job.work_key == work_key,

@@ -10,14 +10,14 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
 
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from domain.job.states import JobState
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
 from models.jobs.corrections import is_same_request
 from models.jobs.records import Accepted, first_job_id
 from models.service_tables import IdempotencyKey
-from models.tables import Batch, Document, Job, MadeCall
+from models.tables import Batch, CompatibleApiCall, Document, Job
 
 RETENTION: Final = timedelta(hours=24)
 """How long keys and calls are kept. An upload may take hours. A document id derived from a key never expires."""
@@ -57,7 +57,7 @@ def bind_key(key_id: UUID, stands_for: str, now: datetime) -> bool:
     Returns True if the key was not bound yet.
 
     Raises:
-        OrderConflict: the key is bound to something else.
+        RequestConflict: the key is bound to something else.
     """
     # A concurrent request with the same key blocks here.
     insert = IdempotencyKey.insert(key_id=key_id, stands_for=stands_for, made_at=now).on_conflict_ignore()
@@ -68,7 +68,7 @@ def bind_key(key_id: UUID, stands_for: str, now: datetime) -> bool:
         return True
     first = IdempotencyKey.get_by_id(key_id).stands_for
     if first != stands_for:
-        raise OrderConflict(f"This idempotency key was already used for another {first.partition(' ')[0]}.")
+        raise RequestConflict(f"This idempotency key was already used for another {first.partition(' ')[0]}.")
     return False
 
 
@@ -78,7 +78,7 @@ def response_for_key(key_id: UUID | None, accepted: Accepted, *, is_new_key: boo
     Call it in the transaction of `bind_key`.
 
     Raises:
-        OrderConflict: the key was first used for another of the document's submissions.
+        RequestConflict: the key was first used for another of the document's submissions.
     """
     job = accepted.job
     if key_id is None or (accepted.created and job.redoes is None):
@@ -94,7 +94,7 @@ def response_for_key(key_id: UUID | None, accepted: Accepted, *, is_new_key: boo
     else:
         job_id, state = UUID(key.response["job_id"]), JobState(key.response["state"])
     if job_id != job.job_id and not is_same_request(Job.get_by_id(job_id), job):
-        raise OrderConflict("This idempotency key was already used for another submission of the document.")
+        raise RequestConflict("This idempotency key was already used for another submission of the document.")
     return job_id, state
 
 
@@ -131,9 +131,9 @@ def create_once(
         stale: a job that must no longer be returned.
     """
     with transaction():
-        query, known = MadeCall.select().where(MadeCall.call_sha256 == call_sha256), None
+        query, known = CompatibleApiCall.select().where(CompatibleApiCall.call_sha256 == call_sha256), None
         while known is None:  # the row may expire concurrently
-            MadeCall.insert(
+            CompatibleApiCall.insert(
                 call_sha256=call_sha256, job_id=None, was_repeat=False, made_at=_NEVER
             ).on_conflict_ignore().execute()
             # A concurrent identical call blocks here.
@@ -142,17 +142,21 @@ def create_once(
         if known.job_id not in (None, stale) and (overtaken or (is_repeat and known.made_at > now - RETENTION)):
             return known.job_id, False
         job_id = create()
-        MadeCall.update(job_id=job_id, was_repeat=is_repeat, made_at=now).where(
-            MadeCall.call_sha256 == call_sha256
+        CompatibleApiCall.update(job_id=job_id, was_repeat=is_repeat, made_at=now).where(
+            CompatibleApiCall.call_sha256 == call_sha256
         ).execute()
         return job_id, True
 
 
 def find_call_job(call_sha256: str, now: datetime) -> UUID | None:
     """Return the job that a retry of this call would get."""
-    this_call = (MadeCall.call_sha256 == call_sha256) & MadeCall.job_id.is_null(False)
+    this_call = (CompatibleApiCall.call_sha256 == call_sha256) & CompatibleApiCall.job_id.is_null(False)
     with reading():
-        found = MadeCall.select(MadeCall.job_id).where(this_call, MadeCall.made_at > now - RETENTION).first()
+        found = (
+            CompatibleApiCall.select(CompatibleApiCall.job_id)
+            .where(this_call, CompatibleApiCall.made_at > now - RETENTION)
+            .first()
+        )
     return None if found is None else found.job_id
 
 
@@ -167,8 +171,8 @@ def delete_expired_keys(now: datetime) -> int:
         return sum(table.delete().where(table.made_at < before).execute() for table in tables)
 
 
-def _any_expired(table: type[IdempotencyKey | MadeCall]) -> Prepared[Any]:
+def _any_expired(table: type[IdempotencyKey | CompatibleApiCall]) -> Prepared[Any]:
     return Prepared(lambda before: table.select(table.made_at).where(table.made_at < before).limit(1), table.made_at)
 
 
-_EXPIRED: Final = {table: _any_expired(table) for table in (IdempotencyKey, MadeCall)}
+_EXPIRED: Final = {table: _any_expired(table) for table in (IdempotencyKey, CompatibleApiCall)}

@@ -18,10 +18,10 @@ from peewee import SQL, Select, Value, fn
 
 from domain.job.states import WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
-from domain.money.budgets import BudgetKey, Period, Scope
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import advisory_lock, database, is_postgres, reading, transaction, writing
-from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantTurn
+from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantQueuePosition
 
 _LOCK: Final = 0x61646D69
 """The key of PostgreSQL's advisory lock for admission (an arbitrary constant)."""
@@ -41,9 +41,9 @@ class Blocked:
     @property
     def all_billable(self) -> bool:
         """True if no billable job can be admitted."""
-        return self.paying or any(key.scope is Scope.GLOBAL for key, free in self.room.items() if not free)
+        return self.paying or any(key.scope is BudgetScope.GLOBAL for key, free in self.room.items() if not free)
 
-    def exhausted_subjects(self, scope: Scope, tenant: str = "") -> list[str]:
+    def exhausted_subjects(self, scope: BudgetScope, tenant: str = "") -> list[str]:
         """The tenants, users or tokens whose budgets have run out. `tenant` is as in `BudgetKey`."""
         exhausted = (key for key, free in self.room.items() if not free)
         return [key.internal_subject for key in exhausted if (key.scope, key.tenant) == (scope, tenant)]
@@ -87,28 +87,34 @@ def level_turns(priority: int) -> None:
 
 def _take_turn(priority: Any, tenant: Any, least: Any) -> Any:
     greater = fn.GREATEST if is_postgres() else fn.MAX
-    query = TenantTurn.insert(priority=priority, tenant=tenant, turn=least).on_conflict(
-        conflict_target=[TenantTurn.priority, TenantTurn.tenant],
-        update={TenantTurn.turn: greater(TenantTurn.turn + 1, least)},
+    query = TenantQueuePosition.insert(priority=priority, tenant=tenant, turn=least).on_conflict(
+        conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant],
+        update={TenantQueuePosition.turn: greater(TenantQueuePosition.turn + 1, least)},
     )
-    return query.returning(TenantTurn.turn).tuples()
+    return query.returning(TenantQueuePosition.turn).tuples()
 
 
-_PLACE: Final = (TenantTurn.priority, TenantTurn.tenant)
-_NEXT_TURN: Final[Prepared[tuple[int]]] = Prepared(_take_turn, *_PLACE, TenantTurn.turn)
-_TURN: Final[Prepared[TenantTurn]] = Prepared(
-    lambda priority, tenant: TenantTurn.select().where(TenantTurn.priority == priority, TenantTurn.tenant == tenant),
+_PLACE: Final = (TenantQueuePosition.priority, TenantQueuePosition.tenant)
+_NEXT_TURN: Final[Prepared[tuple[int]]] = Prepared(_take_turn, *_PLACE, TenantQueuePosition.turn)
+_TURN: Final[Prepared[TenantQueuePosition]] = Prepared(
+    lambda priority, tenant: TenantQueuePosition.select().where(
+        TenantQueuePosition.priority == priority, TenantQueuePosition.tenant == tenant
+    ),
     *_PLACE,
 )
 _LAST_TURN: Final[Prepared[tuple[int | None]]] = Prepared(
-    lambda priority: TenantTurn.select(fn.MAX(TenantTurn.turn)).where(TenantTurn.priority == priority).tuples(),
-    TenantTurn.priority,
+    lambda priority: (
+        TenantQueuePosition.select(fn.MAX(TenantQueuePosition.turn))
+        .where(TenantQueuePosition.priority == priority)
+        .tuples()
+    ),
+    TenantQueuePosition.priority,
 )
 _REACHED: Final[Prepared[Any]] = Prepared(
-    lambda priority, tenant, turn: TenantTurn.insert(priority=priority, tenant=tenant, turn=turn).on_conflict(
-        conflict_target=[TenantTurn.priority, TenantTurn.tenant], preserve=[TenantTurn.turn]
+    lambda priority, tenant, turn: TenantQueuePosition.insert(priority=priority, tenant=tenant, turn=turn).on_conflict(
+        conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant], preserve=[TenantQueuePosition.turn]
     ),
-    *(*_PLACE, TenantTurn.turn),
+    *(*_PLACE, TenantQueuePosition.turn),
 )
 
 
@@ -137,15 +143,15 @@ def queue_heads(blocked: Blocked, *, free: bool = False) -> Sequence[Job]:
     pays_nothing = Job.mode.is_null() if free else Value(False)
     if blocked.all_billable:
         query = query.where(pays_nothing)
-    if tenants := blocked.exhausted_subjects(Scope.TENANT):
+    if tenants := blocked.exhausted_subjects(BudgetScope.TENANT):
         query = query.where(pays_nothing | Job.tenant.not_in(tenants))
-    if users := blocked.exhausted_subjects(Scope.USER):
+    if users := blocked.exhausted_subjects(BudgetScope.USER):
         query = query.where(pays_nothing | Document.user_id.not_in(users))
-    if tokens := blocked.exhausted_subjects(Scope.TOKEN):
+    if tokens := blocked.exhausted_subjects(BudgetScope.TOKEN):
         query = query.where(pays_nothing | Job.token.is_null() | Job.token.not_in(tokens))
     partly = [pays_nothing | _is_outside(key) | (Job.estimate <= left) for key, left in blocked.room.items() if left]
     for tenant in {key.tenant for key, left in blocked.room.items() if key.tenant and not left}:
-        users = blocked.exhausted_subjects(Scope.USER, tenant)
+        users = blocked.exhausted_subjects(BudgetScope.USER, tenant)
         partly.append(pays_nothing | (Job.tenant != tenant) | Document.user_id.not_in(users))
     if partly:
         query = query.where(_all_of(partly))
@@ -209,7 +215,7 @@ def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
 
     This only speeds up admission: `waits_for` groups jobs and does not block them. Call it outside a transaction.
     """
-    query: Any = Job.select(Job.job_id).join(Document) if key.scope is Scope.USER else Job.select(Job.job_id)
+    query: Any = Job.select(Job.job_id).join(Document) if key.scope is BudgetScope.USER else Job.select(Job.job_id)
     elsewhere = Job.waits_for.is_null() | (Job.waits_for != str(key))
     query = query.where(Job.turn.is_null(False), elsewhere, ~_is_outside(key), Job.estimate > free)
     query = query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id).limit(BATCH_SIZE)
@@ -230,15 +236,15 @@ BATCH_SIZE: Final = 1000
 def _is_outside(key: BudgetKey) -> Any:
     """True for jobs that a budget does not limit."""
     match key.scope:
-        case Scope.GLOBAL:
+        case BudgetScope.GLOBAL:
             return Value(False)
-        case Scope.TENANT:
+        case BudgetScope.TENANT:
             return Job.tenant != key.subject
-        case Scope.USER if key.tenant:
+        case BudgetScope.USER if key.tenant:
             return (Document.user_id != key.internal_subject) | (Job.tenant != key.tenant)
-        case Scope.USER:
+        case BudgetScope.USER:
             return Document.user_id != key.internal_subject
-        case Scope.TOKEN:
+        case BudgetScope.TOKEN:
             return Job.token.is_null() | (Job.token != key.subject)
 
 

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from domain.job.states import JobState
-from domain.ratelimit.policy import Limits, Route
+from domain.ratelimit.policy import EndpointGroup, Limits
 from models.db.database import reading
 from models.jobs.queue import queue_position
 from models.ratelimit.overrides import effective_limits
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Job
 
 
@@ -32,13 +32,17 @@ def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
     if job.state not in {JobState.RECEIVED, JobState.DEFERRED, JobState.RESERVED}:
         return QueueEstimate()
     with reading():
-        permits = Slot.select(Slot.at).where(Slot.job_id == job.job_id, Slot.used_at.is_null()).order_by(Slot.at)
+        permits = (
+            Permit.select(Permit.at).where(Permit.job_id == job.job_id, Permit.used_at.is_null()).order_by(Permit.at)
+        )
         for permit in permits.limit(1):
             return QueueEstimate(0, max(permit.at, now))
         if job.turn is None:
             return QueueEstimate()
         jobs_ahead = queue_position(job)
-        windows = effective_limits(limits, {row.name: row for row in Pace.select()}).routes[Route.CREATE]
+        windows = effective_limits(limits, {row.name: row for row in RateLimitState.select()}).routes[
+            EndpointGroup.CREATE
+        ]
     seconds = max((rate.seconds / rate.count for rate in windows), default=0.0)
     starts_at = now + timedelta(seconds=jobs_ahead * seconds)
     if job.state == JobState.DEFERRED and job.due_at is not None:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
-from domain.errors import NotFound, OrderConflict
+from domain.errors import NotFound, RequestConflict
 from domain.ids import external_id
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
@@ -64,7 +64,7 @@ def accept_submission(
     under that id, and its own stays free.
 
     Raises:
-        OrderConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
+        RequestConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
         StorageQuotaExceeded: `quotas` leaves no room for the file.
     """
     document_id = placeholder_id or submission.document_uuid
@@ -112,7 +112,7 @@ def accept_changed_source(submission: Submission, ended: Job, *, who: str, now: 
     Returns the document's latest job, which is not a new one if another request was first.
 
     Raises:
-        OrderConflict: the document was deleted.
+        RequestConflict: the document was deleted.
     """
     with transaction():
         last = _lock_latest_job(ended.document_id, submission)
@@ -130,7 +130,7 @@ def upload_path(document: Document) -> str:
 def _document_columns(submission: Submission, document_id: UUID, content_sha256: str | None) -> dict[str, Any]:
     """The columns that a correction replaces."""
     return {
-        "order_sha256": submission.fingerprint(content_sha256),
+        "request_sha256": submission.fingerprint(content_sha256),
         "source": submission.source,
         "filename": submission.display_name,
         "raw_path": raw_path(submission.user_uuid, document_id, submission.display_name),
@@ -156,22 +156,22 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
 
 def _lock_latest_job(document_id: UUID, submission: Submission) -> Job:
     if lock_document(document_id).deleted_at is not None:
-        raise OrderConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
+        raise RequestConflict(f"Document {submission.document_id} was deleted. Submit it with a new document_id.")
     [job] = _LATEST.rows(document_id)
     return job
 
 
 def _repeated_job(last: Job, submission: Submission, content_sha256: str | None, corrects: Corrects) -> Job | None:
-    """The job of the submission that this one repeats, or None if it is a correction. Raises `OrderConflict`."""
+    """The job of the submission that this one repeats, or None if it is a correction. Raises `RequestConflict`."""
     # The fingerprint does not tell `provider` from a default, which may have been `auto`.
-    if submission.repeats(last.document.order_sha256, content_sha256) and submission.routing in (None, last.routing):
+    if submission.repeats(last.document.request_sha256, content_sha256) and submission.routing in (None, last.routing):
         return last
     obstacle = "Use another document_id." if corrects is Corrects.NEVER else why_not_correctable(last, submission)
     if obstacle is None and corrects is Corrects.ALWAYS:
         return None
     replaced = find_replaced_job(last.document_id, submission, content_sha256)
     if replaced is None and obstacle is not None:
-        raise OrderConflict(
+        raise RequestConflict(
             f"Document {submission.document_id} was already submitted with different content, options or metadata. "
             f"{obstacle}"
         )

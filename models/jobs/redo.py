@@ -9,7 +9,7 @@ from uuid import UUID
 
 from peewee import fn
 
-from domain.errors import FAILURES_BEFORE_PARSING, OrderConflict
+from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.coverage import retryable_pages
 from domain.job.local_version import has_outdated_pages
 from domain.job.options import check_options
@@ -108,15 +108,15 @@ def create_retry(
         only_once: return the later job even if it has ended without a result too.
 
     Raises:
-        OrderConflict: the job is running, has every page or was malformed, its document was deleted, or its last
+        RequestConflict: the job is running, has every page or was malformed, its document was deleted, or its last
             attempt is still open at the provider, so that a retry could be billed twice. Also if the later job
             is on another tier than `tier`.
-        OrderRefused: the tier is unknown, or does not offer one of the job's options.
+        RequestRejected: the tier is unknown, or does not offer one of the job's options.
     """
     check_retryable(job)
     with transaction():
         if lock_document(job.document_id).deleted_at is not None:
-            raise OrderConflict(
+            raise RequestConflict(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
         check_retryable(get_job(job.job_id))  # It may have been replaced meanwhile.
@@ -145,17 +145,17 @@ def create_retry(
 
 
 def check_retryable(job: Job) -> None:
-    """Raise `OrderConflict` if the job is running, has every page, was malformed or was replaced."""
+    """Raise `RequestConflict` if the job is running, has every page, was malformed or was replaced."""
     if job.replaced_by is not None:
-        raise OrderConflict(
+        raise RequestConflict(
             f"A corrected submission replaced this job. Use its job, {job.replaced_by}.", reason="nothing_to_retry"
         )
     can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_outdated_pages(job))
     if job.state not in WITHOUT_RESULT and not can_improve:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
-        raise OrderConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
+        raise RequestConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
     if job.reason == MALFORMED_SUBMISSION:
-        raise OrderConflict(
+        raise RequestConflict(
             "The submit message was malformed and cannot be retried. Fix it and submit it again.",
             reason="nothing_to_retry",
         )
@@ -163,7 +163,7 @@ def check_retryable(job: Job) -> None:
 
 def _check_same_tier(later: Job, tier: str | None) -> None:
     if tier not in (None, later.tier):
-        raise OrderConflict(
+        raise RequestConflict(
             f"The job was already retried on {later.tier}, as job {later.job_id}. For another tier, retry that job "
             "once it has ended or been cancelled.",
             reason="nothing_to_retry",
@@ -191,7 +191,7 @@ def mixes_tiers(job: Job) -> bool:
 
 def _check_no_open_attempt(job: Job) -> None:
     if active_attempt(job.job_id) is not None:
-        raise OrderConflict(
+        raise RequestConflict(
             "The job's last attempt is still open at the provider, so a retry could be billed twice. Try again later.",
             reason="attempt_open",
         )

@@ -14,9 +14,9 @@ import structlog
 from peewee import Select, Value, fn
 
 from domain.clock import format_utc
-from domain.errors import NotFound, OrderRefused
+from domain.errors import NotFound, RequestRejected
 from domain.money.amounts import ZERO, Millicredits, to_credits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, Window, parse_budget_key, window_at
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, Window, parse_budget_key, window_at
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
@@ -144,10 +144,12 @@ def grant_extra(
 
     Raises:
         NotFound: the budget is not set.
-        OrderRefused: `until` is in the past.
+        RequestRejected: `until` is in the past.
     """
     if until <= now:
-        raise OrderRefused(f"The increase would end at {until:%Y-%m-%d %H:%M} UTC, which has passed. Use a later time.")
+        raise RequestRejected(
+            f"The increase would end at {until:%Y-%m-%d %H:%M} UTC, which has passed. Use a later time."
+        )
     with transaction():
         if Budget.get_or_none(Budget.budget == str(key)) is None:
             raise NotFound(f"No limit is set for {key.description}.")
@@ -161,7 +163,7 @@ def list_balances(now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
     """Return every budget's current balance, global budgets first."""
     with reading():
         found = _load_balances(list(Budget.select().order_by(Budget.budget)), now, zone)
-    return sorted(found, key=lambda balance: (balance.key.scope is not Scope.GLOBAL, str(balance.key)))
+    return sorted(found, key=lambda balance: (balance.key.scope is not BudgetScope.GLOBAL, str(balance.key)))
 
 
 def find_balances(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
@@ -184,18 +186,18 @@ def is_known_subject(key: BudgetKey) -> bool:
     subject = key.internal_subject
     queries: Sequence[Any]
     match key.scope:
-        case Scope.GLOBAL:
+        case BudgetScope.GLOBAL:
             return True
-        case Scope.TENANT:
+        case BudgetScope.TENANT:
             queries = Token.select().where(Token.tenant == subject), Job.select().where(Job.tenant == subject)
-        case Scope.USER:
+        case BudgetScope.USER:
             tokens = Token.select().where(Token.user_id == subject)
             documents = Document.select().where(Document.user_id == subject)
             if key.tenant:
                 tokens = tokens.where(Token.tenant == key.tenant)
                 documents = documents.where(Document.tenant == key.tenant)
             queries = tokens, documents
-        case Scope.TOKEN:
+        case BudgetScope.TOKEN:
             queries = (Token.select().where(Token.name == subject),)
     with reading():
         return any(query.exists() for query in queries)
@@ -219,13 +221,13 @@ def _is_set(key: BudgetKey) -> bool:
 def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
     """Post the window's existing reservations and spending to a new budget, even if they exceed its limit."""
     in_scope: Any = True
-    if key.scope is Scope.TENANT:
+    if key.scope is BudgetScope.TENANT:
         in_scope = Job.tenant == key.subject
-    elif key.scope is Scope.USER:
+    elif key.scope is BudgetScope.USER:
         in_scope = Document.user_id == UUID(key.internal_subject)
         if key.tenant:
             in_scope &= Job.tenant == key.tenant
-    elif key.scope is Scope.TOKEN:
+    elif key.scope is BudgetScope.TOKEN:
         in_scope = Job.token == key.subject
     # An attempt reserves the same amount in each of its budgets.
     closing = LedgerEntry.alias("closing")

@@ -18,7 +18,7 @@ from models.tables import Attempt, Document, Drift, Job
 
 RECHECK_DELAYS: Final = (timedelta(hours=1), timedelta(hours=6), timedelta(hours=24), timedelta(hours=72))
 """The delays between provider checks for a missing or implausible bill."""
-_RECHECKED_KINDS: Final = frozenset({DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_TOLD})
+_RECHECKED_KINDS: Final = frozenset({DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_REPORTED})
 
 
 def record_drift(

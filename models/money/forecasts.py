@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from domain.money.budgets import BudgetKey, Scope
+from domain.money.budgets import BudgetKey, BudgetScope
 from domain.money.forecast import WEEK_DAYS, Forecast, forecast
 from models.db.database import reading
 from models.money.budgets import Balance
@@ -19,7 +19,7 @@ from models.tables import Job
 def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo) -> Mapping[BudgetKey, Forecast]:
     """Forecast each budget's current window from the settlements of the last eight days."""
     days = recent_days(now, WEEK_DAYS + 1, zone)
-    subjects: dict[tuple[Scope, str], set[str]] = defaultdict(set)
+    subjects: dict[tuple[BudgetScope, str], set[str]] = defaultdict(set)
     for balance in balances:
         subjects[balance.key.scope, balance.key.tenant].add(balance.key.internal_subject)
     spent = {(scope, tenant): spent_by_day(days, scope, names, tenant) for (scope, tenant), names in subjects.items()}

@@ -11,7 +11,7 @@ from uuid import UUID
 
 from peewee import chunked
 
-from domain.money.budgets import Scope, Window, hour_starts
+from domain.money.budgets import BudgetScope, Window, hour_starts
 from models.db.database import reading
 from models.service_tables import SettledSum
 
@@ -21,13 +21,13 @@ _CHUNK_SIZE: Final = 500
 
 
 def spent_by_day(
-    days: Sequence[Window], scope: Scope, subjects: Collection[str], tenant: str = ""
+    days: Sequence[Window], scope: BudgetScope, subjects: Collection[str], tenant: str = ""
 ) -> Mapping[str, Sequence[int]]:
     """Return the millicredits settled per subject on each of the consecutive `days`, optionally in one tenant."""
     where = [SettledSum.scope == scope]
     if tenant:
         where.append(SettledSum.tenant == tenant)
-    stored = {UUID(subject).hex if scope is Scope.USER else subject: subject for subject in subjects}
+    stored = {UUID(subject).hex if scope is BudgetScope.USER else subject: subject for subject in subjects}
     bounds = [*(day.starts_at for day in days), days[-1].ends_at]
     totals: dict[str, list[int]] = {}
     for chunk in chunked(stored, _CHUNK_SIZE):
@@ -39,7 +39,7 @@ def spent_by_hour(
     day: Window, *, tenant: str | None = None, user_id: UUID | None = None
 ) -> Mapping[str, Sequence[int]]:
     """Return the millicredits settled per tenant in each hour of a day, optionally for one tenant or user."""
-    where = [SettledSum.scope == (Scope.TENANT if user_id is None else Scope.USER)]
+    where = [SettledSum.scope == (BudgetScope.TENANT if user_id is None else BudgetScope.USER)]
     if user_id is not None:
         where.append(SettledSum.subject == user_id.hex)
     if tenant is not None:

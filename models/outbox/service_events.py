@@ -13,7 +13,7 @@ from domain.clock import format_utc
 from domain.config.servers import redact_query
 from domain.money.amounts import Millicredits, to_credits
 from domain.money.settlement import DriftKind
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.database import after_commit
 from models.money import drifts
@@ -24,7 +24,11 @@ from models.tables import Attempt
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
-ROUTE_LABELS: Final = {Route.UPLOAD: "uploads", Route.CREATE: "parse requests", Route.READ: "status requests"}
+ROUTE_LABELS: Final = {
+    EndpointGroup.UPLOAD: "uploads",
+    EndpointGroup.CREATE: "parse requests",
+    EndpointGroup.READ: "status requests",
+}
 
 
 @dataclass(frozen=True)

@@ -18,11 +18,11 @@ from functools import cache
 from typing import Any, Final
 from uuid import UUID
 
-from domain.ratelimit.policy import MAX_SPACING, Route, probe_concurrency
+from domain.ratelimit.policy import MAX_SPACING, EndpointGroup, probe_concurrency
 from domain.settings import Rate
 from models.db.database import database, is_postgres, retry_on_reconnect, transaction, writing
 from models.ratelimit.permits import GRACE
-from models.service_tables import Slot
+from models.service_tables import Permit
 
 # In these statements, `:name` is a parameter, `NOW` the current time, and `AGO(name)` the time a duration ago.
 _CLAIM: Final = """
@@ -65,7 +65,7 @@ class Quota:
         is_complete: False if the hourly or the in-flight limit applies. Those need the limiter's lock.
     """
 
-    route: Route
+    route: EndpointGroup
     revision: str
     windows: tuple[Rate, ...]
     safe_rate: Rate | None
@@ -103,9 +103,9 @@ def try_grant(
     return permit_id
 
 
-def try_finish(permit_id: int, slow: Mapping[Route, timedelta], now: datetime | None) -> bool:
+def try_finish(permit_id: int, slow: Mapping[EndpointGroup, timedelta], now: datetime | None) -> bool:
     """Record a good response. Return False if it matters to a breaker, because it was slow or the breaker is open."""
-    durations = {"slow": slow[Route.CREATE], "slow_upload": slow[Route.UPLOAD]}
+    durations = {"slow": slow[EndpointGroup.CREATE], "slow_upload": slow[EndpointGroup.UPLOAD]}
     return retry_on_reconnect(lambda: _run(_FINISH, {"permit_id": permit_id}, durations, now)) is not None
 
 
@@ -141,7 +141,7 @@ def _run(
     postgres, times = is_postgres(), dict[str, Any](durations)
     if not postgres:
         assert now is not None
-        times = {name: Slot.at.db_value(now - duration) for name, duration in durations.items()}
-    parameters = {**values, **times, "now": Slot.at.db_value(now)}
+        times = {name: Permit.at.db_value(now - duration) for name, duration in durations.items()}
+    parameters = {**values, **times, "now": Permit.at.db_value(now)}
     rows = database.obj.run_sql(_translate(statement, postgres), parameters).fetchall()
     return int(rows[0][0]) if rows else None

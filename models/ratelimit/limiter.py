@@ -18,11 +18,11 @@ from domain.clock import Clock
 from domain.ratelimit.policy import (
     PERMIT_LEASE,
     PUBLISHED,
+    CallOutcome,
+    EndpointGroup,
     Gate,
     Learned,
     Limits,
-    Outcome,
-    Route,
     describe_rate,
     is_trusted,
     opens_at,
@@ -37,7 +37,7 @@ from models.ratelimit.call_log import archive_calls
 from models.ratelimit.fast_path import Quota
 from models.ratelimit.overrides import effective_limits, load_learned, read_rows
 from models.ratelimit.permits import GRACE, LOST, UPDATE_PERMIT, StoredCalls
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 
 REPLAN_BATCH: Final = 200
 """How many waiting permits are rescheduled at once. Later ones follow as the queue moves."""
@@ -55,12 +55,14 @@ IN_PROGRESS: Final = "an earlier request is still in progress"
 SLOW_S: Final = 20.0
 SLOW_UPLOAD_FACTOR: Final = 6
 
-Rows = dict[str, Pace]
+Rows = dict[str, RateLimitState]
 
-_LOCK: Final[Prepared[Pace]] = Prepared(lambda: Pace.select().order_by(Pace.name).for_update())
-_UPDATE_ROW: Final = PreparedUpdate(Pace, lambda name: Pace.name == name, Pace.name)
+_LOCK: Final[Prepared[RateLimitState]] = Prepared(
+    lambda: RateLimitState.select().order_by(RateLimitState.name).for_update()
+)
+_UPDATE_ROW: Final = PreparedUpdate(RateLimitState, lambda name: RateLimitState.name == name, RateLimitState.name)
 _DELETE_OPEN: Final[Prepared[Any]] = Prepared(
-    lambda permit_id: Slot.delete().where(Slot.slot_id == permit_id, Slot.done_at.is_null()), Slot.slot_id
+    lambda permit_id: Permit.delete().where(Permit.permit_id == permit_id, Permit.done_at.is_null()), Permit.permit_id
 )
 
 
@@ -94,7 +96,7 @@ class RateLimiter:
         self,
         limits: Limits,
         clock: Clock,
-        published: dict[Route, Rate] | None = None,
+        published: dict[EndpointGroup, Rate] | None = None,
         *,
         slow_s: float = SLOW_S,
         on_change: Callable[[BreakerChange], None] | None = None,
@@ -102,15 +104,15 @@ class RateLimiter:
         self.limits = limits
         self._clock, self._on_change = clock, on_change
         self._published = PUBLISHED if published is None else published
-        self._slow = {route: timedelta(seconds=slow_s) for route in Route}
-        self._slow[Route.UPLOAD] *= SLOW_UPLOAD_FACTOR
+        self._slow = {route: timedelta(seconds=slow_s) for route in EndpointGroup}
+        self._slow[EndpointGroup.UPLOAD] *= SLOW_UPLOAD_FACTOR
         self._held = set[int]()
-        self._quotas: dict[Route, Quota] = {}
+        self._quotas: dict[EndpointGroup, Quota] = {}
         self._archived_at: datetime | None = None
 
     def acquire(
         self,
-        route: Route,
+        route: EndpointGroup,
         holder: UUID,
         job_id: UUID | None = None,
         *,
@@ -127,7 +129,7 @@ class RateLimiter:
         if not self._quotas:
             with reading():
                 rows, now = read_rows(), self._clock()
-            self._quotas = {name: self._quota(name, rows, now) for name in Route}
+            self._quotas = {name: self._quota(name, rows, now) for name in EndpointGroup}
         quota, interval, permit_id = self._quotas[route], timedelta(seconds=min_interval_s), None
         if quota.is_complete:
             slow, at = self._slow[route], self._statement_time()
@@ -143,7 +145,7 @@ class RateLimiter:
     def finish(
         self,
         permit_id: int,
-        outcome: Outcome = Outcome.OK,
+        outcome: CallOutcome = CallOutcome.OK,
         *,
         retry_after_s: float | None = None,
         error: str = "",
@@ -158,22 +160,22 @@ class RateLimiter:
         """
         self._held.discard(permit_id)
         # Safe without the lock: a process that misses this end still counts the call as in progress.
-        if outcome is Outcome.OK and fast_path.try_finish(permit_id, self._slow, self._statement_time()):
+        if outcome is CallOutcome.OK and fast_path.try_finish(permit_id, self._slow, self._statement_time()):
             return
         with self._lock() as (rows, now):
-            permit = Slot.get_or_none(Slot.slot_id == permit_id)
+            permit = Permit.get_or_none(Permit.permit_id == permit_id)
             if permit is None or permit.used_at is None:
                 return
-            route = Route(permit.route)
-            permit.outcome = outcome if outcome in {Outcome.OK, Outcome.BUSY, Outcome.FAILED} else LOST
+            route = EndpointGroup(permit.route)
+            permit.outcome = outcome if outcome in {CallOutcome.OK, CallOutcome.BUSY, CallOutcome.FAILED} else LOST
             permit.done_at = max(now, permit.used_at)
             UPDATE_PERMIT.run({"outcome": permit.outcome, "done_at": permit.done_at}, permit_id)
             slow = self._slow[route]
             changes = breakers.record_outcome(rows, permit, outcome, error=error, key_id=key_id, slow=slow, now=now)
-            if outcome is Outcome.BUSY:
+            if outcome is CallOutcome.BUSY:
                 self._learn_from_429(route, rows, permit.used_at, retry_after_s, now)
             self._announce(changes, rows)
-            self._replan([route] if outcome is Outcome.BUSY else [change.route for change in changes], rows, now)
+            self._replan([route] if outcome is CallOutcome.BUSY else [change.route for change in changes], rows, now)
 
     def release(self, permit_id: int) -> None:
         """Return a permit whose call was never made."""
@@ -197,7 +199,7 @@ class RateLimiter:
         """
         with reading():
             rows, now = read_rows(), self._clock()
-            has_learned = any(self._learn_from_successes(route, rows) for route in Route)
+            has_learned = any(self._learn_from_successes(route, rows) for route in EndpointGroup)
             needs_lock = has_learned or now < _last_seen(rows, now) or waiters.routes_with_waiters()
         permits.expire_leases(now, self._held)
         if self._archived_at is None or abs(now - self._archived_at) >= ARCHIVE_INTERVAL:
@@ -205,7 +207,7 @@ class RateLimiter:
             self._archived_at = now
         if needs_lock:
             with self._lock() as (rows, now):
-                for route in Route:
+                for route in EndpointGroup:
                     _update_row(rows, route, self._learn_from_successes(route, rows))
                 waiters.delete_unneeded(now, local=local)
                 self._replan(waiters.routes_with_waiters(), rows, now)
@@ -214,7 +216,7 @@ class RateLimiter:
         """Change the overrides under the lock, and reschedule the waiting jobs."""
         with self._lock() as (rows, now):
             change(rows, now)
-            Pace.update(revision=uuid4().hex).execute()
+            RateLimitState.update(revision=uuid4().hex).execute()
             self._replan(waiters.routes_with_waiters(), read_rows(), now)
 
     def close_breakers(self, *, unless_key: str | None = None) -> None:
@@ -227,7 +229,9 @@ class RateLimiter:
             if all(row.broken_at is None for row in read_rows().values()):
                 return
         with self._lock() as (rows, now):
-            routes = [name for name in Route if unless_key is None or rows[name].refused_key not in {None, unless_key}]
+            routes = [
+                name for name in EndpointGroup if unless_key is None or rows[name].refused_key not in {None, unless_key}
+            ]
             self._announce(breakers.close(rows, routes, now), rows)
             self._replan(waiters.routes_with_waiters(), rows, now)
 
@@ -239,7 +243,9 @@ class RateLimiter:
         """The time for `fast_path`. None lets PostgreSQL read its clock in the statement, saving a round trip."""
         return None if self._clock is server_now and is_postgres() else self._clock()
 
-    def _throttle(self, route: Route, holder: UUID, job_id: UUID | None, interval: timedelta) -> Scheduled | None:
+    def _throttle(
+        self, route: EndpointGroup, holder: UUID, job_id: UUID | None, interval: timedelta
+    ) -> Scheduled | None:
         """Postpone a call that follows the holder's last one too closely."""
         answered_at = permits.last_answered_at(route, holder, self._clock() - interval) if interval else None
         if answered_at is None:
@@ -249,7 +255,9 @@ class RateLimiter:
             waiters.reschedule_job(route, job_id, at)
         return Scheduled(at, "the same request was answered recently")
 
-    def _decide(self, route: Route, holder: UUID, job_id: UUID | None, patience_s: float) -> Granted | Scheduled:
+    def _decide(
+        self, route: EndpointGroup, holder: UUID, job_id: UUID | None, patience_s: float
+    ) -> Granted | Scheduled:
         """Apply the full rules under the lock."""
         with self._lock(route) as (rows, now):
             own = permits.find_open_permit(route, holder)
@@ -257,9 +265,9 @@ class RateLimiter:
                 if now - own.used_at < HUNG_AFTER:
                     return _postpone_duplicate(route, job_id, now)
                 # The hung call still counts against the windows, but no longer blocks its holder.
-                UPDATE_PERMIT.run({"holder": uuid4()}, own.slot_id)
+                UPDATE_PERMIT.run({"holder": uuid4()}, own.permit_id)
                 own = None
-            calls = StoredCalls(route, now, before=None if own is None else own.slot_id)
+            calls = StoredCalls(route, now, before=None if own is None else own.permit_id)
             if rows[route].broken_at is None and now - min(calls.start_times, default=now) > self._slow[route]:
                 self._announce(breakers.trip(rows, route, self._slow[route], now), rows)
             _update_row(rows, route, self._learn_from_successes(route, rows))
@@ -267,9 +275,9 @@ class RateLimiter:
             opening = opens_at(self._gate(route, rows, calls, now), now)
             columns = {"at": opening.at, "why": opening.why, "used_at": now if opening.at <= now else None}
             if own is None:
-                permit_id = create(Slot, route=route, holder=holder, job_id=job_id, **columns).slot_id
+                permit_id = create(Permit, route=route, holder=holder, job_id=job_id, **columns).permit_id
             else:
-                UPDATE_PERMIT.run(columns, permit_id := own.slot_id)
+                UPDATE_PERMIT.run(columns, permit_id := own.permit_id)
             if opening.at > now:
                 if opening.at > now + timedelta(seconds=patience_s):
                     waiters.begin_wait(route, job_id, opening)
@@ -281,7 +289,7 @@ class RateLimiter:
             return Granted(permit_id)
 
     @contextmanager
-    def _lock(self, route: Route = Route.CREATE) -> Iterator[tuple[Rows, datetime]]:
+    def _lock(self, route: EndpointGroup = EndpointGroup.CREATE) -> Iterator[tuple[Rows, datetime]]:
         """Lock every row of the limiter, and count an acquisition on `route` for the sake of `fast_path`."""
         with transaction():
             rows = {row.name: row for row in _LOCK.rows()} if is_postgres() else read_rows()
@@ -296,7 +304,7 @@ class RateLimiter:
         """After the clock was set back, shift the stored times so that no wait becomes longer."""
         permits.clamp_to(now)
         for name, row in rows.items():
-            columns = ("hold_until", "cut_at", "broken_at", "probe_at", "recovered_at")
+            columns = ("paused_until", "cut_at", "broken_at", "probe_at", "recovered_at")
             shifted = {column: at - shift for column in columns if (at := getattr(row, column)) is not None}
             _update_row(rows, name, {**shifted, "seen_at": now, "revision": uuid4().hex})
         self._replan(waiters.routes_with_waiters(), rows, now)
@@ -305,13 +313,13 @@ class RateLimiter:
         if changes:
             rows.update(read_rows())
         for change in changes:
-            if change.after.is_open and not change.before.is_open and change.route is not Route.READ:
+            if change.after.is_open and not change.before.is_open and change.route is not EndpointGroup.READ:
                 # In hybrid mode the local parser takes over now, so no job should wait for its next try.
                 waiters.wake_senders(change.at)
             if self._on_change is not None:
                 self._on_change(change)
 
-    def _learned(self, route: Route, rows: Rows) -> tuple[Limits, Learned, Rate | None]:
+    def _learned(self, route: EndpointGroup, rows: Rows) -> tuple[Limits, Learned, Rate | None]:
         """The effective limits, what is learned about the route, and the rate known to be safe."""
         limits = effective_limits(self.limits, rows)
         windows = limits.routes[route]
@@ -319,31 +327,31 @@ class RateLimiter:
         trusted = is_trusted(route, windows, self._published[route], learned.proven, explicit=route in limits.explicit)
         return limits, learned, learned.safe_rate(trusted=trusted)
 
-    def _quota(self, route: Route, rows: Rows, now: datetime) -> Quota:
+    def _quota(self, route: EndpointGroup, rows: Rows, now: datetime) -> Quota:
         limits, learned, safe_rate = self._learned(route, rows)
         reduced = learned.reduced_rate(now)
         windows = (*limits.routes[route], *([] if reduced is None else [reduced]))
-        is_complete = not limits.hourly and (route is not Route.CREATE or limits.in_flight is None)
+        is_complete = not limits.hourly and (route is not EndpointGroup.CREATE or limits.in_flight is None)
         return Quota(route, rows[route].revision, windows, safe_rate, is_complete)
 
-    def _gate(self, route: Route, rows: Rows, calls: StoredCalls, now: datetime) -> Gate:
+    def _gate(self, route: EndpointGroup, rows: Rows, calls: StoredCalls, now: datetime) -> Gate:
         limits, learned, safe_rate = self._learned(route, rows)
         windows = [(rate, describe_rate(rate)) for rate in limits.routes[route]]
         if (reduced := learned.reduced_rate(now)) is not None:
             windows.append((reduced, f"{describe_rate(reduced)}, reduced after HTTP 429"))
-        in_flight = limits.in_flight if route is Route.CREATE else None
+        in_flight = limits.in_flight if route is EndpointGroup.CREATE else None
         return Gate(
             calls=calls,
             windows=windows,
             safe_rate=safe_rate,
-            paused_until=rows[route].hold_until,
+            paused_until=rows[route].paused_until,
             breaker_opening=breakers.next_probe(rows[route], now),
             all_calls=StoredCalls(None, now, queue=calls) if limits.hourly else None,
             hourly=limits.hourly,
             in_flight_remaining=None if in_flight is None else in_flight - permits.attempts_in_flight(now),
         )
 
-    def _learn_from_successes(self, route: Route, rows: Rows) -> dict[str, Any]:
+    def _learn_from_successes(self, route: EndpointGroup, rows: Rows) -> dict[str, Any]:
         """The columns to change if more calls have succeeded in one window than were known to be safe."""
         _, before, safe_rate = self._learned(route, rows)
         if safe_rate is None:
@@ -352,17 +360,17 @@ class RateLimiter:
         return {} if after == before else asdict(after)
 
     def _learn_from_429(
-        self, route: Route, rows: Rows, started_at: datetime, retry_after_s: float | None, now: datetime
+        self, route: EndpointGroup, rows: Rows, started_at: datetime, retry_after_s: float | None, now: datetime
     ) -> None:
         """Lower the route's rate and pause it."""
         _, before, _ = self._learned(route, rows)
         # Only calls that the provider must have counted in one window, so never more than its limit.
         succeeded = permits.count_busiest_window(route, timedelta(seconds=before.window_s), now)
         after = before.after_refusal(succeeded, started_at, now)
-        until = max(now + timedelta(seconds=pause_s(retry_after_s)), rows[route].hold_until or now)
-        _update_row(rows, route, {**asdict(after), "hold_until": until, "revision": uuid4().hex})
+        until = max(now + timedelta(seconds=pause_s(retry_after_s)), rows[route].paused_until or now)
+        _update_row(rows, route, {**asdict(after), "paused_until": until, "revision": uuid4().hex})
 
-    def _replan(self, routes: Iterable[Route], rows: Rows, now: datetime) -> None:
+    def _replan(self, routes: Iterable[EndpointGroup], rows: Rows, now: datetime) -> None:
         """Give the waiting permits new times, in order."""
         for route in routes:
             schedule: list[datetime] = []
@@ -375,7 +383,7 @@ class RateLimiter:
                 opening = opens_at(gate, now)
                 schedule.append(opening.at)
                 if abs(opening.at - permit.at) > MIN_RESCHEDULE:
-                    UPDATE_PERMIT.run({"at": opening.at, "why": opening.why}, permit.slot_id)
+                    UPDATE_PERMIT.run({"at": opening.at, "why": opening.why}, permit.permit_id)
                     waiters.begin_wait(route, permit.job_id, opening)
 
 
@@ -389,9 +397,9 @@ def _update_row(rows: Rows, name: str, columns: dict[str, Any]) -> None:
         rows[name].__data__.update(columns)
 
 
-def _postpone_duplicate(route: Route, job_id: UUID | None, now: datetime) -> Scheduled:
+def _postpone_duplicate(route: EndpointGroup, job_id: UUID | None, now: datetime) -> Scheduled:
     """Postpone a second message while the holder's call is in progress. The job's message does not mention it."""
-    if route is Route.READ:
+    if route is EndpointGroup.READ:
         # This poll may be the one that would bring the result, so it must not be lost.
         waiters.reschedule_job(route, job_id, at := now + DUPLICATE_DELAY)
         return Scheduled(at, IN_PROGRESS)

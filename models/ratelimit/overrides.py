@@ -7,18 +7,18 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
-from domain.errors import OrderRefused
-from domain.ratelimit.policy import Learned, Limits, Route, learning_window_s
+from domain.errors import RequestRejected
+from domain.ratelimit.policy import EndpointGroup, Learned, Limits, learning_window_s
 from domain.settings import Rate, parse_rates
 from domain.spelling import canonical_name
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
-from models.service_tables import Pace
+from models.service_tables import RateLimitState
 
 NAMES: Final[Mapping[str, str]] = {
-    "parse": Route.CREATE,
-    "upload": Route.UPLOAD,
-    "read": Route.READ,
+    "parse": EndpointGroup.CREATE,
+    "upload": EndpointGroup.UPLOAD,
+    "read": EndpointGroup.READ,
     "hourly": "hourly",
     "in_flight": "in_flight",
 }
@@ -27,15 +27,15 @@ DEFAULT: Final = "default"
 NONE: Final = "none"
 MAX_IN_FLIGHT: Final = 1_000_000
 
-_ROWS: Final[Prepared[Pace]] = Prepared(Pace.select)
+_ROWS: Final[Prepared[RateLimitState]] = Prepared(RateLimitState.select)
 
 
-def read_rows() -> dict[str, Pace]:
+def read_rows() -> dict[str, RateLimitState]:
     """The limiter's state by row name, without locking it."""
     return {row.name: row for row in _ROWS.rows()}
 
 
-def load_learned(row: Pace, windows: Sequence[Rate]) -> Learned:
+def load_learned(row: RateLimitState, windows: Sequence[Rate]) -> Learned:
     """What is known about a route's limit. What was learned for another window length is ignored."""
     window_s = learning_window_s(windows)
     if row.window_s != window_s or row.proven is None:
@@ -51,10 +51,10 @@ def parse_override(name: str, value: object) -> str | None:
             `in_flight`.
 
     Raises:
-        OrderRefused: the name or the value is invalid.
+        RequestRejected: the name or the value is invalid.
     """
     if name not in NAMES:
-        raise OrderRefused(f"Unknown limit {name[:40]!r}. Use one of: {', '.join(NAMES)}.", reason="unknown_limit")
+        raise RequestRejected(f"Unknown limit {name[:40]!r}. Use one of: {', '.join(NAMES)}.", reason="unknown_limit")
     value = canonical_name(value, (DEFAULT, NONE))
     if value == DEFAULT:
         return None
@@ -67,7 +67,7 @@ def parse_override(name: str, value: object) -> str | None:
         return str(_parse_in_flight(text)) if name == "in_flight" else format_rates(parse_rates(text))
     except ValueError as error:
         message = f"Invalid {name} limit: {str(error).rstrip('.')}. To restore the configured limit, use '{DEFAULT}'."
-        raise OrderRefused(message, reason="malformed_limit") from None
+        raise RequestRejected(message, reason="malformed_limit") from None
 
 
 def _parse_in_flight(text: object) -> int:
@@ -81,7 +81,7 @@ def format_rates(rates: tuple[Rate, ...]) -> str:
     return ",".join(str(rate) for rate in rates) or NONE
 
 
-def effective_limits(limits: Limits, rows: Mapping[str, Pace]) -> Limits:
+def effective_limits(limits: Limits, rows: Mapping[str, RateLimitState]) -> Limits:
     """Return the configured limits with the overrides applied."""
     routes = {route: effective_rates(rows[route].override, windows) for route, windows in limits.routes.items()}
     in_flight = rows["in_flight"].override
@@ -100,24 +100,26 @@ def effective_rates(override: str | None, configured: tuple[Rate, ...]) -> tuple
     return () if override == NONE else parse_rates(override)
 
 
-def prepare_overrides(values: Mapping[str, object], who: str) -> Callable[[Mapping[str, Pace], datetime], None]:
+def prepare_overrides(
+    values: Mapping[str, object], who: str
+) -> Callable[[Mapping[str, RateLimitState], datetime], None]:
     """Validate overrides and return the function that stores them, for `RateLimiter.reconfigure`.
 
     An override also discards what was learned about its route.
 
     Raises:
-        OrderRefused: a name or a value is invalid. Nothing is changed.
+        RequestRejected: a name or a value is invalid. Nothing is changed.
     """
     checked = [(name, parse_override(name, value)) for name, value in values.items()]
 
-    def apply(rows: Mapping[str, Pace], now: datetime) -> None:
+    def apply(rows: Mapping[str, RateLimitState], now: datetime) -> None:
         for name, override in checked:
             row = rows.get(NAMES[name])
             before = None if row is None else row.override
             record_change(ChangeKind.RATE_LIMIT, name, who=who, now=now, before=before, after=override)
-            cleared: dict[str, Any] = dict.fromkeys(("ceiling", "cut_at", "proven", "window_s", "hold_until"))
-            Pace.update(override=override, changed_at=now, changed_by=who, **cleared).where(
-                Pace.name == NAMES[name]
+            cleared: dict[str, Any] = dict.fromkeys(("ceiling", "cut_at", "proven", "window_s", "paused_until"))
+            RateLimitState.update(override=override, changed_at=now, changed_by=who, **cleared).where(
+                RateLimitState.name == NAMES[name]
             ).execute()
 
     return apply

@@ -15,10 +15,10 @@ from uuid import UUID
 from peewee import fn
 
 from domain.job.states import AttemptState, Provenance
-from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, STALLED_AFTER, Outcome, Route
+from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, STALLED_AFTER, CallOutcome, EndpointGroup
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
-from models.service_tables import Slot
+from models.service_tables import Permit
 from models.tables import Attempt
 
 GRACE: Final = timedelta(seconds=2)
@@ -31,9 +31,9 @@ LOST: Final = "lost"
 """The stored outcome of a call that says nothing about the provider's health."""
 
 # Both spell out what the index of open permits needs.
-IS_WAITING: Final[Any] = Slot.done_at.is_null() & Slot.used_at.is_null()
-IS_IN_PROGRESS: Final[Any] = Slot.done_at.is_null() & Slot.used_at.is_null(False)
-UPDATE_PERMIT: Final = PreparedUpdate(Slot, lambda permit_id: Slot.slot_id == permit_id, Slot.slot_id)
+IS_WAITING: Final[Any] = Permit.done_at.is_null() & Permit.used_at.is_null()
+IS_IN_PROGRESS: Final[Any] = Permit.done_at.is_null() & Permit.used_at.is_null(False)
+UPDATE_PERMIT: Final = PreparedUpdate(Permit, lambda permit_id: Permit.permit_id == permit_id, Permit.permit_id)
 
 
 class StoredCalls:
@@ -47,7 +47,7 @@ class StoredCalls:
 
     def __init__(
         self,
-        route: Route | None,
+        route: EndpointGroup | None,
         now: datetime,
         *,
         before: int | None = None,
@@ -78,9 +78,9 @@ class StoredCalls:
 
     @cached_property
     def typical_duration(self) -> timedelta:
-        latest: Any = Slot.select(Slot.used_at, Slot.done_at).where(Slot.done_at.is_null(False))
-        latest = latest if self._route is None else latest.where(Slot.route == self._route)
-        durations = [done_at - used_at for used_at, done_at in latest.order_by(Slot.done_at.desc()).limit(5).tuples()]
+        latest: Any = Permit.select(Permit.used_at, Permit.done_at).where(Permit.done_at.is_null(False))
+        latest = latest if self._route is None else latest.where(Permit.route == self._route)
+        durations = [done_at - used_at for used_at, done_at in latest.order_by(Permit.done_at.desc()).limit(5).tuples()]
         if not durations:
             return DEFAULT_CALL_DURATION
         return min(sum(durations, timedelta()) / len(durations), MAX_CALL_ESTIMATE)
@@ -93,7 +93,7 @@ class StoredCalls:
         if rank == 1:
             return self._count_and_latest[1]
         # Not `get`, which ignores the offset.
-        [permit] = self._select_ahead(Slot.at).order_by(Slot.slot_id.desc()).offset(rank - 1).limit(1)
+        [permit] = self._select_ahead(Permit.at).order_by(Permit.permit_id.desc()).offset(rank - 1).limit(1)
         at: datetime = permit.at
         return at
 
@@ -109,41 +109,47 @@ class StoredCalls:
 
     @cached_property
     def _count_and_latest(self) -> tuple[int, datetime]:
-        [(count, latest)] = self._select_ahead(fn.COUNT(Slot.slot_id), fn.MAX(Slot.at)).tuples()
-        return count, Slot.at.python_value(latest)
+        [(count, latest)] = self._select_ahead(fn.COUNT(Permit.permit_id), fn.MAX(Permit.at)).tuples()
+        return count, Permit.at.python_value(latest)
 
     def _select_ahead(self, *columns: Any) -> Any:
-        ahead = Slot.select(*columns).where(Slot.route == self._route, IS_WAITING, Slot.at > self._now - GRACE)
-        return ahead if self._before is None else ahead.where(Slot.slot_id < self._before)
+        ahead = Permit.select(*columns).where(Permit.route == self._route, IS_WAITING, Permit.at > self._now - GRACE)
+        return ahead if self._before is None else ahead.where(Permit.permit_id < self._before)
 
 
 def _select_ends(limit: Any, offset: Any) -> Any:
-    ended = Slot.select(Slot.done_at).where(Slot.done_at.is_null(False))
-    return ended.order_by(Slot.done_at.desc()).limit(limit).offset(offset).tuples()
+    ended = Permit.select(Permit.done_at).where(Permit.done_at.is_null(False))
+    return ended.order_by(Permit.done_at.desc()).limit(limit).offset(offset).tuples()
 
 
-_ENDS: Final[Prepared[tuple[datetime]]] = Prepared(_select_ends, Slot.slot_id, Slot.slot_id)
+_ENDS: Final[Prepared[tuple[datetime]]] = Prepared(_select_ends, Permit.permit_id, Permit.permit_id)
 _ENDS_OF_ROUTE: Final[Prepared[tuple[datetime]]] = Prepared(
-    lambda route, limit, offset: _select_ends(limit, offset).where(Slot.route == route),
-    *(Slot.route, Slot.slot_id, Slot.slot_id),
+    lambda route, limit, offset: _select_ends(limit, offset).where(Permit.route == route),
+    *(Permit.route, Permit.permit_id, Permit.permit_id),
 )
-_IN_PROGRESS: Final[Prepared[Any]] = Prepared(lambda: Slot.select().where(Slot.route.in_(list(Route)), IS_IN_PROGRESS))
-_OPEN_PERMIT: Final[Prepared[Slot]] = Prepared(
-    lambda route, holder: Slot.select().where(Slot.route == route, Slot.holder == holder, Slot.done_at.is_null()),
-    *(Slot.route, Slot.holder),
+_IN_PROGRESS: Final[Prepared[Any]] = Prepared(
+    lambda: Permit.select().where(Permit.route.in_(list(EndpointGroup)), IS_IN_PROGRESS)
+)
+_OPEN_PERMIT: Final[Prepared[Permit]] = Prepared(
+    lambda route, holder: Permit.select().where(
+        Permit.route == route, Permit.holder == holder, Permit.done_at.is_null()
+    ),
+    *(Permit.route, Permit.holder),
 )
 
 
-def find_open_permit(route: Route, holder: UUID) -> Slot | None:
+def find_open_permit(route: EndpointGroup, holder: UUID) -> Permit | None:
     """The holder's permit that is waiting or in use. There is at most one."""
     return _OPEN_PERMIT.first(route, holder)
 
 
-def last_answered_at(route: Route, holder: UUID, since: datetime) -> datetime | None:
+def last_answered_at(route: EndpointGroup, holder: UUID, since: datetime) -> datetime | None:
     """When the holder's last call ended, if that was after `since`."""
-    ended = Slot.select(fn.MAX(Slot.done_at)).where(Slot.route == route, Slot.done_at > since, Slot.holder == holder)
+    ended = Permit.select(fn.MAX(Permit.done_at)).where(
+        Permit.route == route, Permit.done_at > since, Permit.holder == holder
+    )
     with reading():
-        latest: datetime | None = Slot.done_at.python_value(ended.scalar())
+        latest: datetime | None = Permit.done_at.python_value(ended.scalar())
     return latest
 
 
@@ -154,15 +160,15 @@ def attempts_in_flight(now: datetime) -> int:
     is_sent = Attempt.state.in_((AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT))
     at_provider = Attempt.select().where(is_sent, Attempt.provenance == Provenance.REAL, is_recent)
     permitted = (
-        Slot.select(Slot.slot_id)
-        .join(Attempt, on=(Attempt.attempt_id == Slot.holder))
-        .where(Slot.route == Route.CREATE, IS_IN_PROGRESS, Attempt.state == AttemptState.OPEN)
+        Permit.select(Permit.permit_id)
+        .join(Attempt, on=(Attempt.attempt_id == Permit.holder))
+        .where(Permit.route == EndpointGroup.CREATE, IS_IN_PROGRESS, Attempt.state == AttemptState.OPEN)
     )
     # In this order, so that an attempt that is sent between the two counts is not missed.
     return int(permitted.count()) + int(at_provider.count())
 
 
-def count_last_window(route: Route, window: timedelta) -> int:
+def count_last_window(route: EndpointGroup, window: timedelta) -> int:
     """How many successful calls lay wholly inside the window that ended with the latest one."""
     last = _LAST_SUCCESS.first(route)
     return 0 if last is None else _SUCCESSES.rows(route, last[0] - window, last[0])[0][0]
@@ -170,29 +176,31 @@ def count_last_window(route: Route, window: timedelta) -> int:
 
 def _select_successes(route: Any, *columns: Any) -> Any:
     # The IS NOT NULL lets SQLite use the index of ended calls.
-    is_success = (Slot.outcome == Outcome.OK) & Slot.done_at.is_null(False)
-    return Slot.select(*columns).where(Slot.route == route, is_success).tuples()
+    is_success = (Permit.outcome == CallOutcome.OK) & Permit.done_at.is_null(False)
+    return Permit.select(*columns).where(Permit.route == route, is_success).tuples()
 
 
 _LAST_SUCCESS: Final[Prepared[tuple[datetime]]] = Prepared(
-    lambda route: _select_successes(route, Slot.done_at).order_by(Slot.done_at.desc()).limit(1), Slot.route
+    lambda route: _select_successes(route, Permit.done_at).order_by(Permit.done_at.desc()).limit(1), Permit.route
 )
 _SUCCESSES: Final[Prepared[tuple[int]]] = Prepared(
-    lambda route, since, until: _select_successes(route, fn.COUNT(Slot.slot_id)).where(
-        Slot.done_at > since, Slot.done_at <= until, Slot.used_at > since
+    lambda route, since, until: _select_successes(route, fn.COUNT(Permit.permit_id)).where(
+        Permit.done_at > since, Permit.done_at <= until, Permit.used_at > since
     ),
-    *(Slot.route, Slot.used_at, Slot.done_at),
+    *(Permit.route, Permit.used_at, Permit.done_at),
 )
 
 
-def count_busiest_window(route: Route, window: timedelta, now: datetime) -> int:
+def count_busiest_window(route: EndpointGroup, window: timedelta, now: datetime) -> int:
     """The most successful calls wholly inside one window that ended within the last quarter of a window.
 
     The provider accepted that many just now, so its limit is no lower.
     """
-    recent = _select_successes(route, Slot.used_at, Slot.done_at).where(Slot.done_at.between(now - window * 1.25, now))
+    recent = _select_successes(route, Permit.used_at, Permit.done_at).where(
+        Permit.done_at.between(now - window * 1.25, now)
+    )
     busiest, starts = 0, list[datetime]()
-    for used_at, done_at in recent.order_by(Slot.done_at):
+    for used_at, done_at in recent.order_by(Permit.done_at):
         insort(starts, used_at)
         if done_at > now - window / 4:
             busiest = max(busiest, len(starts) - bisect_right(starts, done_at - window))
@@ -201,15 +209,15 @@ def count_busiest_window(route: Route, window: timedelta, now: datetime) -> int:
 
 def clamp_to(now: datetime) -> None:
     """After the clock was set back, move the starts, renewals and ends that now lie in the future to `now`."""
-    Slot.update(used_at=now).where(Slot.used_at > now).execute()
-    Slot.update(at=now).where(Slot.used_at.is_null(False), Slot.at > now).execute()
-    Slot.update(done_at=now).where(Slot.done_at > now).execute()
+    Permit.update(used_at=now).where(Permit.used_at > now).execute()
+    Permit.update(at=now).where(Permit.used_at.is_null(False), Permit.at > now).execute()
+    Permit.update(done_at=now).where(Permit.done_at > now).execute()
 
 
 def renew_leases(permit_ids: Collection[int], now: datetime) -> None:
     """Extend the leases of calls in progress. This needs no limiter lock, which a frozen process might hold."""
     with writing():
-        Slot.update(at=now).where(Slot.slot_id.in_(permit_ids), Slot.done_at.is_null()).execute()
+        Permit.update(at=now).where(Permit.permit_id.in_(permit_ids), Permit.done_at.is_null()).execute()
 
 
 def expire_leases(now: datetime, alive: Collection[int]) -> None:
@@ -221,16 +229,16 @@ def expire_leases(now: datetime, alive: Collection[int]) -> None:
     with reading():
         permits = _IN_PROGRESS.rows()
     for permit in permits:
-        ends_at = permit.used_at + ABANDONED_AFTER[Route(permit.route)]
-        if permit.slot_id not in alive:
+        ends_at = permit.used_at + ABANDONED_AFTER[EndpointGroup(permit.route)]
+        if permit.permit_id not in alive:
             ends_at = min(ends_at, permit.at + PERMIT_LEASE)
         if ends_at <= now:
-            is_unchanged = (Slot.slot_id == permit.slot_id) & (Slot.at == permit.at) & Slot.done_at.is_null()
+            is_unchanged = (Permit.permit_id == permit.permit_id) & (Permit.at == permit.at) & Permit.done_at.is_null()
             with writing():
-                Slot.update(done_at=ends_at, outcome=LOST).where(is_unchanged).execute()
+                Permit.update(done_at=ends_at, outcome=LOST).where(is_unchanged).execute()
 
 
 def end_all_calls(now: datetime) -> None:
     """End every call in progress. For the start of an installation's only process."""
     with writing():
-        Slot.update(done_at=now, outcome=LOST).where(IS_IN_PROGRESS, Slot.used_at <= now).execute()
+        Permit.update(done_at=now, outcome=LOST).where(IS_IN_PROGRESS, Permit.used_at <= now).execute()

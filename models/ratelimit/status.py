@@ -9,14 +9,14 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.job.states import JobState
-from domain.ratelimit.policy import Learned, Limits, Route, describe_rate
+from domain.ratelimit.policy import EndpointGroup, Learned, Limits, describe_rate
 from domain.settings import Rate
 from models.db.database import reading
 from models.jobs.queue import waiting_jobs
 from models.ratelimit.overrides import NAMES, NONE, effective_limits, format_rates, load_learned, read_rows
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, attempts_in_flight
 from models.ratelimit.waiters import select_waiting
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Job
 
 _ROUTES: Final = ("parse", "upload", "read")
@@ -71,11 +71,13 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
     retry.
     """
     names = {NAMES[name]: name for name in _ROUTES}
-    permits: Any = Slot.select(Slot.job_id, Slot.route, Slot.at, Slot.why).join(Job, on=(Slot.job_id == Job.job_id))
-    permits = permits.where(IS_WAITING).order_by(Slot.at, Slot.slot_id)
+    permits: Any = Permit.select(Permit.job_id, Permit.route, Permit.at, Permit.why).join(
+        Job, on=(Permit.job_id == Job.job_id)
+    )
+    permits = permits.where(IS_WAITING).order_by(Permit.at, Permit.permit_id)
     jobs = waiting_jobs()
     has_reason = Job.message.is_null(False) & Job.turn.is_null() & Job.state.in_(_BEFORE_SENT)
-    with_permit = Slot.select(Slot.job_id).where(IS_WAITING, Slot.job_id.is_null(False))
+    with_permit = Permit.select(Permit.job_id).where(IS_WAITING, Permit.job_id.is_null(False))
     others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at)
     if tenant is not None:
         permits, jobs, others = (query.where(Job.tenant == tenant) for query in (permits, jobs, others))
@@ -86,7 +88,7 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
             for job in jobs.limit(max(0, limit - len(found)))
         ]
         found += [
-            WaitingJob(job.job_id, "retry" if job.twin_of is None else "twin", job.due_at, str(job.message))
+            WaitingJob(job.job_id, "retry" if job.leader_job_id is None else "twin", job.due_at, str(job.message))
             for job in others.limit(max(0, limit - len(found)))
         ]
         return found
@@ -105,8 +107,10 @@ def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
         ]
 
 
-def _route_status(name: str, rows: dict[str, Pace], limits: Limits, current: Limits, now: datetime) -> LimitStatus:
-    route = Route(NAMES[name])
+def _route_status(
+    name: str, rows: dict[str, RateLimitState], limits: Limits, current: Limits, now: datetime
+) -> LimitStatus:
+    route = EndpointGroup(NAMES[name])
     row, windows = rows[route], current.routes[route]
     learned: Learned | None = load_learned(row, windows)
     reduced = learned.reduced_rate(now) if learned is not None else None
@@ -122,7 +126,7 @@ def _route_status(name: str, rows: dict[str, Pace], limits: Limits, current: Lim
         row.changed_by if row.override is not None else None,
         row.changed_at if row.override is not None else None,
         used,
-        Slot.select().where(Slot.route == route, IS_IN_PROGRESS).count(),
+        Permit.select().where(Permit.route == route, IS_IN_PROGRESS).count(),
         waiting.count(),
         None if first is None else first.at,
         learned,
@@ -131,7 +135,12 @@ def _route_status(name: str, rows: dict[str, Pace], limits: Limits, current: Lim
 
 
 def _explain(
-    row: Pace, windows: Sequence[Rate], learned: Learned | None, reduced: Rate | None, first: Slot | None, now: datetime
+    row: RateLimitState,
+    windows: Sequence[Rate],
+    learned: Learned | None,
+    reduced: Rate | None,
+    first: Permit | None,
+    now: datetime,
 ) -> str:
     text = " and ".join(describe_rate(rate) for rate in windows)
     if learned is not None and reduced is not None:
@@ -145,23 +154,23 @@ def _explain(
         text += (
             f"; circuit breaker open since {row.broken_at:%H:%M:%S} UTC ({probe}): {str(row.broken_why).rstrip('.')}"
         )
-    if row.hold_until is not None and row.hold_until > now:
-        text += f"; paused until {row.hold_until:%H:%M:%S} UTC at the provider's request"
+    if row.paused_until is not None and row.paused_until > now:
+        text += f"; paused until {row.paused_until:%H:%M:%S} UTC at the provider's request"
     if first is not None:
         text += f"; next permit at {first.at:%H:%M:%S} UTC" + (f" ({first.why})" if first.why else "")
     return text
 
 
-def _count_calls(rate: Rate, route: Route | None, now: datetime) -> int:
-    calls = Slot.used_at.is_null(False) & (
-        Slot.done_at.is_null() | (Slot.done_at > now - timedelta(seconds=rate.seconds))
+def _count_calls(rate: Rate, route: EndpointGroup | None, now: datetime) -> int:
+    calls = Permit.used_at.is_null(False) & (
+        Permit.done_at.is_null() | (Permit.done_at > now - timedelta(seconds=rate.seconds))
     )
     if route is not None:
-        calls &= Slot.route == route
-    return int(Slot.select().where(calls).count())
+        calls &= Permit.route == route
+    return int(Permit.select().where(calls).count())
 
 
-def _hourly_status(row: Pace, limits: Limits, current: Limits, now: datetime) -> LimitStatus:
+def _hourly_status(row: RateLimitState, limits: Limits, current: Limits, now: datetime) -> LimitStatus:
     used = [(rate, _count_calls(rate, None, now)) for rate in current.hourly]
     full = [rate for rate, count in used if count >= rate.count]
     explanation = "no combined limit across routes"
@@ -171,7 +180,7 @@ def _hourly_status(row: Pace, limits: Limits, current: Limits, now: datetime) ->
     return _global_status("hourly", row, format_rates(current.hourly), format_rates(limits.hourly), used, explanation)
 
 
-def _in_flight_status(row: Pace, limits: Limits, current: Limits, now: datetime) -> LimitStatus:
+def _in_flight_status(row: RateLimitState, limits: Limits, current: Limits, now: datetime) -> LimitStatus:
     at_provider, maximum = attempts_in_flight(now), current.in_flight
     explanation = f"{at_provider} running at the provider, " + ("no limit" if maximum is None else f"maximum {maximum}")
     if maximum is not None and at_provider >= maximum:
@@ -181,7 +190,7 @@ def _in_flight_status(row: Pace, limits: Limits, current: Limits, now: datetime)
 
 
 def _global_status(
-    name: str, row: Pace, current: str, configured: str, used: Sequence[tuple[Rate, int]], explanation: str
+    name: str, row: RateLimitState, current: str, configured: str, used: Sequence[tuple[Rate, int]], explanation: str
 ) -> LimitStatus:
     is_set = row.override is not None
     set_by, set_at = (row.changed_by, row.changed_at) if is_set else (None, None)

@@ -7,11 +7,11 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.job.states import AttemptState, JobState
-from domain.ratelimit.policy import Opening, Route
+from domain.ratelimit.policy import EndpointGroup, Opening
 from models.db.compiled_queries import Prepared
 from models.jobs.records import message_columns
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING
-from models.service_tables import Slot
+from models.service_tables import Permit
 from models.tables import Attempt, Job
 
 RATE_LIMITED: Final = "rate_limited"
@@ -19,32 +19,32 @@ RATE_LIMITED: Final = "rate_limited"
 POLLED_STATES: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
 
 _WAITING_ROUTES: Final[Prepared[tuple[str]]] = Prepared(
-    lambda: Slot.select(Slot.route).distinct().where(IS_WAITING).tuples()
+    lambda: Permit.select(Permit.route).distinct().where(IS_WAITING).tuples()
 )
 
 
-def routes_with_waiters() -> list[Route]:
+def routes_with_waiters() -> list[EndpointGroup]:
     """The routes on which a permit is waiting."""
-    return sorted(Route(route) for (route,) in _WAITING_ROUTES.rows())
+    return sorted(EndpointGroup(route) for (route,) in _WAITING_ROUTES.rows())
 
 
-def select_waiting(route: Route) -> Any:
+def select_waiting(route: EndpointGroup) -> Any:
     """The query for a route's waiting permits, in order."""
-    return Slot.select().where(Slot.route == route, IS_WAITING).order_by(Slot.slot_id)
+    return Permit.select().where(Permit.route == route, IS_WAITING).order_by(Permit.permit_id)
 
 
-def reschedule_job(route: Route, job_id: UUID | None, at: datetime, **columns: str | None) -> None:
+def reschedule_job(route: EndpointGroup, job_id: UUID | None, at: datetime, **columns: str | None) -> None:
     """Make a job due at `at`, if it is still in a state that needs this route."""
     if job_id is None:
         return
-    states = POLLED_STATES if route is Route.READ else (JobState.RESERVED,)
+    states = POLLED_STATES if route is EndpointGroup.READ else (JobState.RESERVED,)
     moved = Job.update(due_at=at, **columns).where(Job.job_id == job_id, Job.state.in_(states)).execute()
-    if not moved and route is Route.READ:
+    if not moved and route is EndpointGroup.READ:
         # The job has ended, so the call is to ask what an attempt cost.
         Attempt.update(due_at=at).where(Attempt.job == job_id, Attempt.due_at.is_null(False)).execute()
 
 
-def begin_wait(route: Route, job_id: UUID | None, opening: Opening) -> None:
+def begin_wait(route: EndpointGroup, job_id: UUID | None, opening: Opening) -> None:
     """Make a job due when its permit is, and say in its message why it waits."""
     message = f"Waiting until {opening.at:%H:%M:%S} UTC for a permit to call the provider ({route}): {opening.why}"
     reschedule_job(route, job_id, opening.at, **message_columns(message, RATE_LIMITED))
@@ -59,7 +59,7 @@ def end_wait(job_id: UUID) -> None:
 
 def wake_senders(due_at: datetime, job_id: UUID | None = None) -> None:
     """Make one reserved job due by `due_at`, or all of them that have no call in progress."""
-    calling = Slot.select(Slot.job_id).where(IS_IN_PROGRESS, Slot.job_id.is_null(False))
+    calling = Permit.select(Permit.job_id).where(IS_IN_PROGRESS, Permit.job_id.is_null(False))
     chosen = Job.job_id.not_in(calling) if job_id is None else Job.job_id == job_id
     Job.update(due_at=due_at).where(Job.state == JobState.RESERVED, Job.due_at > due_at, chosen).execute()
 
@@ -70,18 +70,18 @@ def delete_unneeded(now: datetime, *, local: bool) -> None:
     Args:
         local: documents are parsed locally now. Jobs that wait to be sent become due, unless they have their own mode.
     """
-    to_send = IS_WAITING & Slot.route.in_([Route.UPLOAD, Route.CREATE])
-    to_read = IS_WAITING & (Slot.route == Route.READ)
+    to_send = IS_WAITING & Permit.route.in_([EndpointGroup.UPLOAD, EndpointGroup.CREATE])
+    to_read = IS_WAITING & (Permit.route == EndpointGroup.READ)
     if local:
-        waits = Job.job_id.in_(Slot.select(Slot.job_id).where(to_send))
+        waits = Job.job_id.in_(Permit.select(Permit.job_id).where(to_send))
         Job.update(due_at=now).where(waits, Job.mode.is_null(), Job.state == JobState.RESERVED).execute()
-        Slot.delete().where(to_send, Slot.job_id.in_(Job.select(Job.job_id).where(Job.mode.is_null()))).execute()
+        Permit.delete().where(to_send, Permit.job_id.in_(Job.select(Job.job_id).where(Job.mode.is_null()))).execute()
     else:
         is_ready = (Attempt.state == AttemptState.OPEN) & (Job.state == JobState.RESERVED)
         ready = Attempt.select(Attempt.attempt_id).join(Job).where(is_ready)
-        Slot.delete().where(to_send, Slot.holder.not_in(ready)).execute()
+        Permit.delete().where(to_send, Permit.holder.not_in(ready)).execute()
     unfinished = Job.select(Job.job_id).where(Job.due_at.is_null(False))
     unsettled = Attempt.select(Attempt.job).where(Attempt.due_at.is_null(False))
-    is_done = Slot.job_id.is_null(False) & Slot.job_id.not_in(unfinished) & Slot.job_id.not_in(unsettled)
-    is_abandoned = Slot.job_id.is_null() & (Slot.at < now - timedelta(minutes=1))
-    Slot.delete().where(to_read, is_done | is_abandoned).execute()
+    is_done = Permit.job_id.is_null(False) & Permit.job_id.not_in(unfinished) & Permit.job_id.not_in(unsettled)
+    is_abandoned = Permit.job_id.is_null() & (Permit.at < now - timedelta(minutes=1))
+    Permit.delete().where(to_read, is_done | is_abandoned).execute()

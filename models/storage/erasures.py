@@ -28,7 +28,7 @@ from models.outbox.deliveries import EVENTS
 from models.recovery.orphans import find_orphans
 from models.storage import partial_results
 from models.storage.store import Store
-from models.tables import Delivery, Document, ErasedThing, Erasure, History, Job, JobWebhook
+from models.tables import Delivery, Document, ErasedItem, Erasure, History, Job, JobWebhook
 
 DELETED_MESSAGE: Final = "its document was deleted"
 FIRST_RETRY: Final = timedelta(seconds=60)
@@ -156,16 +156,16 @@ def get_erasure(document_id: UUID) -> Erasure | None:
     return found
 
 
-def list_removals(document_id: UUID) -> Sequence[ErasedThing]:
+def list_removals(document_id: UUID) -> Sequence[ErasedItem]:
     """Return the recorded removals, oldest first."""
     with reading():
-        return list(ErasedThing.select().where(ErasedThing.document == document_id).order_by(ErasedThing.thing_id))
+        return list(ErasedItem.select().where(ErasedItem.document == document_id).order_by(ErasedItem.item_id))
 
 
 def record_removal(document_id: UUID, what: ResourceKind, place: str, outcome: Removal, now: datetime) -> None:
     """Record a removal. The first outcome for a resource is kept."""
     with transaction():
-        ErasedThing.insert(
+        ErasedItem.insert(
             document=document_id, what=what, place=place, outcome=outcome, at=now
         ).on_conflict_ignore().execute()
 

@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from domain.config.trial_locations import TRIAL_FOLDER
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.settings import Settings
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import FILES, STAGING
@@ -20,14 +20,14 @@ _AMBIGUOUS: Final = re.compile(r"(^|[/\\])\.{0,2}([/\\]|$)|[\x00-\x1f\x7f]")
 
 
 def locate(source: str, settings: Settings, raw_path: str | None = None) -> tuple[str, str]:
-    """The root that allows a source, and the path below it. Raises `OrderRefused` if there is none.
+    """The root that allows a source, and the path below it. Raises `RequestRejected` if there is none.
 
     Of the store's own files, only `raw_path` is allowed.
     """
     bucket, key = split_s3_url(source) or ("", "")
     if _AMBIGUOUS.search(key) or _AMBIGUOUS.search(unquote(key)) or len(key.encode()) > MAX_KEY_BYTES:
         detail = "Invalid S3 source. Use the form s3://bucket/folder/name, without empty, '.' or '..' parts."
-        raise OrderRefused(detail, reason="source_refused")
+        raise RequestRejected(detail, reason="source_refused")
     # An upload service may keep its raw files in Parsegate's store, so a submission may name its own file there.
     stored = [_path_below(settings.results_url or "", bucket, form) or "" for form in (key, unquote(key))]
     own_path = f"{TRIAL_FOLDER}/{raw_path}" if is_aside() else raw_path
@@ -35,7 +35,7 @@ def locate(source: str, settings: Settings, raw_path: str | None = None) -> tupl
         for root in map(str, settings.source_roots):
             if (path := _path_below(root, bucket, key)) is not None:
                 return root, path
-    raise OrderRefused(
+    raise RequestRejected(
         f"{source} is outside the allowed prefixes. Use an object under PARSEGATE_SOURCE_ROOTS.",
         reason="source_refused",
     )

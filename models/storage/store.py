@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import IO, BinaryIO, Final, cast
 from uuid import UUID, uuid4
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.submission import describe_size_limit
 from models.jobs.records import StoredFile
 from models.storage.errors import must_exist, store_errors
@@ -64,7 +64,7 @@ class Store:
             self.remote.check()
 
     def write(self, path: str, chunks: Iterable[bytes], *, max_bytes: int | None = None) -> StoredFile:
-        """Write a file and return its hash and size. Raises `OrderRefused` if it is empty or too large."""
+        """Write a file and return its hash and size. Raises `RequestRejected` if it is empty or too large."""
         with self.writing(path, max_bytes=max_bytes) as writer:
             for chunk in chunks:
                 writer.write(chunk)
@@ -231,18 +231,18 @@ class Writer:
         return StoredFile(self._hash.hexdigest(), self._size)
 
     def write(self, chunk: bytes) -> None:
-        """Append to the file. Raises `OrderRefused` if it would exceed the size limit."""
+        """Append to the file. Raises `RequestRejected` if it would exceed the size limit."""
         self._size += len(chunk)
         if self._max_bytes is not None and self._size > self._max_bytes:
-            raise OrderRefused(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
+            raise RequestRejected(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
         self._hash.update(chunk)
         with _disk_errors("written"):
             self._file.write(chunk)
 
     def commit(self) -> StoredFile:
-        """Finish the file. Raises `OrderRefused` if it is empty."""
+        """Finish the file. Raises `RequestRejected` if it is empty."""
         if not self._size and not self._allow_empty:
-            raise OrderRefused("The file is empty.", reason="file_empty")
+            raise RequestRejected("The file is empty.", reason="file_empty")
         with _disk_errors("written"):
             self._file.flush()
             self._keep()

@@ -12,7 +12,7 @@ from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError, ChannelClosedByBroker
 
 from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error
-from domain.errors import OrderConflict, OrderRefused
+from domain.errors import RequestConflict, RequestRejected
 from domain.job.submission import Submission
 from domain.settings import Settings
 from domain.wire.messages import QUEUES, validate_message
@@ -57,7 +57,7 @@ def _record(settings: Settings, body: bytes, exchange: str) -> bool:
     """Create the job for a `submit` message, and return whether the message is no longer needed."""
     try:
         message = validate_message(body, _QUEUE, exchange)
-    except OrderRefused:
+    except RequestRejected:
         return False
     if message.actor_name != "submit_document":
         return False
@@ -65,7 +65,7 @@ def _record(settings: Settings, body: bytes, exchange: str) -> bool:
     now = server_now()
     try:
         accept_submission(submission, who=SUBMITTER, now=now, due_at=now)
-    except (OrderConflict, OrderRefused) as error:
+    except (RequestConflict, RequestRejected) as error:
         log.warning("waiting submission rejected", document_id=str(submission.document_id), error=str(error))
         return False
     return True

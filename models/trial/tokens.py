@@ -9,7 +9,7 @@ from typing import Any, cast
 from zoneinfo import ZoneInfo
 
 from domain.money.amounts import Millicredits
-from domain.money.budgets import BudgetKey, Period, Scope
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 from models.db.database import reading, server_now, transaction
 from models.money.budgets import set_budget
 from models.service_tables import Token
@@ -29,7 +29,7 @@ def read_tokens() -> Tokens:
     with reading():
         rows = cast("list[dict[str, Any]]", list(Token.select().dicts()))
         budgets = {budget.budget: budget for budget in Budget.select()}
-    keys = [BudgetKey(Scope.TOKEN, period, row["name"]) for row in rows for period in Period]
+    keys = [BudgetKey(BudgetScope.TOKEN, period, row["name"]) for row in rows for period in Period]
     return Tokens(rows, [(key, budgets[str(key)]) for key in keys if str(key) in budgets])
 
 

@@ -20,7 +20,6 @@ from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
 from domain.settings import Mode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
-from llamaparse.egress.transport import DeadlineTransport
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import (
@@ -43,6 +42,7 @@ from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.price_check import describe_rate
+from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
 from parsegate_local.pdf.tessdata import installed_languages
 

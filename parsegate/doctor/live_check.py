@@ -14,7 +14,7 @@ from http import HTTPStatus
 from typing import Final
 from uuid import uuid4
 
-from domain.errors import CallRefused, CredentialRefused, CreditsExhausted, ParsegateError, ProviderBusy
+from domain.errors import CredentialRefused, CreditsExhausted, ParsegateError, ProviderBusy, ProviderRejected
 from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
 from domain.wire.signatures import EVENT_ROUTE, job_secret
@@ -25,7 +25,7 @@ from models.admin.rejected_webhooks import rejections_for_job
 from parsegate.doctor import live_probes
 from parsegate.doctor.checks import Finding
 from parsegate.doctor.live_probes import REPORT_ADVICE
-from parsegate.doctor.live_session import TAG, TIER, Observation, Sample, Session, UnexpectedBehaviour, job_metadata
+from parsegate.doctor.live_session import TAG, TIER, LiveRun, Observation, Sample, UnexpectedBehaviour, job_metadata
 from parsegate.doctor.sample_pdf import build_pdf
 
 PAGES: Final = 4
@@ -63,7 +63,7 @@ class LiveCheck:
 
     _first_job: Job
 
-    def __init__(self, session: Session, secret_keys: tuple[bytes, ...] = ()) -> None:
+    def __init__(self, session: LiveRun, secret_keys: tuple[bytes, ...] = ()) -> None:
         self._session, self._client, self._settings = session, session.client, session.settings
         self._secret_keys = secret_keys if session.settings.public_url is not None else ()
         self._text = f"Parsegate live check {session.check_id}"
@@ -236,7 +236,7 @@ class LiveCheck:
         """Cancel a job. Return the HTTP status if the provider refuses, otherwise None."""
         try:
             self._session.call(lambda: self._client.cancel_job(job_id))
-        except CallRefused as error:
+        except ProviderRejected as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 raise
             return error.status
@@ -263,7 +263,7 @@ class LiveCheck:
     def _check_unknown_job(self) -> str:
         try:
             self._session.get(f"pjb-{uuid4()}")
-        except CallRefused as error:
+        except ProviderRejected as error:
             if error.status == HTTPStatus.NOT_FOUND:
                 return "an unknown job id is answered with 404"
             raise

@@ -7,14 +7,14 @@ from contextlib import closing
 from http import HTTPStatus
 from typing import Final
 
-from domain.errors import CallRefused, failure_reason
+from domain.errors import ProviderRejected, failure_reason
 from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.pricing import Terms
-from llamaparse.egress.address_guard import AddressGuard
 from llamaparse.provider import DownloadFailed, JobStatus
 from llamaparse.schemas import Job
-from parsegate.doctor.live_session import Observation, Sample, Session, UnexpectedBehaviour
+from parsegate.doctor.live_session import LiveRun, Observation, Sample, UnexpectedBehaviour
 from parsegate.doctor.sample_xlsx import XLSX_TYPE, build_xlsx
+from parsegate.egress.address_guard import AddressGuard
 
 SHEETS: Final = 2
 CELLS_PER_SHEET: Final = 3
@@ -32,7 +32,7 @@ def spreadsheet_allowance(terms: Terms) -> int:
     return max(spreadsheet_estimate(terms), SHEETS * (1 + CELLS_PER_SHEET) * terms.page_price)
 
 
-def probe_metadata(session: Session, sent: Mapping[str, str], created: Job, listed: Job | None) -> Observation:
+def probe_metadata(session: LiveRun, sent: Mapping[str, str], created: Job, listed: Job | None) -> Observation:
     """Whether Parsegate's five metadata entries are accepted, and which responses return them."""
     if session.metadata_refusal is not None:
         message = f"one entry is accepted, but not the five that Parsegate sends: {session.metadata_refusal}"
@@ -50,11 +50,11 @@ def probe_metadata(session: Session, sent: Mapping[str, str], created: Job, list
     return Observation("returned", message)
 
 
-def probe_fast_markdown(session: Session, job_id: str) -> Observation:
+def probe_fast_markdown(session: LiveRun, job_id: str) -> Observation:
     """Whether the latest version of ``fast`` has Markdown."""
     try:
         pages = session.get(job_id, "markdown").markdown_pages
-    except CallRefused as error:
+    except ProviderRejected as error:
         if error.status not in _INVALID:
             raise
         return Observation("refused", f"refused with {error.status}; Parsegate falls back to the text")
@@ -63,7 +63,7 @@ def probe_fast_markdown(session: Session, job_id: str) -> Observation:
     return Observation("available", "the latest version of fast has Markdown")
 
 
-def probe_link(session: Session, job_id: str) -> Observation:
+def probe_link(session: LiveRun, job_id: str) -> Observation:
     """Whether a presigned link can be downloaded as a worker does it: without the key, through the address guard."""
     files = session.get(job_id, "text_content_metadata").raw.get("result_content_metadata")
     entries = files.items() if isinstance(files, dict) else ()
@@ -91,7 +91,7 @@ def probe_link(session: Session, job_id: str) -> Observation:
     return Observation("downloaded", message)
 
 
-def probe_same_file(session: Session, sample: Sample, first_id: str, settle_s: float) -> Observation:
+def probe_same_file(session: LiveRun, sample: Sample, first_id: str, settle_s: float) -> Observation:
     """What the provider's cache does with the same bytes and options under different metadata."""
     job = session.submit(sample)
     if job.id == first_id:
@@ -108,11 +108,11 @@ def probe_same_file(session: Session, sample: Sample, first_id: str, settle_s: f
     return Observation("free_unmarked", "a new job at 0 credits, not marked as a cache hit")
 
 
-def probe_failed_job(session: Session, settle_s: float) -> Observation:
+def probe_failed_job(session: LiveRun, settle_s: float) -> Observation:
     """What a broken PDF costs, and how its failure is reported."""
     try:
         job = session.submit(Sample("live-check-broken.pdf", f"%PDF-1.7\n% {session.check_id}\n".encode()))
-    except CallRefused as error:
+    except ProviderRejected as error:
         if error.status not in _INVALID:
             raise
         return Observation("refused", f"a broken PDF is refused with {error.status}, before a job exists")
@@ -126,7 +126,7 @@ def probe_failed_job(session: Session, settle_s: float) -> Observation:
     return Observation("billed" if billed else "free", f"{message} and costs {format_credits_with_unit(billed)}")
 
 
-def probe_spreadsheet(session: Session, settle_s: float) -> Observation:
+def probe_spreadsheet(session: LiveRun, settle_s: float) -> Observation:
     """Whether a small workbook costs no more than Parsegate estimates."""
     cells = [[f"{session.check_id} {sheet} {row}" for row in range(CELLS_PER_SHEET)] for sheet in range(SHEETS)]
     job = session.submit(Sample("live-check.xlsx", build_xlsx(cells), XLSX_TYPE), max_pages=SHEETS)
@@ -143,7 +143,7 @@ def probe_spreadsheet(session: Session, settle_s: float) -> Observation:
     return Observation("as_estimated" if billed == expected else "below_estimate", message)
 
 
-def _require_completed(session: Session, job_id: str, description: str) -> None:
+def _require_completed(session: LiveRun, job_id: str, description: str) -> None:
     job = session.wait_until_final(job_id)
     if job.status is not JobStatus.COMPLETED:
         raise UnexpectedBehaviour(

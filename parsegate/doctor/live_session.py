@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from urllib.parse import urlsplit
 from uuid import UUID, uuid4
 
-from domain.errors import CallRefused, ParsegateError, ProviderBusy, Transient
+from domain.errors import ParsegateError, ProviderBusy, ProviderRejected, Transient
 from domain.money.pricing import Terms
 from domain.settings import Settings
 from llamaparse.adapter import TAG_KEYS, encode_tags
@@ -74,7 +74,7 @@ def job_metadata() -> dict[str, str]:
 
 
 @dataclass
-class Session:
+class LiveRun:
     """One run against the provider.
 
     Args:
@@ -149,7 +149,7 @@ class Session:
 
         try:
             job = create({TAG: entries[TAG]} if self.metadata_refusal else entries)
-        except CallRefused as error:
+        except ProviderRejected as error:
             if self.billed:  # an earlier job has shown that the metadata is not the reason
                 raise
             job = create({TAG: entries[TAG]})

@@ -23,11 +23,11 @@ from actors.registry import declare_actors
 from actors.startup import build_context, close_context, store_configured_mode
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.settings import Settings
 from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
-from models.admin.tokens import Scope, create_token, find_bearer, revoke_token
+from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
 from models.db.database import DatabaseClock, close_connection, open_database
 from models.db.startup import check_startup_settings, database_url, open_shared_database, wait_for
 from models.jobs.attempts import last_sent_before
@@ -184,9 +184,9 @@ def _ensure_admin_token(data_dir: Path, now: datetime) -> None:
     if path.exists() and find_bearer(read_line(path) or "", now) is not None:
         return
     try:
-        token = create_token(ADMIN_NAME, Scope.ADMIN, now=now)
-    except OrderRefused:
+        token = create_token(ADMIN_NAME, TokenScope.ADMIN, now=now)
+    except RequestRejected:
         # The token file was lost, so revoke the token that the database still has.
-        token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", Scope.ADMIN, now=now)
+        token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", TokenScope.ADMIN, now=now)
         revoke_token(ADMIN_NAME, now)
     write_private(path, token)

@@ -47,7 +47,7 @@ def count_pages(content: BinaryIO, filename: str) -> PageCount:
         filename: its suffix decides the type if the content is ambiguous.
 
     Raises:
-        OrderRefused: the file is audio or video.
+        RequestRejected: the file is audio or video.
     """
     reject_media(content, filename)
     try:

@@ -43,7 +43,7 @@ def estimate_unreadable(content: BinaryIO, filename: str) -> PageCount:
     """Estimate the pages of a document whose content could not be read.
 
     Raises:
-        OrderRefused: the file is audio or video.
+        RequestRejected: the file is audio or video.
     """
     reject_media(content, filename)
     return estimate_by_size(file_size(content), filename, KIND_NAMES.get(file_kind(content, filename), "unknown"))

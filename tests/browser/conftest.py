@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
-from models.admin.tokens import Scope, create_token
+from models.admin.tokens import TokenScope, create_token
 from tests.browser.day import NOON, seed_day
 from tests.browser.hands import InputDriver
 from tests.support.database import state_of
@@ -49,7 +49,7 @@ class Visit:
         page.on("pageerror", lambda error: self.complaints.append(str(error)))
         page.on("request", lambda request: self._asked(request.url))
 
-    def log_in(self, scope: Scope = Scope.ADMIN, tenant: str = "default", **token_options: Any) -> Page:
+    def log_in(self, scope: TokenScope = TokenScope.ADMIN, tenant: str = "default", **token_options: Any) -> Page:
         """Open a page and log in with a new token."""
         token = create_token(f"{scope}-of-{tenant}", scope, now=NOON, tenant=tenant, **token_options)
         page = self.page()

@@ -10,13 +10,13 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import DocumentRefused
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable_budgets
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, applicable_budgets
 from domain.money.pricing import TIERS
 from domain.money.settlement import DriftKind
 from domain.wire.messages import Message
 from models.admin import rejected_webhooks
 from models.admin.rejected_webhooks import Rejection
-from models.admin.tokens import Scope as TokenScope
+from models.admin.tokens import BudgetScope as TokenScope
 from models.admin.tokens import create_token
 from models.db.database import transaction
 from models.jobs import records
@@ -58,7 +58,7 @@ def drifted(
     """Record an unexplained billing discrepancy. A missing or implausible bill settles at the reserved amount."""
     attempt = spend(priced, at, settle=False, tenant=tenant, **job_fields)
     reported = None if billed is None else Millicredits(round(billed * 1000))
-    is_assumed = kind in {DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_TOLD}
+    is_assumed = kind in {DriftKind.UNEXPLAINED_ZERO, DriftKind.NEVER_REPORTED}
     amount = Millicredits(attempt.estimate) if reported is None or is_assumed else reported
     arrange.settle(attempt, amount, now=at, why="billed by the provider", assumed=is_assumed)
     drifts.record_drift(attempt, kind, reported, now=at)
@@ -139,12 +139,12 @@ def budgets(now: datetime) -> None:
         set_budget(key, amount, who="operator", now=now, zone=BERLIN)
 
     limit(GLOBAL_DAY, 8000)
-    limit(BudgetKey(Scope.GLOBAL, Period.MONTH), 150_000)
-    limit(BudgetKey(Scope.TENANT, Period.DAY, "northlight"), 2900)
-    limit(BudgetKey(Scope.TENANT, Period.DAY, "harbour-claims"), 1450)
-    limit(BudgetKey(Scope.TENANT, Period.DAY, "default"), None)
+    limit(BudgetKey(BudgetScope.GLOBAL, Period.MONTH), 150_000)
+    limit(BudgetKey(BudgetScope.TENANT, Period.DAY, "northlight"), 2900)
+    limit(BudgetKey(BudgetScope.TENANT, Period.DAY, "harbour-claims"), 1450)
+    limit(BudgetKey(BudgetScope.TENANT, Period.DAY, "default"), None)
     grant_extra(
-        BudgetKey(Scope.TENANT, Period.DAY, "northlight"),
+        BudgetKey(BudgetScope.TENANT, Period.DAY, "northlight"),
         Millicredits(200_000),
         now + timedelta(hours=5),
         who="operator",

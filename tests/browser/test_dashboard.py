@@ -17,7 +17,7 @@ from playwright.sync_api import Page, expect
 
 from domain.money.settlement import DriftKind
 from gateway.dashboard.money import DRIFT_LABELS
-from models.admin.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts
 from tests.browser.conftest import NARROW, WIDE, Visit
@@ -61,7 +61,7 @@ def test_login_rejects_wrong_token_then_returns_to_requested_page(visit: Visit) 
     page.get_by_label("Token").fill("pg_wrong")
     page.get_by_role("button", name="Log in").click()
     expect(page.get_by_role("alert")).to_be_visible()
-    page.get_by_label("Token").fill(create_token("operator", Scope.ADMIN, now=NOON))
+    page.get_by_label("Token").fill(create_token("operator", TokenScope.ADMIN, now=NOON))
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", name="Discrepancy 1")).to_be_visible()
     assert page.url == f"{visit.gateway.url}/dashboard/drifts/1"
@@ -137,7 +137,7 @@ def test_a_drift_is_explained(visit: Visit) -> None:
 
 
 def test_read_only_token_sees_no_form(visit: Visit) -> None:
-    page = visit.log_in(Scope.READ, "northlight")
+    page = visit.log_in(TokenScope.READ, "northlight")
     expect(page.get_by_text(DRIFT_LABELS[DriftKind.OVER_RESERVATION])).to_be_visible()
     assert page.get_by_role("link", name=re.compile("Explain")).count() == 0
     expect(page.get_by_text("harbour-claims")).to_have_count(0)
@@ -188,7 +188,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     page = visit.page()
     page.goto(f"{visit.gateway.url}/dashboard")
     expect(page.get_by_label("Token")).to_be_focused()
-    page.keyboard.type(create_token("operator", Scope.ADMIN, now=NOON))
+    page.keyboard.type(create_token("operator", TokenScope.ADMIN, now=NOON))
     page.keyboard.press("Enter")
     page.wait_for_url(f"{visit.gateway.url}/dashboard")
     order = []
@@ -255,7 +255,7 @@ def pages_of(visit: Visit, graves: DeadLetterQueues) -> Iterator[Page]:
 
 @pytest.mark.parametrize("visit", [pytest.param({"viewport": NARROW}, id="375")], indirect=True)
 def test_no_horizontal_scrolling_on_a_phone(visit: Visit, graves: DeadLetterQueues) -> None:
-    create_token("a-token-whose-name-is-longer-than-anybody-would-wish-for-" + "x" * 100, Scope.READ, now=NOON)
+    create_token("a-token-whose-name-is-longer-than-anybody-would-wish-for-" + "x" * 100, TokenScope.READ, now=NOON)
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "tenant-" + "x" * 120)
     for page in pages_of(visit, graves):
         assert page.evaluate("document.documentElement.scrollWidth") <= NARROW["width"], page.url

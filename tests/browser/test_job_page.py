@@ -9,7 +9,7 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from domain.job.documents import ParsedPage
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.browser.test_dashboard import BOTH_WAYS
 from tests.browser.test_look import LOOKS
@@ -46,7 +46,7 @@ def open_job(visit, content, pages=None, **fields):
     job_id = visit.gateway.client().post("/v1/documents", files=files, data=fields).json()["job_id"]
     if pages:
         complete(visit.gateway, job_id, pages)
-    page = visit.log_in(Scope.SUBMIT)
+    page = visit.log_in(TokenScope.SUBMIT)
     page.goto(f"{visit.gateway.url}/dashboard/jobs/{job_id}")
     return page
 

@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import expect
 
 from gateway.dashboard.frame import NOTICES
-from models.admin.tokens import Scope, find_bearer
+from models.admin.tokens import TokenScope, find_bearer
 from models.jobs.listing import JobFilter, list_jobs
 from models.tables import Job
 from tests.browser.conftest import Visit
@@ -82,14 +82,14 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
     user.press(page.get_by_role("button", name="Copy"))
     expect(page.locator("#copied")).to_have_text("Copied.")
     secret = page.evaluate("navigator.clipboard.readText()")
-    assert find_bearer(secret, NOON).scope is Scope.SUBMIT
+    assert find_bearer(secret, NOON).scope is TokenScope.SUBMIT
     user.press(page.get_by_role("link", name="Done"))
     user.press(page.get_by_role("link", name="ci <b>"))
     user.pick(page.get_by_label("read:"))
     assert secret not in page.content()
     user.press(page.get_by_role("button", name="Save"))
     expect(page.locator(".notice")).to_have_text(NOTICES["token_saved"])
-    assert find_bearer(secret, NOON).scope is Scope.READ
+    assert find_bearer(secret, NOON).scope is TokenScope.READ
     user.press(page.get_by_role("link", name="ci <b>"))
     user.press(page.get_by_text("Revoke this token"))
     user.press(page.get_by_role("button", name="Revoke"))
@@ -101,7 +101,7 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
 def test_failed_delivery_is_resent(visit: Visit) -> None:
     delivery(a_job(NOON), "https://a.example/hook")
     failed = delivery(a_job(NOON), "https://b.example/hook", error=HOSTILE)
-    page = visit.log_in(Scope.SUBMIT)
+    page = visit.log_in(TokenScope.SUBMIT)
     user = visit.hands(page)
     user.press(page.get_by_role("link", name="Deliveries"))
     user.press(page.get_by_role("link", name="Failed"))
@@ -115,7 +115,7 @@ def test_failed_delivery_is_resent(visit: Visit) -> None:
 def test_selected_jobs_are_retried_once_and_cancelled(visit: Visit) -> None:
     for name in ("a.pdf", "b.pdf", "c.pdf"):
         failed_job(tenant="acme", filename=name, tier="agentic")
-    page = visit.log_in(Scope.SUBMIT, "acme")
+    page = visit.log_in(TokenScope.SUBMIT, "acme")
     user = visit.hands(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
     user.tick(page.get_by_label("Select all"))
@@ -136,7 +136,7 @@ def test_selected_jobs_are_retried_once_and_cancelled(visit: Visit) -> None:
 
 def test_live_updates_wait_while_jobs_are_selected(visit: Visit) -> None:
     failed_job(tenant="acme", filename="a.pdf")
-    page = visit.log_in(Scope.SUBMIT, "acme")
+    page = visit.log_in(TokenScope.SUBMIT, "acme")
     page.clock.install()
     page.get_by_role("link", name="Jobs", exact=True).click()
     page.wait_for_load_state()
@@ -152,7 +152,7 @@ def test_live_updates_wait_while_jobs_are_selected(visit: Visit) -> None:
 
 
 def test_dropped_files_become_jobs_despite_a_bad_one(visit: Visit) -> None:
-    page = visit.log_in(Scope.SUBMIT, "acme")
+    page = visit.log_in(TokenScope.SUBMIT, "acme")
     page.get_by_role("link", name="Jobs", exact=True).click()
     page.wait_for_load_state()
     page.evaluate(DROP, [["one.txt", "One"], ["empty.txt", ""]])
@@ -166,7 +166,7 @@ def test_dropped_files_become_jobs_despite_a_bad_one(visit: Visit) -> None:
 
 @pytest.mark.parametrize("visit", [pytest.param({"java_script_enabled": False}, id="no-script")], indirect=True)
 def test_several_files_are_submitted_and_cancelled_without_javascript(visit: Visit) -> None:
-    page = visit.log_in(Scope.SUBMIT, "acme")
+    page = visit.log_in(TokenScope.SUBMIT, "acme")
     page.get_by_role("link", name="Jobs", exact=True).click()
     page.locator("#order summary").click()
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"A letter"} for name in ("a.txt", "b.txt")]

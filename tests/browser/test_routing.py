@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.integration.conftest import simulator
 from tests.support.page_ranges import daily_budget, next_day, run, submit
@@ -31,7 +31,7 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
         if folder := request.config.getoption("--screenshots"):
             page.screenshot(path=folder / f"routing-{name}.png")
 
-    page, dashboard = visit.log_in(Scope.SUBMIT), f"{site.gateway.url}/dashboard"
+    page, dashboard = visit.log_in(TokenScope.SUBMIT), f"{site.gateway.url}/dashboard"
     page.goto(f"{dashboard}/jobs")
     page.get_by_text("Submit documents").click()
     page.get_by_label("Files").set_input_files(REPORT)
@@ -55,7 +55,7 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
     next_day(site)
     job_id = submit(site, mixed_pdf("TpTTT"), routing="auto", split="true")
     run(site, job_id)
-    page = visit.log_in(Scope.READ)
+    page = visit.log_in(TokenScope.READ)
     page.goto(f"{dashboard}/jobs/{job_id}")
     expect(page.locator("#progress")).to_contain_text("4-5")
     expect(page.locator(".summary")).to_contain_text("3 of 5")

@@ -12,14 +12,14 @@ from playwright.sync_api import expect
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from domain.ratelimit.breaker import BreakerState
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode
 from domain.wire.messages import Message
 from gateway.dashboard.frame import NOTICES
 from gateway.dashboard.service_pages import BREAKER_LABELS
 from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.admin.runtime_settings import set_mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.cancel import cancel_job
 from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.records import get_job
@@ -37,7 +37,7 @@ LETTER: Path = sample_path(SAMPLES[0])
 
 @BOTH_WAYS
 def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
-    page = visit.log_in(Scope.SUBMIT)
+    page = visit.log_in(TokenScope.SUBMIT)
     user = visit.hands(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
     user.press(page.locator("#order summary"))
@@ -89,7 +89,7 @@ def test_job_list_paginates_and_filters_by_tenant(visit: Visit) -> None:
 
 def test_rejected_submission_shows_an_error_on_the_form(visit: Visit) -> None:
     visit.expected.append("status of 422")
-    page = visit.log_in(Scope.SUBMIT)
+    page = visit.log_in(TokenScope.SUBMIT)
     page.goto(f"{visit.gateway.url}/dashboard/jobs")
     page.locator("#order summary").click()
     page.get_by_label("Files").set_input_files({"name": "empty.pdf", "mimeType": "application/pdf", "buffer": b""})
@@ -134,7 +134,7 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
 @BOTH_WAYS
 @pytest.mark.parametrize("gateway", [{"LLAMA_CLOUD_API_KEY": "llx-any"}], indirect=True)
 def test_open_breaker_is_shown_and_closes_on_switch_to_hybrid(visit: Visit) -> None:
-    stop_endpoint(Route.UPLOAD)
+    stop_endpoint(EndpointGroup.UPLOAD)
     page = visit.log_in()
     user = visit.hands(page)
     user.press(page.get_by_role("link", name="Service"))
@@ -188,7 +188,7 @@ def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> No
     visit.expected.append("status of 403")
     own, foreign = a_job(NOON, tenant="northlight"), a_job(NOON, tenant="harbour-claims")
     cancel_job(own.job_id, who="t", now=NOON, instance="t", exchange=False)
-    page = visit.log_in(Scope.READ, "northlight")
+    page = visit.log_in(TokenScope.READ, "northlight")
     page.get_by_role("link", name="Jobs", exact=True).click()
     expect(page.locator(f"#job-{own.job_id}")).to_be_visible()
     expect(page.locator(f"#job-{foreign.job_id}")).to_have_count(0)

@@ -44,7 +44,7 @@ class Document:
 
 
 @dataclass(frozen=True)
-class Outcome:
+class ChaosReport:
     """`ranged` counts the documents that took several provider jobs. `problems` has a sentence for each violation."""
 
     faults: int
@@ -52,7 +52,7 @@ class Outcome:
     problems: Sequence[str]
 
 
-def run_page_ranges(site: Distributed, count: int, seconds: float) -> Outcome:
+def run_page_ranges(site: Distributed, count: int, seconds: float) -> ChaosReport:
     """Submit `count` documents during faults that last `seconds`, and compare the results with the provider's bill."""
     documents = [
         Document(f"report {number}", LAYOUTS[number % len(LAYOUTS)], number % 3 > 0) for number in range(count)
@@ -82,7 +82,7 @@ def run_page_ranges(site: Distributed, count: int, seconds: float) -> Outcome:
     problems += [text for one in documents for text in _find_problems(site, one, by_name[one.name], stats)]
     if stats["credits_billed"] != total:
         problems.append(f"{stats['credits_billed']} credits were billed instead of {total}")
-    return Outcome(kills + site.struck(), sum(made > 1 for made in stats["by_parsegate_job"].values()), problems)
+    return ChaosReport(kills + site.struck(), sum(made > 1 for made in stats["by_parsegate_job"].values()), problems)
 
 
 def _submit(site: Distributed, document: Document) -> bool:

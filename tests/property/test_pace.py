@@ -23,7 +23,7 @@ from hypothesis.stateful import (
 
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.breaker import PROBE_PAUSE, PROBE_TIMEOUT, REFUSED_OPEN
-from domain.ratelimit.policy import ABANDONED_AFTER, Limits, Outcome, Route
+from domain.ratelimit.policy import ABANDONED_AFTER, CallOutcome, EndpointGroup, Limits
 from domain.settings import Rate, parse_rates
 from models.db.database import database
 from models.jobs import records
@@ -31,7 +31,7 @@ from models.ratelimit.breakers import BreakerChange
 from models.ratelimit.limiter import MIN_RESCHEDULE, Granted, RateLimiter
 from models.ratelimit.overrides import prepare_overrides
 from models.ratelimit.permits import GRACE, MAX_CALL_ESTIMATE
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, make_submission, state_of
 
@@ -43,11 +43,11 @@ MIN_STEP_RATIO: Final = 0.6
 HOLDERS: Final = [UUID(int=number) for number in range(12)]
 SECOND: Final = timedelta(seconds=1)
 STATE: Final = (
-    *("override", "ceiling", "cut_at", "proven", "window_s", "hold_until", "seen_at"),
+    *("override", "ceiling", "cut_at", "proven", "window_s", "paused_until", "seen_at"),
     *("broken_at", "probe_at", "probe", "recovered_at", "refused_key"),
 )
 
-routes = st.sampled_from([Route.CREATE, Route.CREATE, Route.UPLOAD])
+routes = st.sampled_from([EndpointGroup.CREATE, EndpointGroup.CREATE, EndpointGroup.UPLOAD])
 steps = st.integers(1, 8_000).map(lambda ms: timedelta(milliseconds=ms))
 
 
@@ -58,9 +58,9 @@ class Call:
     `start` and `end` are true times, whatever the database's clock says; without an `end` it is under way.
     """
 
-    route: Route
+    route: EndpointGroup
     holder: UUID
-    slot_id: int
+    permit_id: int
     start: datetime
     end: datetime | None = None
 
@@ -77,14 +77,18 @@ class Windows(RuleBasedStateMachine):
         create=st.sampled_from(["2/10", "3/10,4/30", "1/1", "200/10"]), hourly=st.sampled_from([(), (Rate(6, 120),)])
     )
     def begin(self, create: str, hourly: tuple[Rate, ...]) -> None:
-        Slot.delete().execute()
+        Permit.delete().execute()
         Attempt.update(state=AttemptState.OPEN).execute()
-        Pace.update(**dict.fromkeys(STATE), openings=0, broken_why="").execute()
+        RateLimitState.update(**dict.fromkeys(STATE), openings=0, broken_why="").execute()
         self.true = START
         self.skew = timedelta()
         self.calls: list[Call] = []
-        self.asked: dict[tuple[Route, UUID], int] = {}
-        self.limits = {Route.CREATE: parse_rates(create), Route.UPLOAD: (Rate(2, 5),), Route.READ: (Rate(9, 9),)}
+        self.asked: dict[tuple[EndpointGroup, UUID], int] = {}
+        self.limits = {
+            EndpointGroup.CREATE: parse_rates(create),
+            EndpointGroup.UPLOAD: (Rate(2, 5),),
+            EndpointGroup.READ: (Rate(9, 9),),
+        }
         self.hourly = hourly
         self.learned = False
         self.changes: list[BreakerChange] = []
@@ -107,11 +111,11 @@ class Windows(RuleBasedStateMachine):
                 call.end = given_up
 
     @rule(route=routes, holder=st.sampled_from(HOLDERS))
-    def request_permit(self, route: Route, holder: UUID) -> None:
+    def request_permit(self, route: EndpointGroup, holder: UUID) -> None:
         if any(call.holder == holder and call.route is route and call.end is None for call in self.calls):
             return
         before = self.waiting(route)
-        row = Pace.get(Pace.name == route)
+        row = RateLimitState.get(RateLimitState.name == route)
         answer = self.limiter.acquire(route, holder)
         if isinstance(answer, Granted):
             self.check_granted(route, holder, answer.permit_id, before)
@@ -120,74 +124,76 @@ class Windows(RuleBasedStateMachine):
             assert answer.at > self.now
             assert answer.why
             (permit,) = [permit for permit in self.waiting(route) if permit.holder == holder]
-            assert self.asked.setdefault((route, holder), permit.slot_id) == permit.slot_id
+            assert self.asked.setdefault((route, holder), permit.permit_id) == permit.permit_id
 
-    def check_granted(self, route: Route, holder: UUID, slot_id: int, before: list[Slot]) -> None:
+    def check_granted(self, route: EndpointGroup, holder: UUID, permit_id: int, before: list[Permit]) -> None:
         """No provider window may exceed its limit, whenever each call arrived between its start and end."""
         mine = self.asked.pop((route, holder), None)
-        assert mine in {None, slot_id}
-        first = [permit for permit in before if permit.slot_id < slot_id and permit.at > self.now - GRACE]
+        assert mine in {None, permit_id}
+        first = [permit for permit in before if permit.permit_id < permit_id and permit.at > self.now - GRACE]
         for rate in self.limits[route]:
             assert self.within(rate, route) + len(first) + 1 <= rate.count
         for rate in self.hourly:
             assert self.within(rate, None) + 1 <= rate.count
-        self.calls.append(Call(route, holder, slot_id, self.true))
+        self.calls.append(Call(route, holder, permit_id, self.true))
 
-    def check_single_probe(self, before: Pace, slot_id: int) -> None:
+    def check_single_probe(self, before: RateLimitState, permit_id: int) -> None:
         """No call starts during a pause. An open breaker allows one probe at a time, and none before `probe_at`."""
-        row = Pace.get(Pace.name == before.name)
-        assert row.hold_until is None or row.hold_until <= self.now
+        row = RateLimitState.get(RateLimitState.name == before.name)
+        assert row.paused_until is None or row.paused_until <= self.now
         if row.broken_at is None:
             return
-        assert row.probe == slot_id
+        assert row.probe == permit_id
         assert before.probe is None or not self.is_under_way(before.probe)
         assert row.probe_at is not None
         assert row.probe_at <= self.now
 
-    def is_under_way(self, slot_id: int) -> bool:
+    def is_under_way(self, permit_id: int) -> bool:
         return any(
-            call.slot_id == slot_id and call.end is None and call.start > self.true - PROBE_TIMEOUT
+            call.permit_id == permit_id and call.end is None and call.start > self.true - PROBE_TIMEOUT
             for call in self.calls
         )
 
-    def within(self, rate: Rate, route: Route | None) -> int:
+    def within(self, rate: Rate, route: EndpointGroup | None) -> int:
         opened = self.true - timedelta(seconds=rate.seconds)
         return sum(call.may_be_after(opened) for call in self.calls if route in {None, call.route})
 
-    def waiting(self, route: Route) -> list[Slot]:
-        return list(Slot.select().where(Slot.route == route, Slot.used_at.is_null()).order_by(Slot.slot_id))
+    def waiting(self, route: EndpointGroup) -> list[Permit]:
+        return list(Permit.select().where(Permit.route == route, Permit.used_at.is_null()).order_by(Permit.permit_id))
 
     @precondition(lambda self: any(call.end is None for call in self.calls))
     @rule(data=st.data(), how=st.sampled_from(["ok", "ok", "ok", "failed", "failed", "busy", "refused", "unused"]))
     def end_call(self, data: st.DataObject, how: str) -> None:
         call = data.draw(st.sampled_from([call for call in self.calls if call.end is None]))
         if how == "unused":
-            self.limiter.release(call.slot_id)
+            self.limiter.release(call.permit_id)
             self.calls.remove(call)
             return
         retry_after_s = data.draw(st.sampled_from([None, 3.0])) if how == "busy" else None
-        before = Pace.get(Pace.name == call.route)
-        self.other.finish(call.slot_id, Outcome(how), retry_after_s=retry_after_s, error="no", key_id="key")
+        before = RateLimitState.get(RateLimitState.name == call.route)
+        self.other.finish(call.permit_id, CallOutcome(how), retry_after_s=retry_after_s, error="no", key_id="key")
         self.learned |= how == "busy"
         call.end = self.true
-        row = Pace.get(Pace.name == call.route)
+        row = RateLimitState.get(RateLimitState.name == call.route)
         if how == "refused":
-            assert {row.refused_key for row in Pace.select().where(Pace.name.in_(list(Route)))} == {"key"}
-        elif before.probe == call.slot_id and before.broken_at is not None:
+            assert {
+                row.refused_key for row in RateLimitState.select().where(RateLimitState.name.in_(list(EndpointGroup)))
+            } == {"key"}
+        elif before.probe == call.permit_id and before.broken_at is not None:
             assert (row.broken_at is None) == (how in {"ok", "busy"})
             assert row.probe_at is None or row.probe_at > self.now
 
     @rule()
     def replace_api_key(self) -> None:
         self.limiter.close_breakers(unless_key="another")
-        assert not Pace.select().where(Pace.refused_key.is_null(False)).exists()
+        assert not RateLimitState.select().where(RateLimitState.refused_key.is_null(False)).exists()
 
     @rule(holder=st.sampled_from(HOLDERS))
     def cancel_holder(self, holder: UUID) -> None:
         """A cancelled holder's permit is released automatically."""
         Attempt.update(state=AttemptState.CANCELLED).where(Attempt.attempt_id == holder).execute()
         self.limiter.maintain()
-        for route in Route:
+        for route in EndpointGroup:
             self.asked.pop((route, holder), None)
             assert holder not in [permit.holder for permit in self.waiting(route)]
         Attempt.update(state=AttemptState.OPEN).where(Attempt.attempt_id == holder).execute()
@@ -200,7 +206,9 @@ class Windows(RuleBasedStateMachine):
     @rule(text=st.sampled_from(["1/10", "2/10", "5/10,6/20", "default"]))
     def override_limit(self, text: str) -> None:
         self.other.reconfigure(prepare_overrides({"parse": text}, "test"))
-        self.limits[Route.CREATE] = self.limiter.limits.routes[Route.CREATE] if text == "default" else parse_rates(text)
+        self.limits[EndpointGroup.CREATE] = (
+            self.limiter.limits.routes[EndpointGroup.CREATE] if text == "default" else parse_rates(text)
+        )
 
     @invariant()
     def count_step(self) -> None:
@@ -208,21 +216,21 @@ class Windows(RuleBasedStateMachine):
 
     @invariant()
     def one_permit_per_holder(self) -> None:
-        found = [(permit.route, permit.holder) for route in Route for permit in self.waiting(route)]
+        found = [(permit.route, permit.holder) for route in EndpointGroup for permit in self.waiting(route)]
         assert len(found) == len(set(found))
-        assert Slot.select().count() <= len(found) + len(self.calls)
+        assert Permit.select().count() <= len(found) + len(self.calls)
 
     @invariant()
     def breaker_changes_are_reported(self) -> None:
         """Listeners know which breakers are open, and every open breaker is probed eventually."""
         reported = {change.route: change.after for change in self.changes}
-        for row in Pace.select().where(Pace.name.in_(list(Route))):
-            assert (row.broken_at is not None) == (row.name in reported and reported[Route(row.name)].is_open)
+        for row in RateLimitState.select().where(RateLimitState.name.in_(list(EndpointGroup))):
+            assert (row.broken_at is not None) == (row.name in reported and reported[EndpointGroup(row.name)].is_open)
             if row.probe_at is not None and not self.skew:
                 assert row.probe_at <= self.now + REFUSED_OPEN
 
     @rule(route=routes)
-    def check_scheduled_times(self, route: Route) -> None:
+    def check_scheduled_times(self, route: EndpointGroup) -> None:
         """The first waiter gets freed capacity, and setting the clock back does not cause long waits."""
         self.limiter.maintain()
         permits = self.waiting(route)
@@ -230,7 +238,7 @@ class Windows(RuleBasedStateMachine):
         if not waiting or len(waiting) != len(permits):
             return
         assert all(later > earlier - MIN_RESCHEDULE for earlier, later in pairwise(waiting))
-        broken = Pace.get(Pace.name == route).broken_at is not None
+        broken = RateLimitState.get(RateLimitState.name == route).broken_at is not None
         longest = max(rate.seconds for rate in (*self.limits[route], *self.hourly, Rate(1, 10)))
         longest = max(longest, REFUSED_OPEN // SECOND if broken else 0, PROBE_PAUSE // SECOND)
         # A window starts when the call that fills it ends. A call in progress is assumed to last as long as the others.
@@ -239,7 +247,7 @@ class Windows(RuleBasedStateMachine):
         has_room = all(self.within(rate, route) < rate.count for rate in self.limits[route]) and all(
             self.within(rate, None) < rate.count for rate in self.hourly
         )
-        is_known = self.skew == timedelta() and not self.learned and not broken and route is Route.UPLOAD
+        is_known = self.skew == timedelta() and not self.learned and not broken and route is EndpointGroup.UPLOAD
         assert not (has_room and is_known) or waiting[0] <= self.now + MIN_RESCHEDULE
 
 

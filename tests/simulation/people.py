@@ -9,7 +9,7 @@ from random import Random
 from typing import Any, Final
 from uuid import UUID, uuid4
 
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from domain.settings import Mode
 from domain.wire.messages import Message
 from models.admin.runtime_settings import set_mode
@@ -108,7 +108,7 @@ class People:
         self._say(f"{WHO} {does} {job.job_id}, which is {job.state}")
         try:
             action(job)
-        except OrderConflict as error:
+        except RequestConflict as error:
             self._say(f"no: {error}")
 
     def _cancel(self, job: Job) -> None:

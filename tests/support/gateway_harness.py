@@ -22,7 +22,7 @@ from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.states import JobState
 from domain.job.submission import pages_path, parsed_path
 from domain.ratelimit.breaker import MIN_BAD_CALLS
-from domain.ratelimit.policy import Outcome, Route, configured_limits
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
 from domain.settings import Settings
 from domain.wire.messages import Message
 from domain.wire.signatures import job_secret, lc_signature
@@ -32,7 +32,7 @@ from gateway.http.threads import ElasticPool
 from gateway.publishing.publisher import Publisher
 from gateway.server.threaded import ServerThread, bind
 from gateway.server.timeouts import ConnectionLimits
-from models.admin.tokens import Scope, create_token
+from models.admin.tokens import TokenScope, create_token
 from models.db.database import server_now, transaction
 from models.jobs.records import get_job
 from models.ratelimit.limiter import Granted, RateLimiter
@@ -92,11 +92,11 @@ class Gateway:
         parts = urlsplit(self.url)
         return str(parts.hostname), int(parts.port or 0)
 
-    def token(self, scope: Scope = Scope.SUBMIT, tenant: str = "default") -> str:
+    def token(self, scope: TokenScope = TokenScope.SUBMIT, tenant: str = "default") -> str:
         """A new token."""
         return create_token(f"{scope}-{uuid4()}", scope, now=host_now(), tenant=tenant)
 
-    def client(self, scope: Scope = Scope.SUBMIT, tenant: str = "default") -> httpx.Client:
+    def client(self, scope: TokenScope = TokenScope.SUBMIT, tenant: str = "default") -> httpx.Client:
         """A client with a new token, over the same connections."""
         self.http.headers["Authorization"] = f"Bearer {self.token(scope, tenant)}"
         return self.http
@@ -224,13 +224,13 @@ def end(job: Job, before: JobState, after: JobState, **changes: Any) -> None:
     assert step(job.job_id, before, after, who="test", why="test", now=host_now(), due_at=None, **changes)
 
 
-def stop_endpoint(route: Route) -> None:
+def stop_endpoint(route: EndpointGroup) -> None:
     """Open the circuit breaker of a provider endpoint."""
     limiter = RateLimiter(configured_limits(Settings()), server_now)
     for _ in range(MIN_BAD_CALLS):
         taken = limiter.acquire(route, uuid4())
         assert isinstance(taken, Granted)
-        limiter.finish(taken.permit_id, Outcome.FAILED)
+        limiter.finish(taken.permit_id, CallOutcome.FAILED)
 
 
 def uuid_of(text: str) -> Any:

@@ -7,7 +7,7 @@ from pathlib import Path
 import httpx
 from llama_cloud import LlamaCloud
 
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, settings_of, uuid_of
@@ -56,7 +56,7 @@ def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
         with running_gateway(
             folder / "store", settings=settings, publisher=lambda _: publisher, clock=world.now
         ) as gateway:
-            token = gateway.token(Scope.SUBMIT)
+            token = gateway.token(TokenScope.SUBMIT)
             gateway.http.headers["Authorization"] = f"Bearer {token}"
             with Provider(gateway.url, simulator.base_url, token).sdk() as sdk:
                 yield Site(world, gateway, Provider(simulator.base_url, simulator.base_url), sdk, gateway.http, folder)

@@ -32,7 +32,6 @@ from domain.wire.messages import (
 )
 from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
-from llamaparse.egress.transport import guarded_client
 from llamaparse.simulator import RunningSimulator
 from models.db.startup import configure_budget
 from models.jobs import records
@@ -41,6 +40,7 @@ from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from models.tables import Job
 from parsegate.demo.documents import SAMPLES, sample_path
+from parsegate.egress.transport import guarded_client
 from tests.support.plan import PRO_PLAN
 from tests.support.samples.parsers import shared_parsers
 from tests.support.time_zone import noon_zone

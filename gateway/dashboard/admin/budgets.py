@@ -10,10 +10,9 @@ from typing import Any, Final
 import falcon.asgi
 
 from domain.clock import format_utc
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import Amount, to_credits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, parse_budget_key, user_budget
-from domain.money.budgets import Scope as BudgetScope
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, parse_budget_key, user_budget
 from domain.wire.strict_json import check_text
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
 from gateway.dashboard.frame import Page, PageLoader, redirect, single_param, text_params
@@ -24,7 +23,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.problems import capitalize_detail
 from gateway.http.threads import run_in
 from gateway.v1.money.budget import BudgetResource
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.money.budgets import Balance, find_balances, get_balance, is_known_subject
 from models.money.forecasts import forecast_budgets
 
@@ -32,7 +31,7 @@ FIELDS: Final = ("scope", "subject", "tenant", "period", "limit", "extra", "unti
 
 
 class _BudgetForm(Page, ABC):
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
     template: str
 
     def __init__(self, dependencies: Dependencies) -> None:
@@ -50,7 +49,7 @@ class _BudgetForm(Page, ABC):
         try:
             body = await run_in(pool, lambda: self._request_body(req, fields, self._dependencies.clock()))
             key = await self._budgets.apply(body, bearer_of(req))
-        except OrderRefused as error:
+        except RequestRejected as error:
             load = self._loader(req, fields)
             await self._render_page(req, resp, self.template, load, form_error=capitalize_detail(str(error)))
             return
@@ -80,7 +79,7 @@ class NewBudgetPage(_BudgetForm):
         )
         # The same limit is accepted, so that a form sent twice is no error.
         if any(found.amount not in {None, wanted} for found in find_balances([key], now, self._zone)):
-            raise OrderRefused(f"{key.description} already has a limit. Edit it on the Money page.")
+            raise RequestRejected(f"{key.description} already has a limit. Edit it on the Money page.")
         return _amount_body(key, "limit", limit)
 
 
@@ -116,7 +115,7 @@ class EditBudgetPage(_BudgetForm):
                 return _amount_body(key, "extra", extra) | {"until": format_utc(until)}
             case "remove_increase":
                 return {"budget": str(key), "extra_usd": "0"}
-        raise OrderRefused("Unknown action. Reload the page and try again.")
+        raise RequestRejected("Unknown action. Reload the page and try again.")
 
 
 def _amount_body(key: BudgetKey, field: str, amount: Amount | None) -> dict[str, str]:
@@ -131,7 +130,7 @@ def _key_of(req: falcon.asgi.Request) -> BudgetKey:
     try:
         check_text(text)
     except ValueError as error:
-        raise OrderRefused(f"Invalid budget: {error}.") from None
+        raise RequestRejected(f"Invalid budget: {error}.") from None
     return parse_budget_key(text)
 
 

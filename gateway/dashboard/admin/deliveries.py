@@ -10,7 +10,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.config.servers import redact_query
-from domain.errors import NotFound, OrderConflict
+from domain.errors import NotFound, RequestConflict
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
@@ -21,7 +21,7 @@ from gateway.http.parameters import UuidParameter
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.admin.deliveries import JOB, STATE, Redelivery
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, state_of
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
@@ -56,7 +56,7 @@ class DeliveryView:
 class DeliveriesPage(Page):
     """``/dashboard/deliveries``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.SUBMIT}
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
@@ -76,7 +76,7 @@ class DeliveriesPage(Page):
         await run_in(self._dependencies.pool, _check_own, delivery_id, viewer)
         try:
             await self._redelivery.redeliver(delivery_id, viewer.bearer)
-        except OrderConflict as error:
+        except RequestConflict as error:
             await self._list(req, resp, str(error))
             return
         redirect(resp, f"{DELIVERIES_PATH}?done=resent")
@@ -108,7 +108,7 @@ class DeliveriesPage(Page):
                 "more": rows[PAGE_SIZE - 1].delivery_id if len(rows) > PAGE_SIZE else None,
                 "is_later": after is not None,
                 "whose": viewer.description,
-                "may_resend": viewer.bearer.has_scope(Scope.SUBMIT),
+                "may_resend": viewer.bearer.has_scope(TokenScope.SUBMIT),
             }
 
         await self._render_page(req, resp, "admin/deliveries.html", load, form_error=form_error)

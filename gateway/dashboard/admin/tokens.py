@@ -10,11 +10,10 @@ from uuid import UUID
 
 import falcon.asgi
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.ids import DEFAULT_TENANT, internal_id
 from domain.money.amounts import Unit
-from domain.money.budgets import BudgetKey, Period
-from domain.money.budgets import Scope as BudgetScope
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
@@ -25,7 +24,7 @@ from gateway.http.threads import run_in
 from models.admin.tokens import (
     IMPLIED_SCOPES,
     Bearer,
-    Scope,
+    TokenScope,
     create_token,
     find_bearer_by_id,
     get_token,
@@ -38,10 +37,10 @@ from models.money.budgets import find_balances, set_budget
 from models.service_tables import Token
 
 TOKENS_PATH: Final = "/dashboard/tokens"
-SCOPES: Final[Mapping[Scope, str]] = {
-    Scope.READ: "reads its tenant's jobs, results and spending",
-    Scope.SUBMIT: "also submits, cancels and retries jobs",
-    Scope.ADMIN: "does everything, for all tenants",
+SCOPES: Final[Mapping[TokenScope, str]] = {
+    TokenScope.READ: "reads its tenant's jobs, results and spending",
+    TokenScope.SUBMIT: "also submits, cancels and retries jobs",
+    TokenScope.ADMIN: "does everything, for all tenants",
 }
 
 
@@ -78,7 +77,7 @@ class TokenView:
 class TokensPage(Page):
     """``GET /dashboard/tokens``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the tokens, active ones first, then newest first."""
@@ -93,7 +92,7 @@ class TokensPage(Page):
 class NewTokenPage(Page):
     """``/dashboard/tokens/new``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         await self._render_page(req, resp, "admin/new_token.html", _form_loader({}))
@@ -103,7 +102,7 @@ class NewTokenPage(Page):
         fields = await read_form(req, current_session(req))
         try:
             name, secret = await run_in(self._dependencies.pool, self._create, fields, bearer_of(req))
-        except OrderRefused as error:
+        except RequestRejected as error:
             message = capitalize_detail(str(error))
             await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=message)
             return
@@ -115,7 +114,7 @@ class NewTokenPage(Page):
         zone, given = settings.budget_timezone, {name: text for name, text in fields.items() if text.strip()}
         name, scope = (
             parse_name("The name", given.get("name", "")),
-            parse_choice("Scope", given.get("scope", ""), Scope),
+            parse_choice("Scope", given.get("scope", ""), TokenScope),
         )
         tenant = parse_name("The tenant", given.get("tenant", DEFAULT_TENANT))
         user = parse_user("The user id", given["user"]) if "user" in given else None
@@ -136,7 +135,7 @@ class NewTokenPage(Page):
 class TokenPage(Page):
     """``/dashboard/tokens/{token_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, token_id: UUID) -> None:
         await self._render_page(req, resp, "admin/token.html", _token_loader(token_id, {}))
@@ -146,11 +145,11 @@ class TokenPage(Page):
         fields = await read_form(req, current_session(req))
         try:
             done = await run_in(self._dependencies.pool, self._change, token_id, fields, bearer_of(req))
-        except OrderRefused as error:
+        except RequestRejected as error:
             load = _token_loader(token_id, fields)
             await self._render_page(req, resp, "admin/token.html", load, form_error=capitalize_detail(str(error)))
             return
-        keeps_access = token_id != bearer_of(req).token_id or fields.get("scope") == Scope.ADMIN
+        keeps_access = token_id != bearer_of(req).token_id or fields.get("scope") == TokenScope.ADMIN
         redirect(resp, f"{TOKENS_PATH if keeps_access else HOME}?done={done}")
 
     def _change(self, token_id: UUID, fields: Mapping[str, str], bearer: Bearer) -> str:
@@ -160,7 +159,7 @@ class TokenPage(Page):
             if token.revoked_at is None:
                 revoke_token(token.name, formatter.now, who=bearer.name)
             return "token_revoked"
-        scope, text = parse_choice("Scope", fields.get("scope", ""), Scope), fields.get("expires")
+        scope, text = parse_choice("Scope", fields.get("scope", ""), TokenScope), fields.get("expires")
         # The form shows minutes, so an untouched field must not round the stored time.
         if text is None or text == _expiry_text(token, formatter):
             expires_at = token.expires_at
@@ -175,7 +174,7 @@ class TokenPage(Page):
 def _check_still_admin(bearer: Bearer, now: datetime) -> None:
     """Look the session's token up again. A cached look-up would let a revoked or narrowed token create another."""
     current = find_bearer_by_id(bearer.token_id, now)
-    if current is None or not current.has_scope(Scope.ADMIN):
+    if current is None or not current.has_scope(TokenScope.ADMIN):
         raise Problem(403, "scope_missing", "This request requires a token with the 'admin' scope.")
 
 
@@ -183,12 +182,12 @@ def _check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | No
     """Keep a token from escaping its own expiry or user through a token that it creates or extends."""
     own = get_token(bearer.token_id)
     if _outlives(expires_at, own.expires_at):
-        raise OrderRefused(
+        raise RequestRejected(
             f"Your token expires at {own.expires_at:%Y-%m-%d %H:%M} UTC and cannot grant access beyond that. "
             "Enter an earlier expiry, or use 'parsegate token create'."
         )
     if own.user_id not in {None, user_id}:
-        raise OrderRefused(f"Your token is bound to user {own.given_user_id}, so this one must be bound to it too.")
+        raise RequestRejected(f"Your token is bound to user {own.given_user_id}, so this one must be bound to it too.")
 
 
 def _outlives(expires_at: datetime | None, other: datetime | None) -> bool:
@@ -219,7 +218,9 @@ def _token_loader(token_id: UUID, fields: Mapping[str, str]) -> PageLoader:
             "token": TokenView.from_token(token, formatter),
             "is_own": token_id == viewer.bearer.token_id,
             "fields": {"scope": token.scope, "expires": _expiry_text(token, formatter), **fields},
-            "scopes": {scope: text for scope, text in SCOPES.items() if scope in IMPLIED_SCOPES[Scope(token.scope)]},
+            "scopes": {
+                scope: text for scope, text in SCOPES.items() if scope in IMPLIED_SCOPES[TokenScope(token.scope)]
+            },
             "budgets": [
                 (balance.key, None if balance.amount is None else formatter.amount(balance.amount))
                 for balance in balances

@@ -33,7 +33,7 @@ from gateway.http.authorization import visible_or_deleted_job
 from gateway.http.loose_fields import query_fields
 from gateway.http.threads import run_in
 from gateway.v1.documents.actions import JobCancel, JobRetry
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.queue_position import estimate_start
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.storage.completeness import completeness_of
@@ -90,7 +90,7 @@ class JobPage(Page):
     def _context(self, job: Job, source: Job, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         """`source` is the job that holds the result: `job` itself, or a later one for the same document."""
         position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
-        state, may_change = JobState(job.state), viewer.bearer.has_scope(Scope.SUBMIT)
+        state, may_change = JobState(job.state), viewer.bearer.has_scope(TokenScope.SUBMIT)
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
         return {
@@ -126,7 +126,7 @@ def _deleted_context(job_id: UUID, deleted_at: datetime, viewer: Viewer, formatt
 class CancelJobAction(Page):
     """``POST /dashboard/jobs/{job_id}/cancel``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         await read_form(req, current_session(req))
@@ -137,7 +137,7 @@ class CancelJobAction(Page):
 class RetryJobAction(Page):
     """``POST /dashboard/jobs/{job_id}/retry``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
 
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         form = await read_form(req, current_session(req))

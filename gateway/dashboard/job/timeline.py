@@ -10,7 +10,7 @@ from uuid import UUID
 
 from domain.config.servers import redact_query
 from domain.money.budgets import parse_budget_key
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import ACTORS
 from gateway.dashboard.money import Formatter
 from models.admin.rejected_webhooks import rejections_for_job
@@ -40,9 +40,9 @@ class TimelineEntry:
 
 
 CALL_LABELS: Final = {
-    Route.UPLOAD: "File upload",
-    Route.CREATE: "Parse request (billable)",
-    Route.READ: "Status or result request",
+    EndpointGroup.UPLOAD: "File upload",
+    EndpointGroup.CREATE: "Parse request (billable)",
+    EndpointGroup.READ: "Status or result request",
 }
 OUTCOME_LABELS: Final[dict[str, str]] = {
     MessageOutcome.DONE: "processed",
@@ -102,7 +102,7 @@ def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:
         outcome = "no response yet"
         if call.done_at is not None:
             outcome = f"{call.outcome or 'ok'} after {(call.done_at - call.used_at).total_seconds():.2f} s"
-        yield TimelineEntry(call.used_at, "call", f"{CALL_LABELS[Route(call.route)]}: {outcome}")
+        yield TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.route)]}: {outcome}")
 
 
 def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:

@@ -11,7 +11,7 @@ from uuid import UUID
 
 import falcon.asgi
 
-from domain.errors import OrderConflict, OrderRefused
+from domain.errors import RequestConflict, RequestRejected
 from domain.job.coverage import retryable_pages
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
@@ -20,7 +20,7 @@ from domain.money.prices import Prices
 from domain.money.upper_bounds import covers_job
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page
-from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, Outcome
+from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.money import Amount, Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
@@ -31,7 +31,7 @@ from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.v1.documents.actions import JobCancel, JobRetry
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.listing import list_jobs
 from models.jobs.records import latest_job
 from models.jobs.redo import WITHOUT_RESULT, check_retryable
@@ -68,7 +68,7 @@ class Candidate:
 class BulkAction(Page):
     """``POST /dashboard/jobs/bulk``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
 
     def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
         super().__init__(dependencies)
@@ -123,7 +123,7 @@ class BulkAction(Page):
             "rate": prices.rate,
         }
 
-    async def _act(self, action: Action, job_id: UUID, bearer: Bearer) -> Outcome:
+    async def _act(self, action: Action, job_id: UUID, bearer: Bearer) -> ActionResult:
         job, pool = None, self._dependencies.pool
         try:
             job = await run_in(pool, changeable_job, job_id, bearer)
@@ -133,7 +133,7 @@ class BulkAction(Page):
                 result = await run_in(pool, self._cancel.cancel, job_id, bearer)
         except ITEM_ERRORS as error:
             return _failure(job_id, job, error)
-        return Outcome(job.document.filename, result.job_id)
+        return ActionResult(job.document.filename, result.job_id)
 
 
 def _selected(fields: Mapping[str, str]) -> list[UUID]:
@@ -154,11 +154,11 @@ def _matches(action: Action, search: Mapping[str, str], viewer: Viewer, formatte
 def _check_eligible(action: Action, job: Job) -> None:
     if action is Action.CANCEL:
         if job.state in FINAL:
-            raise OrderConflict(f"The job has already ended ({job.state}).")
+            raise RequestConflict(f"The job has already ended ({job.state}).")
         return
     check_retryable(job)
     if (latest_job(job.document_id) or job).job_id != job.job_id:
-        raise OrderConflict("The job was already retried.")
+        raise RequestConflict("The job was already retried.")
 
 
 def _retry_plan(job: Job, prices: Prices) -> PagePlan | None:
@@ -167,11 +167,11 @@ def _retry_plan(job: Job, prices: Prices) -> PagePlan | None:
         return None
     try:
         return replan_again(job, retryable_pages(job), prices)
-    except OrderRefused:
+    except RequestRejected:
         return None
 
 
-def _failure(job_id: UUID, job: Job | None, error: Any) -> Outcome:
+def _failure(job_id: UUID, job: Job | None, error: Any) -> ActionResult:
     if job is None:
-        return Outcome.from_error(str(job_id), error)
-    return Outcome.from_error(job.document.filename, error, job_id)
+        return ActionResult.from_error(str(job_id), error)
+    return ActionResult.from_error(job.document.filename, error, job_id)

@@ -14,7 +14,7 @@ ITEM_ERRORS: Final = (Permanent, Problem)
 
 
 @dataclass(frozen=True)
-class Outcome:
+class ActionResult:
     """The result for one job or file. `problem` says why nothing was done, and `job_id` is the job to link to."""
 
     name: str
@@ -22,5 +22,5 @@ class Outcome:
     problem: str | None = None
 
     @classmethod
-    def from_error(cls, name: str, error: Permanent | Problem, job_id: UUID | None = None) -> Outcome:
+    def from_error(cls, name: str, error: Permanent | Problem, job_id: UUID | None = None) -> ActionResult:
         return cls(name, job_id, capitalize_detail(error.detail if isinstance(error, Problem) else str(error)))

@@ -10,12 +10,12 @@ from uuid import uuid4
 
 import falcon.asgi
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
 from gateway.dashboard.job_view import JOBS_PATH, JobView
-from gateway.dashboard.joblist.outcomes import Outcome
+from gateway.dashboard.joblist.outcomes import ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
@@ -23,7 +23,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
 from gateway.http.problems import capitalize_detail
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.listing import list_jobs
 from models.storage.completeness import completeness_by_job
 
@@ -33,7 +33,7 @@ PAGE_SIZE: Final = 50
 class JobsPage(Page):
     """``/dashboard/jobs``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.SUBMIT}
 
     def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
         super().__init__(dependencies)
@@ -47,7 +47,7 @@ class JobsPage(Page):
         """Submit the uploaded files. One file leads to its job, and several to a list of their outcomes."""
         try:
             fields, outcomes = await self._files.submit(req)
-        except OrderRefused as error:
+        except RequestRejected as error:
             await self._list(req, resp, capitalize_detail(str(error)))
             return
         if len(outcomes) > 1:
@@ -86,7 +86,7 @@ class JobsPage(Page):
                 "max_files": MAX_FILES,
                 "whose": viewer.description,
                 "is_admin": viewer.is_admin,
-                "may_order": viewer.bearer.has_scope(Scope.SUBMIT),
+                "may_order": viewer.bearer.has_scope(TokenScope.SUBMIT),
             }
 
         async with self._searches if search["q"] else nullcontext():
@@ -98,5 +98,5 @@ def search_limit() -> asyncio.Semaphore:
     return asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
 
 
-def _summary(outcomes: Sequence[Outcome]) -> dict[str, Any]:
+def _summary(outcomes: Sequence[ActionResult]) -> dict[str, Any]:
     return {"outcomes": outcomes, "noun": "file", "verb": "submitted", "filters": {}}

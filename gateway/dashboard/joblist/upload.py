@@ -8,7 +8,7 @@ from uuid import NAMESPACE_OID, uuid5
 import falcon.asgi
 
 from domain.job.submission import Submission
-from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, Outcome
+from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.session import FORM_KEY, check_form_key, current_session
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -31,26 +31,28 @@ class FileSubmitter:
         limit, fields = dependencies.settings.max_file_bytes, FIELDS | {FORM_KEY}
         self._uploads = UploadReceiver(dependencies.store, dependencies.pool, limit, fields)
 
-    async def submit(self, req: falcon.asgi.Request) -> tuple[Fields, list[Outcome]]:
-        """Return the form's fields and each file's outcome. Raise `OrderRefused` if the form itself is invalid."""
+    async def submit(self, req: falcon.asgi.Request) -> tuple[Fields, list[ActionResult]]:
+        """Return the form's fields and each file's outcome. Raise `RequestRejected` if the form itself is invalid."""
         async with self._uploads.receive_many(req, MAX_FILES) as (fields, files):
             keys = fields.pop(FORM_KEY, [])
             check_form_key(keys[0] if len(keys) == 1 else "", current_session(req))
             return fields, [await self._submit_one(req, file, is_alone=len(files) == 1) for file in files]
 
-    async def _submit_one(self, req: falcon.asgi.Request, file: Upload | RefusedFile, *, is_alone: bool) -> Outcome:
+    async def _submit_one(
+        self, req: falcon.asgi.Request, file: Upload | RefusedFile, *, is_alone: bool
+    ) -> ActionResult:
         name = file.filename or UNNAMED
         if isinstance(file, RefusedFile):
-            return Outcome.from_error(name, file.error)
+            return ActionResult.from_error(name, file.error)
         try:
             submission = await self._dependencies.read(
                 req, text_size(file.fields), lambda: self._validator.validate(req, _fields_of(file, is_alone=is_alone))
             )
             accepted = await run_in(self._dependencies.pool, self._accept, submission, file, bearer_of(req).name)
         except ITEM_ERRORS as error:
-            return Outcome.from_error(name, error)
+            return ActionResult.from_error(name, error)
         await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
-        return Outcome(name, accepted.job.job_id)
+        return ActionResult(name, accepted.job.job_id)
 
     def _accept(self, submission: Submission, upload: Upload, who: str) -> Accepted:
         store, quotas = self._dependencies.store, self._dependencies.settings.storage_quotas

@@ -10,7 +10,7 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, create_model
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.result.completeness import Completeness
 from gateway.dependencies import Dependencies
@@ -27,7 +27,7 @@ from gateway.llamacloud.reader.translation import translate
 from gateway.llamacloud.views import job_view, parse_id
 from gateway.openapi.description import FORM, Operation, json_response
 from gateway.v1.documents.submission import FILE, text_size
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.reader_jobs import mark_finished
 from models.jobs.redo import job_with_result
 from models.storage.reader_results import reader_completeness
@@ -69,7 +69,7 @@ class ReaderJob(Completeness):
 class ReaderUpload:
     """``POST upload``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "readerUpload", {200: json_response(ReaderJob)}, errors=(402, 415, 422), body={FORM: ReaderForm}
@@ -86,7 +86,7 @@ class ReaderUpload:
 
         Raises:
             Problem: 400, 402, 415.
-            OrderRefused: 413, 422.
+            RequestRejected: 413, 422.
         """
         if media_type(req) == URL_ENCODED:
             body = await read_body(req, MAX_JSON)
@@ -102,18 +102,18 @@ class ReaderUpload:
         translation = await self._read(req, text_size(fields), lambda: translate(fields))
         has_url = "source_url" in translation.request
         if upload is None and not has_url:
-            raise OrderRefused(
+            raise RequestRejected(
                 "The form has no document. Send a part named 'file', or input_url.", reason="file_missing"
             )
         if upload is not None and has_url:
-            raise OrderRefused("The form has both a file and input_url. Send one of them.")
+            raise RequestRejected("The form has both a file and input_url. Send one of them.")
         return await self._creator.from_reader(req, upload, translation.request, translation.format)
 
 
 class ReaderJobItem:
     """``GET job/{job_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("readerJob", {200: json_response(ReaderJob)}, errors=(404,))
     }

@@ -22,7 +22,7 @@ from gateway.llamacloud.views import STATUS, parse_id
 from gateway.openapi.description import JSON, Operation, ResponseSpec
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.resource import MEDIA_TYPES
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.redo import job_with_result
 from models.storage.reader_results import Content, open_reader_result
 from models.tables import Job
@@ -40,7 +40,7 @@ _RESULT: Final = {**_DOWNLOAD, JSON: dict[str, Any]}
 class ReaderResult:
     """``GET job/{job_id}/result/{kind}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("readerResult", {200: ResponseSpec(_RESULT)}, errors=(400, 404))
     }
@@ -103,7 +103,7 @@ class ReaderRawResult(ReaderResult):
 class ReaderImage:
     """``GET job/{job_id}/result/image/{name}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("readerImage", {200: ResponseSpec(_DOWNLOAD)}, errors=(400, 404))
     }

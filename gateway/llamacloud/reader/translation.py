@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import Any, Final
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.options import check_options
 from domain.job.page_ranges import take_target_pages
 from domain.job.price_fields import PRICE_FIELDS
@@ -57,7 +57,7 @@ def translate(fields: Mapping[str, Sequence[str]]) -> Translation:
     """Translate a v1 form's text fields.
 
     Raises:
-        OrderRefused: an option is unknown, refused or malformed. The message names it as the caller did.
+        RequestRejected: an option is unknown, refused or malformed. The message names it as the caller did.
     """
     values = _convert(fields)
     request: Json = {"tier": _tier(values) or DEFAULT_TIER, "version": "latest"}
@@ -73,27 +73,27 @@ def _convert(fields: Mapping[str, Sequence[str]]) -> Values:
     """The options that are set, in the table's order."""
     if unknown := [name[:80] for name in fields if name not in OPTIONS]:
         hint = "".join(f" Did you mean {name}?" for name in get_close_matches(unknown[0], OPTIONS, n=1))
-        raise OrderRefused(f"Unknown option {unknown[0]!r}.{hint}")
+        raise RequestRejected(f"Unknown option {unknown[0]!r}.{hint}")
     values = {}
     for name, option in OPTIONS.items():
         if name not in fields:
             continue
         if name in PRICE_FIELDS and len(set(filter(None, fields[name])) | {fields[name][-1]}) > 1:
-            raise OrderRefused(f"Option {name} was given several times with different values. Send it once.")
+            raise RequestRejected(f"Option {name} was given several times with different values. Send it once.")
         text = ",".join(fields[name]) if name == "language" else fields[name][-1]
         # Older readers send every option, empty if it is unset. Only an empty separator has a meaning.
         if text or name == "page_separator":
             try:
                 values[name] = option.convert(text)
             except ValueError as error:
-                raise OrderRefused(f"Invalid {name} {text[:80]!r}. {error}") from None
+                raise RequestRejected(f"Invalid {name} {text[:80]!r}. {error}") from None
     refusals = [
         f"Option {name} is not supported. {option.why}"
         for name, value in values.items()
         if value and isinstance(option := OPTIONS[name], Refused)
     ]
     if refusals:
-        raise OrderRefused(" ".join(refusals))
+        raise RequestRejected(" ".join(refusals))
     return values
 
 
@@ -105,7 +105,9 @@ def _settings(values: Values, tier: str) -> Iterator[Setting]:
     yield from _outputs(values, tier)
     if prompts := _contributions(values, PROMPT):
         if tier == "fast":
-            raise OrderRefused(f"Option {next(iter(prompts))} has no effect on the fast tier. Remove one of the two.")
+            raise RequestRejected(
+                f"Option {next(iter(prompts))} has no effect on the fast tier. Remove one of the two."
+            )
         yield next(iter(prompts)), PROMPT, "\n\n".join(prompts.values())
     if rules := _auto_mode_rules(values):
         yield (
@@ -188,7 +190,7 @@ def _rule_configuration(options: Json) -> Json:
         elif (
             value and name not in {*prompts, *_contributions(values, TIER)} and not isinstance(OPTIONS[name], Accepted)
         ):
-            raise OrderRefused(
+            raise RequestRejected(
                 f"Option {name} cannot be set per page in v2. Move it out of auto_mode_configuration_json."
             )
     return configuration
@@ -205,5 +207,5 @@ def _check(request: Json, name: str) -> None:
     """Apply v2's rules after each step, so that a refusal can name the v1 option that caused it."""
     try:
         check_options(request["tier"], {key: value for key, value in request.items() if key not in NON_OPTION_FIELDS})
-    except OrderRefused as error:
-        raise OrderRefused(f"Invalid option {name}: {error}", reason=error.reason) from None
+    except RequestRejected as error:
+        raise RequestRejected(f"Invalid option {name}: {error}", reason=error.reason) from None

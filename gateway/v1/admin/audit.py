@@ -14,7 +14,7 @@ from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.audit_log import ChangeKind, list_changes
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.service_tables import Change
 
 WHAT: Final = EnumParameter("what", ChangeKind, "Return only changes of this kind.")
@@ -47,7 +47,7 @@ class AuditLogResponse(TypedDict):
 class Audit:
     """``GET /v1/audit``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listChanges",

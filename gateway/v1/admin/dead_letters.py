@@ -31,7 +31,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.audit_log import ChangeKind, record_change
 from models.admin.dead_letters import open_dead_letters
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.corrections import find_replaced_job, why_not_correctable
 from models.jobs.records import find_job, latest_job
 
@@ -213,7 +213,7 @@ def _estimate_submission_replay(submission: Submission) -> ReplayEstimate:
     job = latest_job(submission.document_uuid)
     if job is None:
         return ReplayEstimate(None, "the document is priced when the request is accepted", submission.document_id)
-    is_repeat = submission.repeats(job.document.order_sha256)
+    is_repeat = submission.repeats(job.document.request_sha256)
     if job.document.deleted_at is None:
         if not is_repeat and (replaced := find_replaced_job(job.document_id, submission, None)) is not None:
             return ReplayEstimate(ZERO, "the request was already accepted", job.document.given_id, replaced.job_id)
@@ -255,7 +255,7 @@ def _estimate_job_replay(queue: str, job_id: UUID) -> ReplayEstimate:
 class DeadLetterList:
     """``GET /v1/dead-letters``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listDeadLetters", {200: json_response(DeadLettersResponse)}, errors=(400,), parameters=[LIMIT.openapi]
@@ -281,7 +281,7 @@ class DeadLetterList:
 class DeadLetterItem:
     """``GET``, ``DELETE /v1/dead-letters/{letter_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.ADMIN, "DELETE": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "DELETE": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getDeadLetter", {200: json_response(DeadLetterDetailResponse)}, errors=(404,)),
         "DELETE": Operation("dropDeadLetter", {200: json_response(DeadLetterResponse)}, errors=(404,)),
@@ -314,7 +314,7 @@ class DeadLetterItem:
 class DeadLetterReplay:
     """``POST /v1/dead-letters/{letter_id}/replay``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "POST": Operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(400, 404, 413, 422))
     }
@@ -329,7 +329,7 @@ class DeadLetterReplay:
 
         Raises:
             NotFound: there is none with this id.
-            OrderRefused: 422, the request has a field that would change the price.
+            RequestRejected: 422, the request has a field that would change the price.
         """
         refuse_ignored(await read_loose_fields(req), {}, REPLAY_IS_UNCHANGED)
         resp.media = await run_in(self._pool, self._service.replay, letter_id, bearer_of(req))

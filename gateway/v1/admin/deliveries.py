@@ -10,7 +10,7 @@ import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.config.servers import redact_query
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import EnumParameter, IntParameter, UuidParameter
@@ -18,7 +18,7 @@ from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend, state_of
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
@@ -74,7 +74,7 @@ class EndpointsResponse(TypedDict):
 class Deliveries:
     """``GET /v1/deliveries``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listDeliveries",
@@ -109,7 +109,7 @@ class Deliveries:
 class Redelivery:
     """``POST /v1/deliveries/{delivery_id}/redeliver``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation("redeliver", {202: json_response(DeliveryResponse)}, errors=(404, 409))
     }
@@ -125,7 +125,7 @@ class Redelivery:
 
         Raises:
             NotFound: there is none that the token may see.
-            OrderConflict: 409, its body is not kept any more, it is on its way, or was sent again just now.
+            RequestConflict: 409, its body is not kept any more, it is on its way, or was sent again just now.
         """
         resp.media = await self.redeliver(delivery_id, bearer_of(req))
         resp.status = falcon.HTTP_202
@@ -139,9 +139,11 @@ class Redelivery:
     def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
         tenant, now = bearer.visible_tenant, self._clock()
         if not get_delivery(delivery_id, tenant).body:
-            raise OrderConflict("The event cannot be redelivered because its document was deleted.", reason="body_gone")
+            raise RequestConflict(
+                "The event cannot be redelivered because its document was deleted.", reason="body_gone"
+            )
         if not resend(delivery_id, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY):
-            raise OrderConflict(
+            raise RequestConflict(
                 "The event is being delivered, or was redelivered less than a minute ago. Try again in a minute.",
                 reason="sent_just_now",
             )
@@ -152,7 +154,7 @@ class Redelivery:
 class Endpoints:
     """``GET /v1/endpoints``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listEndpoints", {200: json_response(EndpointsResponse)}, errors=(400,), parameters=[LIMIT.openapi]
@@ -179,7 +181,7 @@ class Endpoints:
 class EndpointEnable:
     """``POST /v1/endpoints/{endpoint_id}/enable``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation("enableEndpoint", {200: json_response(EndpointResponse)}, errors=(404,))
     }

@@ -18,7 +18,7 @@ from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, json_response
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.db.database import server_now
 from models.ratelimit.limiter import RateLimiter
 from models.ratelimit.overrides import MAX_IN_FLIGHT, NAMES, NONE, prepare_overrides
@@ -107,7 +107,7 @@ class LimitsResponse(TypedDict):
 class LimitsResource:
     """``GET|PUT /v1/limits``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "PUT": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getLimits", {200: json_response(LimitsResponse)}, errors=(400,), parameters=[WAITING.openapi]
@@ -140,7 +140,7 @@ class LimitsResource:
 
         Raises:
             Problem: 400, 415, 422.
-            OrderRefused: 422, a limit that does not exist or is malformed.
+            RequestRejected: 422, a limit that does not exist or is malformed.
         """
         body = await read_json(req, MAX_BODY, USAGE)
         if not isinstance(body, dict) or not body:
@@ -151,7 +151,7 @@ class LimitsResource:
         """Set limits and return all of them. Blocks.
 
         Raises:
-            OrderRefused: a limit is unknown or malformed.
+            RequestRejected: a limit is unknown or malformed.
         """
         self._limiter.reconfigure(prepare_overrides(body, bearer.name))
         return self._list_limits(bearer, WAITING.default)

@@ -21,7 +21,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, ResponseSpec
 from models.admin.gauges import Gauges, read_gauges
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
@@ -29,7 +29,7 @@ ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, Bre
 class Metrics:
     """``GET /metrics``. Needs no token, and contains no tenant, user or document names."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {
         "GET": Operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
     }

@@ -15,7 +15,7 @@ from typing_extensions import TypedDict
 from domain.config.sources import redact_url
 from domain.errors import Misconfigured, StoreUnavailable
 from domain.ratelimit.breaker import BreakerState
-from domain.ratelimit.policy import Route, configured_limits
+from domain.ratelimit.policy import EndpointGroup, configured_limits
 from domain.settings import Mode, Settings
 from domain.spelling import spelled_as
 from gateway.dependencies import Dependencies
@@ -26,7 +26,7 @@ from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, json_response
 from models.admin.runtime_settings import clear_exhausted, effective_mode, instance_id, read_exhausted, set_mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.db.startup import find_missing_setting
 from models.jobs.queue import wake_deferred, wake_next
@@ -64,7 +64,7 @@ class ModeChange(BaseModel):
 class ProviderEndpointResponse(TypedDict):
     """A provider endpoint and the state of its circuit breaker."""
 
-    endpoint: Route
+    endpoint: EndpointGroup
     state: BreakerState
     since: Time | None
     why: str | None
@@ -85,7 +85,7 @@ class ModeResponse(TypedDict):
 class Healthz:
     """``GET /healthz``. Checks no dependencies."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {"GET": Operation("getHealth", {200: json_response(Health)})}
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -100,7 +100,7 @@ class Healthz:
 class Readyz:
     """``GET /readyz``."""
 
-    scopes: Mapping[str, Scope] | None = None
+    scopes: Mapping[str, TokenScope] | None = None
     operations: Mapping[str, Operation] = {
         "GET": Operation("getReadiness", {200: json_response(Readiness), 503: json_response(Readiness)})
     }
@@ -156,7 +156,7 @@ async def _check_store(dependencies: Dependencies) -> str | None:
 class ModeResource:
     """``GET|PUT /v1/mode``. A change reaches every process within a second."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "PUT": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getMode", {200: json_response(ModeResponse)}),
         "PUT": Operation("setMode", {200: json_response(ModeResponse)}, errors=(415, 422), body={JSON: ModeChange}),

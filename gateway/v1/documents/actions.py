@@ -9,7 +9,7 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import BaseModel, Field
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
 from domain.job.states import JobState
 from domain.money.pricing import TIERS
@@ -31,7 +31,7 @@ from gateway.v1.documents.resource import (
     job_view,
 )
 from models.admin.runtime_settings import instance_id
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.cancel import cancel_job
 from models.jobs.records import latest_job
 from models.jobs.redo import create_retry
@@ -59,7 +59,7 @@ class RetryResponse(SubmissionResponse):
 class JobCancel:
     """``POST /v1/documents/{job_id}/cancel``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation("cancelJob", {200: json_response(JobResponse)}, errors=(404, 409, 410))
     }
@@ -74,7 +74,7 @@ class JobCancel:
 
         Raises:
             NotFound: the token cannot see such a job.
-            OrderConflict: 409, the job has already ended.
+            RequestConflict: 409, the job has already ended.
         """
         job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
         resp.media = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
@@ -89,7 +89,7 @@ class JobCancel:
 class JobRetry:
     """``POST /v1/documents/{job_id}/retry``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "retryJob",
@@ -113,8 +113,8 @@ class JobRetry:
 
         Raises:
             NotFound: the token cannot see such a job.
-            OrderConflict: 409, there is nothing to retry, or not yet.
-            OrderRefused: 422, the tier is invalid, or another field would change the price.
+            RequestConflict: 409, there is nothing to retry, or not yet.
+            RequestRejected: 422, the tier is invalid, or another field would change the price.
         """
         job = await self.retry(job_id, bearer_of(req), fields=await read_loose_fields(req))
         resp.status = falcon.HTTP_202
@@ -151,5 +151,5 @@ def _requested_tier(fields: Fields) -> str | None:
     given = [value for name, value in fields if field_name(name) == "tier" and value not in (None, "")]
     tiers = {str(canonical_name(value, TIERS)) for value in given}
     if len(tiers) > 1:
-        raise OrderRefused("tier was given several times with different values. Send it once.")
+        raise RequestRejected("tier was given several times with different values. Send it once.")
     return next(iter(tiers), None)

@@ -13,7 +13,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, create_model
 from typing_extensions import TypedDict
 
-from domain.errors import NotFound, OrderRefused
+from domain.errors import NotFound, RequestRejected
 from domain.job.states import JobState
 from domain.job.submission import NO_USER, Submission
 from domain.money.budget_fit import Fit
@@ -28,11 +28,11 @@ from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.documents.resource import SubmissionResponse
-from gateway.v1.documents.submission import FIELDS, JsonOrder, SourceUrl, SubmissionValidator, json_fields
+from gateway.v1.documents.submission import FIELDS, JsonSubmission, SourceUrl, SubmissionValidator, json_fields
 from gateway.v1.money.quote import Start, check_fits, starts_at
 from gateway.v1.money.rate import AssumedRate, rate_fields
 from models.admin.runtime_settings import instance_id
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.batches import (
     BatchSubmission,
     BatchTotals,
@@ -56,7 +56,7 @@ SHARED_FIELDS: Final = FIELDS - {"document_id", "filename", "callback_url"}
 """Fields that may be set once for all documents."""
 _BATCH_FIELDS: Final = frozenset({"documents", "batch_id", "callback_url"})
 
-_Documents = Annotated[list[JsonOrder | SourceUrl], Field(min_length=1, max_length=MAX_DOCUMENTS)]
+_Documents = Annotated[list[JsonSubmission | SourceUrl], Field(min_length=1, max_length=MAX_DOCUMENTS)]
 JsonBatch: Final[type[BaseModel]] = create_model(
     "JsonBatch",
     __doc__="Documents to parse, each a URL or a request object. The other fields are defaults for every document.",
@@ -116,7 +116,7 @@ class BatchSubmissionResponse(BatchResponse):
 class Batches:
     """``POST /v1/batches``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "orderBatch",
@@ -140,13 +140,13 @@ class Batches:
 
         Raises:
             Problem: 400, 403, 415.
-            OrderRefused: 413, 422.
-            OrderConflict: 409, the id or a document was submitted before; 422 where a key was sent.
+            RequestRejected: 413, 422.
+            RequestConflict: 409, the id or a document was submitted before; 422 where a key was sent.
             StoreUnavailable: 503.
         """
         body = await self._read_json(req, MAX_JSON, USAGE)
         if not isinstance(body, dict):
-            raise OrderRefused("The request body must be a JSON object.")
+            raise RequestRejected("The request body must be a JSON object.")
         async with self._in_flight.lock(req):
             resp.media = await run_in(self._pool, self._submit, req, body)
         resp.status = falcon.HTTP_202
@@ -169,7 +169,7 @@ def _item(job: Job, submission: Submission) -> SubmissionResponse:
 class BatchItem:
     """``GET /v1/batches/{batch_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getBatch", {200: json_response(BatchResponse)}, errors=(404,))
     }
@@ -191,7 +191,7 @@ class BatchItem:
 class BatchCancel:
     """``POST /v1/batches/{batch_id}/cancel``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "POST": Operation("cancelBatch", {200: json_response(BatchResponse)}, errors=(404,))
     }
@@ -237,22 +237,22 @@ def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: S
     """Validate a batch request.
 
     Raises:
-        OrderRefused: a field is unknown or invalid. The message names the document.
+        RequestRejected: a field is unknown or invalid. The message names the document.
         Problem: 403.
     """
     given = {name: value for name, value in body.items() if value is not None}
     unknown = sorted(set(given) - SHARED_FIELDS - _BATCH_FIELDS)
     if unknown:
-        raise OrderRefused(
+        raise RequestRejected(
             f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(SHARED_FIELDS | _BATCH_FIELDS))}."
         )
     documents = given.get("documents")
     if not isinstance(documents, list) or not 0 < len(documents) <= MAX_DOCUMENTS:
-        raise OrderRefused(f"documents must be a list of 1 to {MAX_DOCUMENTS} URLs or request objects.")
+        raise RequestRejected(f"documents must be a list of 1 to {MAX_DOCUMENTS} URLs or request objects.")
     batch_id = _batch_id(given) or derived_id(req) or uuid4()
     shared = {"correlation_id": correlation_id(req)} | {name: given[name] for name in SHARED_FIELDS & set(given)}
     if len(json.dumps(shared)) * len(documents) > MAX_SHARED_BYTES:
-        raise OrderRefused(
+        raise RequestRejected(
             f"The shared fields exceed {MAX_SHARED_BYTES // 1_000_000} MB when copied to every document. "
             "Send smaller batches or shorter options and metadata.",
             reason="batch_too_large",
@@ -277,7 +277,7 @@ def _batch_id(given: Mapping[str, Any]) -> UUID | None:
     try:
         return UUID(value)
     except (ValueError, AttributeError, TypeError):
-        raise OrderRefused("batch_id must be a UUID.") from None
+        raise RequestRejected("batch_id must be a UUID.") from None
 
 
 def _parse_document(
@@ -290,12 +290,12 @@ def _parse_document(
 ) -> Submission:
     fields = {"source_url": document} if isinstance(document, str) else document
     if not isinstance(fields, dict) or fields.get("source_url") is None:
-        raise OrderRefused(f"documents[{number}] must be a URL or an object with source_url.")
+        raise RequestRejected(f"documents[{number}] must be a URL or an object with source_url.")
     named = {name: value for name, value in fields.items() if value is not None}
     try:
         return validator.validate(req, {"document_id": str(uuid5(batch_id, str(number))), **shared, **named})
-    except OrderRefused as error:
-        raise OrderRefused(f"documents[{number}]: {error}", reason=error.reason) from None
+    except RequestRejected as error:
+        raise RequestRejected(f"documents[{number}]: {error}", reason=error.reason) from None
 
 
 class _BatchSerializer:

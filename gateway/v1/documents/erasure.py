@@ -16,7 +16,7 @@ from gateway.http.serializers import GivenId, Id, Time, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
 from models.admin.runtime_settings import instance_id
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.storage.erasures import get_erasure, list_removals, open_erasure, remove_stored
 from models.tables import Erasure, Job
 
@@ -83,7 +83,7 @@ class Eraser:
 class JobErasure:
     """``GET /v1/documents/{job_id}/erasure``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getErasure", {200: json_response(ErasureResponse)}, errors=(404,))
     }

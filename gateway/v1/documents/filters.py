@@ -22,7 +22,7 @@ from gateway.http.parameters import BoolParameter, CallerIdParameter, IntParamet
 from gateway.http.problems import Problem
 from gateway.http.serializers import TimeBound
 from gateway.openapi.description import Parameter
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.listing import JobCursor, JobFilter
 from models.tables import Job
 
@@ -66,7 +66,7 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
             400, "unknown_parameter", f"Unknown parameter {unknown[0][:80]!r}. Valid parameters: {_valid_names()}."
         )
     bearer, tenant = bearer_of(req), _text(req, "tenant")
-    if not bearer.has_scope(Scope.ADMIN):
+    if not bearer.has_scope(TokenScope.ADMIN):
         if tenant not in (None, bearer.tenant):
             raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
         tenant = bearer.tenant

@@ -27,7 +27,7 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import NO_CONTENT, Operation, Parameter, ResponseSpec
 from gateway.v1.documents.resource import history_view, job_view
-from models.admin.tokens import Bearer, Scope, find_bearer_by_id
+from models.admin.tokens import Bearer, TokenScope, find_bearer_by_id
 from models.jobs.records import get_job, history
 from models.storage.completeness import completeness_of
 from models.tables import History, Job
@@ -57,7 +57,7 @@ class JobEventResponse(TypedDict):
 class JobEvents:
     """Streams a job's state changes."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "followJob",

@@ -10,7 +10,7 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, StrictBool, ValidationError
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
@@ -30,7 +30,7 @@ from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from gateway.v1.money.rate import AssumedRate, rate_fields
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import create_redo, find_fallback_jobs, redoable_pages
 from models.money.budgets import find_balances
 from models.tables import Job
@@ -74,7 +74,7 @@ class RedoResponse(AssumedRate):
 class Redo:
     """``POST /v1/redo``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "redoMocked",
@@ -95,7 +95,7 @@ class Redo:
 
         Raises:
             Problem: 400, 415, 422.
-            OrderRefused: 422.
+            RequestRejected: 422.
         """
         dry_run = await _read_dry_run(req)
         terms = {"dry_run": dry_run, "provenance": "mock", "mode": Mode.REAL}
@@ -156,7 +156,7 @@ def _plan(job: Job, prices: Prices) -> PagePlan | None:
     """Price a job at current rates. Return None if that is impossible: the new job then fails at no cost."""
     try:
         return replan_again(job, redoable_pages(job), prices)
-    except OrderRefused:
+    except RequestRejected:
         return None
 
 
@@ -165,4 +165,4 @@ async def _read_dry_run(req: falcon.asgi.Request) -> bool:
     try:
         return RedoRequest.model_validate(body).dry_run
     except ValidationError:
-        raise OrderRefused(USAGE) from None
+        raise RequestRejected(USAGE) from None

@@ -41,14 +41,14 @@ from gateway.v1.documents.filters import (
     parse_limit,
 )
 from gateway.v1.documents.submission import (
-    FormOrder,
-    JsonOrder,
+    FormSubmission,
+    JsonSubmission,
     SubmissionValidator,
     form_values,
     json_submission_fields,
     text_size,
 )
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.jobs.corrections import Corrects
 from models.jobs.idempotency import response_for_key
@@ -162,7 +162,7 @@ class JobListResponse(TypedDict):
 class Documents:
     """``POST /v1/documents``, ``GET /v1/documents``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.SUBMIT, "GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT, "GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("listJobs", {200: json_response(JobListResponse)}, errors=(400,), parameters=LIST_PARAMETERS),
         "POST": Operation(
@@ -170,7 +170,7 @@ class Documents:
             {202: json_response(SubmissionResponse, Location=LOCATION)},
             errors=(409, 415, 422),
             parameters=[IDEMPOTENCY_KEY],
-            body={FORM: FormOrder, JSON: JsonOrder},
+            body={FORM: FormSubmission, JSON: JsonSubmission},
         ),
     }
 
@@ -213,8 +213,8 @@ class Documents:
 
         Raises:
             Problem: 400, 403, 415.
-            OrderRefused: 413, 422.
-            OrderConflict: 409; 422 where an `Idempotency-Key` was sent, 409 while that is in flight.
+            RequestRejected: 413, 422.
+            RequestConflict: 409; 422 where an `Idempotency-Key` was sent, 409 while that is in flight.
             StoreUnavailable: 503.
         """
         async with self._in_flight.lock(req):
@@ -270,7 +270,7 @@ class Documents:
 class DocumentJob:
     """``GET``, ``DELETE /v1/documents/{job_id}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "DELETE": Scope.SUBMIT}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "DELETE": TokenScope.SUBMIT}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getJob", {200: json_response(JobDetailResponse)}, errors=(404, 410)),
         "DELETE": Operation("deleteDocument", {200: json_response(ErasureResponse)}, errors=(404,)),
@@ -333,7 +333,7 @@ def accept_upload(
     enters `upload.placing` before it.
 
     Raises:
-        OrderConflict: the `document_id` was used for a different submission that cannot be corrected.
+        RequestConflict: the `document_id` was used for a different submission that cannot be corrected.
         StorageQuotaExceeded: the file does not fit in the tenant's quota.
         StoreUnavailable: the database or the store is unavailable.
     """

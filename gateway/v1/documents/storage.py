@@ -11,7 +11,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
 from gateway.openapi.description import Operation, json_response
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.storage.usage import used_bytes, used_bytes_by_tenant
 
 
@@ -33,7 +33,7 @@ class StorageResponse(TypedDict):
 class StorageResource:
     """``GET /v1/storage``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {"GET": Operation("getStorage", {200: json_response(StorageResponse)})}
 
     def __init__(self, dependencies: Dependencies) -> None:

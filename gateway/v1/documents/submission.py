@@ -11,7 +11,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, FailFast, Field, ValidationError, create_model
 from pydantic.fields import FieldInfo
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import MAX_CALLBACK_BYTES, Submission, UrlText
 from domain.money.pricing import check_options
@@ -25,9 +25,9 @@ from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
 from gateway.openapi.description import documented_arguments
 from gateway.v1.admin.operations import check_mode
-from llamaparse.egress.address_guard import AddressGuard
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.storage.source_roots import locate
+from parsegate.egress.address_guard import AddressGuard
 
 FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 """The fields of a submission, besides the file or `source_url`."""
@@ -91,14 +91,14 @@ def _without_none(kind: Any) -> Any:
     return choices[0] if NoneType in get_args(kind) else kind
 
 
-JsonOrder: Final[type[BaseModel]] = create_model(
+JsonSubmission: Final[type[BaseModel]] = create_model(
     "JsonOrder",
     __doc__="A request to parse the document at a URL.",
     __config__=ConfigDict(extra="forbid"),
     source_url=(SourceUrl, ...),
     **json_fields(),
 )
-FormOrder: Final[type[BaseModel]] = create_model(
+FormSubmission: Final[type[BaseModel]] = create_model(
     "FormOrder",
     __doc__="A request to parse an uploaded file.",
     __config__=ConfigDict(extra="forbid"),
@@ -117,18 +117,18 @@ class SubmissionValidator:
         """Build a submission from JSON values. None means omitted.
 
         Raises:
-            OrderRefused: a field is unknown or invalid, or the query has one that would change the price.
+            RequestRejected: a field is unknown or invalid, or the query has one that would change the price.
             Problem: 403, the token may not use this tenant, user or mode.
         """
         values = {name: value for name, value in fields.items() if value is not None}
         unknown = sorted(set(values) - FIELDS - {"source_url"})
         if unknown:
-            raise OrderRefused(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(FIELDS))}.")
+            raise RequestRejected(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(FIELDS))}.")
         values["tenant"] = _tenant(req, values.get("tenant"))
         bearer = bearer_of(req)
         if bearer.user_id is not None:
             values.setdefault("user_id", bearer.given_user_id)
-        if "mode" in values and not bearer.has_scope(Scope.ADMIN):
+        if "mode" in values and not bearer.has_scope(TokenScope.ADMIN):
             raise Problem(403, "mode_not_allowed", "Setting mode on a request requires the admin scope.")
         values.setdefault("correlation_id", correlation_id(req))
         values.setdefault("document_id", derived_id(req) or uuid4())
@@ -137,7 +137,7 @@ class SubmissionValidator:
         try:
             submission = Submission.model_validate(values).with_default_routing(self._settings.routing)
         except ValidationError as error:
-            raise OrderRefused(describe_validation_error(error)) from None
+            raise RequestRejected(describe_validation_error(error)) from None
         if bearer.user_id not in (None, submission.user_uuid):
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
@@ -158,8 +158,8 @@ class SubmissionValidator:
             return
         try:
             locate(source, self._settings)
-        except OrderRefused as error:
-            raise OrderRefused(str(error)) from None  # the same problem type as for any other refused URL
+        except RequestRejected as error:
+            raise RequestRejected(str(error)) from None  # the same problem type as for any other refused URL
 
 
 def text_size(fields: Mapping[str, Sequence[str]]) -> int:
@@ -170,12 +170,12 @@ def text_size(fields: Mapping[str, Sequence[str]]) -> int:
 def form_values(fields: Mapping[str, Sequence[str]]) -> dict[str, Any]:
     """Convert form fields to JSON values: `tags` is a list, and the other fields that are not text are JSON.
 
-    Empty fields count as omitted, because browsers send them. Raise `OrderRefused` for a repeated or invalid field.
+    Empty fields count as omitted, because browsers send them. Raise `RequestRejected` for a repeated or invalid field.
     """
     values: dict[str, Any] = {}
     for name, texts in fields.items():
         if len(texts) > 1 and name != "tags":
-            raise OrderRefused(f"Field {name!r} was given {len(texts)} times. Send it once.")
+            raise RequestRejected(f"Field {name!r} was given {len(texts)} times. Send it once.")
         if any(texts):
             values[name] = _form_value(name, texts)
     return values
@@ -186,13 +186,13 @@ def json_submission_fields(body: bytes) -> dict[str, Any]:
 
     Raises:
         Problem: 400, the body is not JSON.
-        OrderRefused: it is not an object with `source_url`.
+        RequestRejected: it is not an object with `source_url`.
     """
     fields = parse_json_body(body)
     if not isinstance(fields, dict):
-        raise OrderRefused("The request body must be a JSON object.")
+        raise RequestRejected("The request body must be a JSON object.")
     if fields.get("source_url") is None:
-        raise OrderRefused("source_url is required. To upload a file instead, send multipart/form-data.")
+        raise RequestRejected("source_url is required. To upload a file instead, send multipart/form-data.")
     return fields
 
 
@@ -205,7 +205,7 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
         if name in {"options", "metadata", "priority"}:
             return parse_json(texts[0])
     except ValueError as error:
-        raise OrderRefused(f"Invalid field {name!r}: {error}") from None
+        raise RequestRejected(f"Invalid field {name!r}: {error}") from None
     if name == "tags":
         return [tag.strip() for text in texts for tag in text.split(",") if tag.strip()]
     return texts[0]
@@ -213,6 +213,6 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
 
 def _tenant(req: falcon.asgi.Request, requested: Any) -> Any:
     bearer = bearer_of(req)
-    if requested is not None and requested != bearer.tenant and not bearer.has_scope(Scope.ADMIN):
+    if requested is not None and requested != bearer.tenant and not bearer.has_scope(TokenScope.ADMIN):
         raise Problem(403, "foreign_tenant", "This token cannot submit documents for another tenant.")
     return bearer.tenant if requested is None else requested

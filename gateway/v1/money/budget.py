@@ -14,8 +14,7 @@ from typing_extensions import TypedDict
 
 from domain.errors import NotFound
 from domain.money.amounts import ZERO, format_credits_with_unit, format_usd, from_usd, to_usd
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Window, window_at
-from domain.money.budgets import Scope as Whose
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Window, window_at
 from domain.money.forecast import Forecast
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -26,7 +25,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, json_response
 from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
 from models.admin.runtime_settings import clear_exhausted
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
 from models.money.budgets import Balance, get_balance, grant_extra, is_known_subject, list_balances, set_budget
@@ -95,7 +94,7 @@ class BudgetsResponse(BudgetSummary):
 class BudgetResource:
     """``GET|PUT /v1/budget``. A change takes effect in every process as soon as it commits."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ, "PUT": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "PUT": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "GET": Operation("getBudget", {200: json_response(BudgetsResponse)}),
         "PUT": Operation(
@@ -123,7 +122,7 @@ class BudgetResource:
 
         Raises:
             Problem: 400, 415.
-            OrderRefused: 422.
+            RequestRejected: 422.
             NotFound: 404, an increase of a budget that is not set.
         """
         body, bearer = await _read_json(req), bearer_of(req)
@@ -181,7 +180,9 @@ class BudgetResource:
 
 def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:
     hint = (
-        "No token has this name" if key.scope is Whose.TOKEN else f"No token or job belongs to this {key.scope.value}"
+        "No token has this name"
+        if key.scope is BudgetScope.TOKEN
+        else f"No token or job belongs to this {key.scope.value}"
     )
     hint += " yet. Check the spelling."
     if key.tenant:
@@ -299,9 +300,14 @@ class _BudgetSerializer:
 
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's."""
-    own = {Whose.GLOBAL: "", Whose.TENANT: bearer.tenant, Whose.USER: str(bearer.user_id), Whose.TOKEN: bearer.name}
+    own = {
+        BudgetScope.GLOBAL: "",
+        BudgetScope.TENANT: bearer.tenant,
+        BudgetScope.USER: str(bearer.user_id),
+        BudgetScope.TOKEN: bearer.name,
+    }
     is_own = entry.key.internal_subject == own[entry.key.scope] and entry.key.tenant in {"", bearer.tenant}
-    return bearer.has_scope(Scope.ADMIN) or is_own
+    return bearer.has_scope(TokenScope.ADMIN) or is_own
 
 
 def _was_raised(before: Balance | None, after: Balance) -> bool:

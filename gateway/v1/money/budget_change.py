@@ -12,7 +12,7 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.clock import parse_deadline
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import (
     MAX_CREDITS,
     MAX_USD,
@@ -132,24 +132,24 @@ def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | N
     """Parse a request body. A duration in `until` counts from `now`, by default this host's time.
 
     Raises:
-        OrderRefused: the body is invalid.
+        RequestRejected: the body is invalid.
     """
     if not isinstance(body, dict):
-        raise OrderRefused(f"The request body must be a JSON object. {USAGE}")
+        raise RequestRejected(f"The request body must be a JSON object. {USAGE}")
     unknown = sorted(set(body) - {*LIMIT_FIELDS, *EXTRA_FIELDS, "budget", "until"})
     if unknown:
-        raise OrderRefused(f"Unknown field {unknown[0][:80]!r}. {USAGE}")
+        raise RequestRejected(f"Unknown field {unknown[0][:80]!r}. {USAGE}")
     amount_fields = [name for name in (*LIMIT_FIELDS, *EXTRA_FIELDS) if name in body]
     if len(amount_fields) != 1:
-        raise OrderRefused(f"Specify exactly one limit or increase. {USAGE}")
+        raise RequestRejected(f"Specify exactly one limit or increase. {USAGE}")
     name, is_extra = amount_fields[0], amount_fields[0] in EXTRA_FIELDS
     if name == "daily_limit_usd" and "budget" in body:
-        raise OrderRefused("daily_limit_usd sets only the global daily budget. For other budgets, use limit_usd.")
+        raise RequestRejected("daily_limit_usd sets only the global daily budget. For other budgets, use limit_usd.")
     amount = _parse_amount(name, body[name], allow_unlimited=not is_extra)
     needs_until = is_extra and ((amount is not None and amount.value > 0) or "until" in body)
     until = _parse_until(body, now or datetime.now(UTC)) if needs_until else None
     if "until" in body and not is_extra:
-        raise OrderRefused("until applies only to extra_usd or extra_credits. A limit does not expire.")
+        raise RequestRejected("until applies only to extra_usd or extra_credits. A limit does not expire.")
     if amount is None:
         return BudgetChange(_parse_key(body), None)
     usd = amount.value if amount.unit is Unit.USD else None
@@ -160,7 +160,7 @@ def _parse_key(body: Mapping[str, Any]) -> BudgetKey:
     if "budget" not in body:
         return GLOBAL_DAY
     if not isinstance(body["budget"], str):
-        raise OrderRefused("budget must be a string, such as 'global/day' or 'tenant:acme/month'.")
+        raise RequestRejected("budget must be a string, such as 'global/day' or 'tenant:acme/month'.")
     return parse_budget_key(body["budget"])
 
 
@@ -170,7 +170,7 @@ def _parse_amount(name: str, value: object, *, allow_unlimited: bool) -> Amount 
     try:
         return (parse_amount_or_unlimited if allow_unlimited else parse_amount)(str(value) if is_scalar else "", unit)
     except ValueError as error:
-        raise OrderRefused(f"{name} {error}.") from None
+        raise RequestRejected(f"{name} {error}.") from None
 
 
 def _parse_until(body: Mapping[str, Any], now: datetime) -> datetime:
@@ -178,7 +178,7 @@ def _parse_until(body: Mapping[str, Any], now: datetime) -> datetime:
     try:
         return parse_deadline(text if isinstance(text, str) else "", now)
     except ValueError:
-        raise OrderRefused(
+        raise RequestRejected(
             "until must be the time when the increase expires, in RFC 3339 format with an offset, such as "
             "2026-11-25T18:00:00Z, or a duration, such as 12h."
         ) from None

@@ -11,7 +11,7 @@ import falcon.asgi
 from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
-from domain.errors import OrderConflict, OrderRefused
+from domain.errors import RequestConflict, RequestRejected
 from domain.job.events import CostCorrected
 from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits
 from domain.money.settlement import DriftKind
@@ -23,7 +23,7 @@ from gateway.http.serializers import Id, Time, credits_number, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, json_response
 from models.admin.runtime_settings import instance_id
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.snapshot import locked
 from models.lifecycle import Environment, apply
 from models.money import drifts
@@ -78,7 +78,7 @@ class DriftsResponse(TypedDict):
 class Drifts:
     """``GET /v1/drifts``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "listDrifts",
@@ -112,7 +112,7 @@ class Drifts:
 class DriftExplanation:
     """``POST /v1/drifts/{drift_id}/explain``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.ADMIN}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.ADMIN}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "explainDrift", {200: json_response(DriftResponse)}, errors=(404, 409, 415, 422), body={JSON: Explanation}
@@ -130,7 +130,7 @@ class DriftExplanation:
         Raises:
             Problem: 400, 415.
             NotFound: there is no such drift.
-            OrderRefused: 422; 409 if its cost is known, and can't be corrected.
+            RequestRejected: 422; 409 if its cost is known, and can't be corrected.
         """
         note = _parse_body(await read_json(req, MAX_BODY, USAGE))
         resp.media = _serialize_drift(await run_in(self._pool, self._service.explain, drift_id, note, bearer_of(req)))
@@ -159,7 +159,7 @@ class DriftService:
 
         Raises:
             NotFound: there is no such drift.
-            OrderConflict: the cost is confirmed and cannot be corrected.
+            RequestConflict: the cost is confirmed and cannot be corrected.
         """
         drift, now = drifts.get_drift(drift_id), self._clock()
         environment = Environment(now, instance_id(now), self._has_exchange)
@@ -167,7 +167,7 @@ class DriftService:
             if note.billed is not None:
                 why, again = f"{bearer.name}: {note.explanation}", drifts.is_manually_explained(drift)
                 if not apply(snapshot, CostCorrected(drift.attempt_id, note.billed, why, again), environment):
-                    raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
+                    raise RequestConflict("This cost is confirmed. Only an assumed cost can be corrected.")
             drifts.explain(drift, note.explanation, now=now, by=bearer.name)
         return drifts.get_drift(drift_id)
 
@@ -176,22 +176,22 @@ def parse_note(explanation: object, billed: object) -> OperatorNote:
     """Validate an explanation and the optional amount billed, in credits.
 
     Raises:
-        OrderRefused: the explanation is missing or too long, or the amount is invalid.
+        RequestRejected: the explanation is missing or too long, or the amount is invalid.
     """
     if not isinstance(explanation, str) or not explanation.strip() or len(explanation) > MAX_EXPLANATION_LENGTH:
-        raise OrderRefused(f"explanation must be a string of 1 to {MAX_EXPLANATION_LENGTH} characters.")
+        raise RequestRejected(f"explanation must be a string of 1 to {MAX_EXPLANATION_LENGTH} characters.")
     if billed is None:
         return OperatorNote(explanation.strip(), None)
     is_number = isinstance(billed, int | float | Decimal) and not isinstance(billed, bool)
     amount = Decimal(str(billed)) if is_number else Decimal(-1)
     if not amount.is_finite() or not 0 <= amount <= MAX_CREDITS or amount * MILLI % 1:
-        raise OrderRefused(f"billed_credits must be a number from 0 to {MAX_CREDITS:,} with at most three decimals.")
+        raise RequestRejected(f"billed_credits must be a number from 0 to {MAX_CREDITS:,} with at most three decimals.")
     return OperatorNote(explanation.strip(), Millicredits(int(amount * MILLI)))
 
 
 def _parse_body(body: Any) -> OperatorNote:
     if not isinstance(body, dict) or set(body) - {"explanation", "billed_credits"}:
-        raise OrderRefused(USAGE)
+        raise RequestRejected(USAGE)
     return parse_note(body.get("explanation"), body.get("billed_credits"))
 
 

@@ -14,7 +14,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError, create_model
 from pydantic_core import ErrorDetails
 
-from domain.errors import OrderRefused, StoreUnavailable
+from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.documents import PageCount
 from domain.job.submission import safe_filename
 from gateway.http.auth import bearer_of
@@ -120,7 +120,7 @@ class Unpriced:
     """A document that cannot be priced, and why."""
 
     filename: str
-    error: OrderRefused
+    error: RequestRejected
 
 
 @dataclass
@@ -170,7 +170,7 @@ class PageCounter:
 
         Raises:
             Problem: 400 malformed form, 503 too busy, 401 token no longer valid.
-            OrderRefused: no file, too many, an empty or oversized one, an unknown field, or a timeout.
+            RequestRejected: no file, too many, an empty or oversized one, an unknown field, or a timeout.
             StoreUnavailable: a file cannot be spooled.
             Waiting: the process is stopping.
         """
@@ -179,7 +179,7 @@ class PageCounter:
 
         async def count_file(content: AsyncIterable[bytes], filename: str | None) -> None:
             if len(counts.documents) == MAX_FILES:
-                raise OrderRefused(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
+                raise RequestRejected(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
             name = filename or safe_filename("")
             counts.documents.append(await self._count_part(content, name, bearer.token_id, counts, keep))
 
@@ -215,7 +215,7 @@ class PageCounter:
     ) -> Counted | Unpriced:
         if counts.remaining_s <= 0:
             detail = f"Counting the pages took more than {self._form_s:.0f} s. Send fewer files, or send page counts."
-            raise OrderRefused(detail, reason="counting_takes_too_long")
+            raise RequestRejected(detail, reason="counting_takes_too_long")
         try:
             async with AsyncExitStack() as spooled:
                 copy = await spooled.enter_async_context(self._spool.write(content, filename, token_id))
@@ -228,7 +228,7 @@ class PageCounter:
                 keep.callback(self._kept_sizes.remove, size)
                 keep.push_async_exit(spooled.pop_all())
                 return Counted(filename, pages, copy)
-        except OrderRefused as error:
+        except RequestRejected as error:
             if error.reason not in UNPRICEABLE:
                 raise
             return Unpriced(filename, error)
@@ -255,25 +255,25 @@ class PageCounter:
 
 
 def declared_counts(body: Mapping[str, object]) -> Sequence[Counted]:
-    """Read page counts from ``{"pages": 3}`` or ``{"documents": [{"pages": 3}, ...]}``, or raise `OrderRefused`."""
+    """Read page counts from ``{"pages": 3}`` or ``{"documents": [{"pages": 3}, ...]}``, or raise `RequestRejected`."""
     if ("pages" in body) == ("documents" in body):
-        raise OrderRefused(
+        raise RequestRejected(
             'Send either "pages", as in {"pages": 3}, or "documents", or multipart/form-data with files.'
         )
     documents = [{"pages": body["pages"], "filename": body.get("filename")}] if "pages" in body else body["documents"]
     if not isinstance(documents, list) or not 0 < len(documents) <= MAX_DOCUMENTS:
-        raise OrderRefused(f"documents must be a list of 1 to {MAX_DOCUMENTS} objects.")
+        raise RequestRejected(f"documents must be a list of 1 to {MAX_DOCUMENTS} objects.")
     return [_declared_count(document) for document in documents]
 
 
 def _declared_count(document: object) -> Counted:
     # Checked first, because Pydantic would build an error for every unknown field.
     if not isinstance(document, dict) or not document.keys() <= CountedDocument.model_fields.keys():
-        raise OrderRefused(_INVALID_DOCUMENT)
+        raise RequestRejected(_INVALID_DOCUMENT)
     try:
         declared = CountedDocument.model_validate(document)
     except ValidationError as error:
-        raise OrderRefused(_describe_error(error.errors()[0])) from None
+        raise RequestRejected(_describe_error(error.errors()[0])) from None
     estimated = (
         min(declared.estimated_pages or declared.pages, declared.pages) if declared.pages_guessed else declared.pages
     )

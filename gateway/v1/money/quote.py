@@ -11,7 +11,7 @@ from typing import Final, Literal, NotRequired
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.submission import Submission
 from domain.money.amounts import Millicredits
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
@@ -41,7 +41,7 @@ from gateway.v1.money.page_counts import (
 )
 from gateway.v1.money.rate import AssumedRate, rate_fields
 from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.money.budgets import find_balances
 from models.money.forecasts import count_waiting
 
@@ -114,7 +114,7 @@ class QuoteResponse(RoutedPages, AssumedRate):
 class Quotes:
     """``POST /v1/quote``."""
 
-    scopes: Mapping[str, Scope] | None = {"POST": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "POST": Operation(
             "quote",
@@ -137,7 +137,7 @@ class Quotes:
 
         Raises:
             Problem: 400, 403, 415.
-            OrderRefused: 413, 422: among others options, or the only file, that can't be priced.
+            RequestRejected: 413, 422: among others options, or the only file, that can't be priced.
         """
         match media_type(req):
             case "multipart/form-data":
@@ -164,9 +164,9 @@ class Quotes:
     def _parse_json_request(self, req: falcon.asgi.Request, body: bytes) -> tuple[Submission, Sequence[Counted]]:
         fields = parse_json_body(body)
         if not isinstance(fields, dict):
-            raise OrderRefused("The request body must be a JSON object.")
+            raise RequestRejected("The request body must be a JSON object.")
         if fields.get("source_url") is not None:
-            raise OrderRefused("Quotes do not fetch a source_url. Send the file or its page count.")
+            raise RequestRejected("Quotes do not fetch a source_url. Send the file or its page count.")
         documents = declared_counts(fields)
         submission = self._validator.validate(req, {name: fields[name] for name in fields if name not in _OWN_FIELDS})
         if submission.effective_routing is Routing.AUTO:
@@ -178,10 +178,12 @@ class Quotes:
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
         plans = [_plan(terms, document) for document in documents]
-        if len(plans) == 1 and isinstance(error := plans[0], OrderRefused):
+        if len(plans) == 1 and isinstance(error := plans[0], RequestRejected):
             name = documents[0].filename
             raise (
-                error if error.reason == "file_empty" else OrderRefused(f"File {name!r}: {error}", reason=error.reason)
+                error
+                if error.reason == "file_empty"
+                else RequestRejected(f"File {name!r}: {error}", reason=error.reason)
             )
         capacities = _capacities(self._settings, applicable_budgets(submission.tenant, submission.user_id, token), now)
         priced = [plan for plan in plans if isinstance(plan, PagePlan)]
@@ -193,7 +195,7 @@ class Quotes:
         is_routed, paid_total, local_total = submission.effective_routing is Routing.AUTO, 0, 0
         common_reason = MayCostMore.UNKNOWN_OPTION if has_unknown_options(submission.options) else None
         for document, plan in zip(documents, plans, strict=True):
-            if isinstance(plan, OrderRefused):
+            if isinstance(plan, RequestRejected):
                 files.append(_unpriced_view(document.filename, submission.tier, plan))
                 continue
             assert isinstance(document, Counted)
@@ -292,12 +294,12 @@ def starts_at(fits: Sequence[Fit]) -> Start:
     return None if all(fit.fits for fit in fits) else _latest([fit.starts_at for fit in fits])
 
 
-def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | OrderRefused:
+def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | RequestRejected:
     if isinstance(document, Unpriced):
         return document.error
     try:
         return without_local_pages(plan_pages(document.pages, terms), document.local_pages or 0)
-    except OrderRefused as error:
+    except RequestRejected as error:
         return error
 
 
@@ -345,7 +347,7 @@ def _add_routed_pages(view: RoutedPages, paid_pages: int, local_pages: int, term
     view["saved_credits"], view["saved_usd"] = credits_number(saved), usd_number(saved, prices.usd_per_credit)
 
 
-def _unpriced_view(filename: str, tier: str, error: OrderRefused) -> FileQuote:
+def _unpriced_view(filename: str, tier: str, error: RequestRejected) -> FileQuote:
     return {
         "filename": filename,
         "kind": "unknown",

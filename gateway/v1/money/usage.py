@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import to_credits
 from domain.spelling import canonical_name
 from domain.time_ranges import BOUND_HINT, parse_bound
@@ -22,7 +22,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.serializers import Time, TimeBound, credits_number, json_number, time_text
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
 MAX_CONCURRENT_REPORTS: Final = 2
@@ -72,7 +72,7 @@ class UsageResponse(UsageSums):
 class UsageResource:
     """``GET /v1/usage?by=&since=&until=&tenant=&format=``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getUsage",
@@ -100,12 +100,12 @@ class UsageResource:
         A non-admin token sees only its own tenant's usage.
 
         Raises:
-            OrderRefused: 422, a parameter is unknown or malformed.
+            RequestRejected: 422, a parameter is unknown or malformed.
         """
         params = _read_parameters(req)
         by, format_name = _parse_grouping(params), canonical_name(params.get("format", "json"), ("json", "csv"))
         if format_name not in {"json", "csv"}:
-            raise OrderRefused(f"Invalid format {format_name[:40]!r}. Use json or csv.")
+            raise RequestRejected(f"Invalid format {format_name[:40]!r}. Use json or csv.")
         span = _parse_span(params, bearer_of(req), self._clock(), self._settings.budget_timezone)
         async with self._report_limit:
             report = await run_in(self._pool, lambda: usage_report(by, span, Calendar.from_settings(self._settings)))
@@ -174,9 +174,9 @@ def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:
     params: dict[str, str] = {}
     for name, value in req.params.items():
         if name not in PARAMETERS:
-            raise OrderRefused(f"Unknown parameter {name[:40]!r}. Valid parameters: {', '.join(PARAMETERS)}.")
+            raise RequestRejected(f"Unknown parameter {name[:40]!r}. Valid parameters: {', '.join(PARAMETERS)}.")
         if not isinstance(value, str):
-            raise OrderRefused(f"Parameter {name!r} was given more than once. Send it once.")
+            raise RequestRejected(f"Parameter {name!r} was given more than once. Send it once.")
         params[name] = value
     return params
 
@@ -184,19 +184,21 @@ def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:
 def _parse_grouping(params: Mapping[str, str]) -> GroupBy:
     name = canonical_name(params.get("by", GroupBy.DAY.value), GroupBy)
     if name not in {by.value for by in GroupBy}:
-        raise OrderRefused(f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in GroupBy)}.")
+        raise RequestRejected(
+            f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in GroupBy)}."
+        )
     return GroupBy(name)
 
 
 def _parse_span(params: Mapping[str, str], bearer: Bearer, now: datetime, zone: ZoneInfo) -> UsageFilter:
     tenant = params.get("tenant")
-    if not bearer.has_scope(Scope.ADMIN):
+    if not bearer.has_scope(TokenScope.ADMIN):
         if tenant not in {None, bearer.tenant}:
-            raise OrderRefused("This token can see only its own tenant's usage.")
+            raise RequestRejected("This token can see only its own tenant's usage.")
         tenant = bearer.tenant
     since, until = _parse_bound(params, "since", now, zone), _parse_bound(params, "until", now, zone)
     if since is not None and until is not None and until <= since:
-        raise OrderRefused("'until' must be later than 'since'.")
+        raise RequestRejected("'until' must be later than 'since'.")
     return UsageFilter(since, until, tenant)
 
 
@@ -205,4 +207,4 @@ def _parse_bound(params: Mapping[str, str], name: str, now: datetime, zone: Zone
     try:
         return None if text is None else parse_bound(text, now, zone, is_end=name == "until")
     except ValueError:
-        raise OrderRefused(f"Invalid value {text!r:.42} for {name!r}. {BOUND_HINT}") from None
+        raise RequestRejected(f"Invalid value {text!r:.42} for {name!r}. {BOUND_HINT}") from None

@@ -20,7 +20,7 @@ from gateway.http.urls import url
 from gateway.openapi.description import Operation, Parameter, ResponseSpec, json_response
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, safe_media_type, send_artifact
 from gateway.v1.results.resource import get_completed_job
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.storage.completeness import completeness_of
 from models.storage.result_archive import open_archive
 
@@ -53,7 +53,7 @@ class ArtifactList(Completeness):
 class Artifacts:
     """``GET /v1/documents/{job_id}/artifacts``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation("listArtifacts", {200: json_response(ArtifactList)}, errors=(404, 409, 410, 422))
     }
@@ -89,7 +89,7 @@ class Artifacts:
 class ArtifactContent:
     """``GET /v1/documents/{job_id}/artifacts/{name}``."""
 
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getArtifact",

@@ -28,7 +28,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import ResultParts, open_parts
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_of
 from models.storage.results import read_markdown, read_pages
@@ -108,7 +108,7 @@ _CONTENT: Final[Mapping[str, object]] = {
 
 
 class Result:
-    scopes: Mapping[str, Scope] | None = {"GET": Scope.READ}
+    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
     operations: Mapping[str, Operation] = {
         "GET": Operation(
             "getResult",

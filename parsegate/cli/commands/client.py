@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from domain.errors import CallRefused, OrderRefused, ParsegateError
+from domain.errors import ParsegateError, ProviderRejected, RequestRejected
 from domain.job.states import JobState
 from parsegate.cli.commands.money import file_part, show_quote
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
@@ -95,9 +95,9 @@ def _submit(client: Client, path: Path, fields: Mapping[str, Any]) -> dict[str, 
         except AuthenticationError:
             raise
         except APIError as error:
-            raise CallRefused(f"{click.format_filename(path)}: {error}", status=error.status) from None
+            raise ProviderRejected(f"{click.format_filename(path)}: {error}", status=error.status) from None
         except OSError as error:
-            raise OrderRefused(f"Cannot read {path}: {error.strerror or error}") from None
+            raise RequestRejected(f"Cannot read {path}: {error.strerror or error}") from None
 
 
 @click.group()

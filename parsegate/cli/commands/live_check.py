@@ -44,7 +44,7 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     """
     from llamaparse.client import LlamaParseClient
     from parsegate.doctor.live_check import LiveCheck, max_cost
-    from parsegate.doctor.live_session import TIER, Session
+    from parsegate.doctor.live_session import TIER, LiveRun
 
     configure_logs(logging.CRITICAL)
     settings, now = read_settings(), datetime.now(UTC)
@@ -77,7 +77,7 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
         client = stack.enter_context(
             LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), proxies=settings.proxies)
         )
-        session = Session(settings, client, terms, wait_s)
+        session = LiveRun(settings, client, terms, wait_s)
         for finding in LiveCheck(session, keys).run():
             findings.append(finding)
             if not as_json:

@@ -14,7 +14,7 @@ from typing import Any, BinaryIO, Final
 import click
 
 from domain.clock import format_utc, parse_deadline
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
 from domain.money.budgets import parse_budget_key
 from domain.money.upper_bounds import MayCostMore
@@ -108,7 +108,7 @@ def file_part(path: Path, stack: ExitStack) -> tuple[str, tuple[str, BinaryIO]]:
         # A name on disk need not be valid UTF-8.
         return "file", (click.format_filename(path.name), stack.enter_context(path.open("rb")))
     except OSError as error:
-        raise OrderRefused(f"Cannot read {path}: {error.strerror}.") from None
+        raise RequestRejected(f"Cannot read {path}: {error.strerror}.") from None
 
 
 @click.group()
@@ -201,7 +201,7 @@ def _parse_amount(text: str) -> Amount | None:
 def _parse_key(name: str) -> str:
     try:
         return str(parse_budget_key(name))
-    except OrderRefused as error:
+    except RequestRejected as error:
         raise click.UsageError(str(error)) from None
 
 

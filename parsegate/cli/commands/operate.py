@@ -15,12 +15,11 @@ from domain.clock import parse_deadline
 from domain.ids import CallerId
 from domain.job.submission import DEFAULT_TENANT
 from domain.money.amounts import from_usd
-from domain.money.budgets import BudgetKey, Period
-from domain.money.budgets import Scope as Whose
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.settings import Settings, read_settings
 from gateway.http.serializers import json_number, usd_number
 from models.admin.audit_log import OPERATOR
-from models.admin.tokens import Scope, create_token, list_tokens, revoke_token
+from models.admin.tokens import TokenScope, create_token, list_tokens, revoke_token
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.db.startup import database_url
 from models.migrations import migrate
@@ -46,7 +45,7 @@ def token() -> None:
 
 @token.command("create")
 @click.option("--name", required=True, type=NAME, help="A unique name for the token.")
-@click.option("--scope", required=True, type=Choice([scope.value for scope in Scope]), help="Its permissions.")
+@click.option("--scope", required=True, type=Choice([scope.value for scope in TokenScope]), help="Its permissions.")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
 @click.option("--user", "user_id", type=CALLER_ID, help="Attribute its jobs to this user and the user's budget.")
 @click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
@@ -68,12 +67,14 @@ def create(
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget_usd is not None:
                 _set_daily_budget(name, budget_usd, settings, now)
-            secret = create_token(name, Scope(scope), now=now, tenant=tenant, expires_at=expires_at, user_id=user_id)
+            secret = create_token(
+                name, TokenScope(scope), now=now, tenant=tenant, expires_at=expires_at, user_id=user_id
+            )
         click.echo(secret)
 
 
 def _set_daily_budget(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
-    key, amount = BudgetKey(Whose.TOKEN, Period.DAY, name), from_usd(usd, settings.prices_at(now).usd_per_credit)
+    key, amount = BudgetKey(BudgetScope.TOKEN, Period.DAY, name), from_usd(usd, settings.prices_at(now).usd_per_credit)
     set_budget(key, amount, who=OPERATOR, now=now, zone=settings.budget_timezone, usd=usd)
 
 
@@ -129,7 +130,7 @@ def list_all(as_json: bool) -> None:
 def _token_budgets(names: Sequence[str], settings: Settings, now: datetime) -> Mapping[str, dict[str, Any]]:
     """Return each token's own budgets in dollars, with None for a period that has no budget."""
     budgets: dict[str, dict[str, Any]] = {name: dict.fromkeys(_BUDGET_FIELDS.values()) for name in names}
-    keys = [BudgetKey(Whose.TOKEN, period, name) for name in names for period in Period]
+    keys = [BudgetKey(BudgetScope.TOKEN, period, name) for name in names for period in Period]
     price = settings.prices_at(now).usd_per_credit
     for balance in find_balances(keys, now, settings.budget_timezone):
         limit = "unlimited" if balance.amount is None else usd_number(balance.amount, price)

@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 import click
 
-from domain.errors import OddAnswer
+from domain.errors import InvalidResponse
 from domain.result.artifacts import safe_name
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call, connect
@@ -128,7 +128,7 @@ def _save_all(client: Client, job_id: str, artifacts: Sequence[Mapping[str, Any]
         path = folder / safe_name(artifact["name"])
         try:
             _save(_download(client, job_id, artifact["name"]), path, artifact["sha256"])
-        except (ParsegateError, OddAnswer, OSError) as error:
+        except (ParsegateError, InvalidResponse, OSError) as error:
             _report(f"{path} was not saved: {error}")
             saved_all = False
         else:
@@ -151,5 +151,5 @@ def _save(chunks: Iterable[bytes], path: Path, expected_sha256: str | None) -> N
                 digest.update(chunk)
                 file.write(chunk)
         if expected_sha256 not in (None, digest.hexdigest()):
-            raise OddAnswer("the download does not match its checksum. Try again.")
+            raise InvalidResponse("the download does not match its checksum. Try again.")
         partial.replace(path)

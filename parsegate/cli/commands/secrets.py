@@ -12,7 +12,7 @@ from uuid import UUID
 import click
 
 from domain.config.sources import SECRET_KEY_FILE
-from domain.errors import BadSetting, OrderRefused, ParsegateError
+from domain.errors import BadSetting, ParsegateError, RequestRejected
 from domain.job.id_prefix import describe_no_single_match, id_range
 from domain.job.submission import DEFAULT_TENANT
 from domain.settings import Settings, read_settings
@@ -123,9 +123,9 @@ def rotate(finish: bool, yes: bool) -> None:
     settings = read_settings()
     keys = _active_keys(settings)
     if finish and len(keys) == 1:
-        raise OrderRefused("There is no rotation to finish: only one secret key is active.")
+        raise RequestRejected("There is no rotation to finish: only one secret key is active.")
     if not finish and len(keys) >= MAX_KEYS:
-        raise OrderRefused(
+        raise RequestRejected(
             f"{len(keys)} secret keys are active, and the maximum is {MAX_KEYS}. "
             "Run 'parsegate secrets rotate --finish' first."
         )
@@ -157,7 +157,7 @@ def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, f
         Notes for the operator.
 
     Raises:
-        OrderRefused: it is too soon to finish, or the database is unavailable, so that secrets encrypted with the old
+        RequestRejected: it is too soon to finish, or the database is unavailable, so secrets encrypted with the old
             keys would be lost.
     """
     if not database_exists(database_url(settings)):
@@ -177,7 +177,7 @@ def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, f
         raise
     except ParsegateError as error:
         if finish:
-            raise OrderRefused(
+            raise RequestRejected(
                 f"The keys were not changed, because stored secrets could not be re-encrypted: {error}"
             ) from error
         return [f"The rotation could not be added to the audit log: {error}"]
@@ -208,7 +208,7 @@ def _check_key_age() -> None:
         )
 
 
-class TooSoon(OrderRefused):
+class TooSoon(RequestRejected):
     """The newest key is less than three days old, so the rotation cannot be finished yet."""
 
     reason = "too_soon"

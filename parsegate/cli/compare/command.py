@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import click
 
-from domain.errors import BadSetting, OrderRefused
+from domain.errors import BadSetting, RequestRejected
 from domain.money.amounts import format_usd
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.settings import read_settings
@@ -90,7 +90,7 @@ def compare(
             if any(item.source == str(output.resolve()) for item in inputs):
                 raise click.BadParameter("That file is one of the documents.", param_hint="--output")
             if not inputs:
-                raise OrderRefused("Found no documents to compare. Hidden files and earlier results are skipped.")
+                raise RequestRejected("Found no documents to compare. Hidden files and earlier results are skipped.")
             server = stack.enter_context(open_server(settings, simulator=simulator, dry_run=dry_run, note=console.note))
             _check_server(server, fields)
             with console.progress("Reading"):
@@ -145,7 +145,7 @@ class _Run:
     def quote(self, server: Server) -> Savings:
         """Show what routing would save, and what the comparison costs."""
         if not self.survey.files:
-            raise OrderRefused("None of the files could be read, so there is nothing to compare.")
+            raise RequestRejected("None of the files could be read, so there is nothing to compare.")
         savings = price_savings(server.client, self.survey.files, self.fields)
         total, say = savings.total, self.console.say
         about = "about " if savings.is_estimate else ""

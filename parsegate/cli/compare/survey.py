@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import BinaryIO
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.documents import PageCount, ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate.cli.parse.inputs import Input
@@ -88,7 +88,7 @@ class Survey:
                 return self._read(item, content, signature)
         except OSError as error:
             return f"Cannot read it: {error.strerror}."
-        except (OrderRefused, ParserInternalError) as error:
+        except (RequestRejected, ParserInternalError) as error:
             return str(error)
 
     def _read(self, item: Input, content: BinaryIO, signature: tuple[int, int]) -> str | None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import click
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.parse.inputs import Finder, Input
@@ -89,7 +89,7 @@ def parse(
         with open_manifest(Path(output), report.note) as manifest:
             inputs = Finder(manifest, settings.data_dir, report.failed, report.note).find(paths, stdin_name)
             if not inputs:
-                raise OrderRefused("Found no documents to parse. Hidden files and earlier results are skipped.")
+                raise RequestRejected("Found no documents to parse. Hidden files and earlier results are skipped.")
             check_document_id(fields, len(inputs))
             with open_server(
                 settings, simulator=simulator, dry_run=dry_run, note=report.note, mode=chosen_mode

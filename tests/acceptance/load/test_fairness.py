@@ -15,7 +15,7 @@ from domain.job.states import JobState
 from domain.money.amounts import Millicredits
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.jobs.records import StoredFile, accept_submission
-from models.tables import Document, History, Job, TenantTurn
+from models.tables import Document, History, Job, TenantQueuePosition
 from tests.support import arrange
 from tests.support.database import make_submission
 from tests.support.system.installation import Start, installation, run_to_end
@@ -40,7 +40,7 @@ def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
         arrange.enqueue(job, pages=1, pages_guessed=False, estimate=Millicredits(1000), work_key=None, due_at=now)
         document, first = (row_of(Document, job.document_id), row_of(Job, job.job_id))
         ids = [uuid4() for _ in range(count - 1)]
-        documents = [document | {"document_id": one, "order_sha256": f"test {one}"} for one in ids]
+        documents = [document | {"document_id": one, "request_sha256": f"test {one}"} for one in ids]
         jobs = [
             first
             | {
@@ -55,7 +55,7 @@ def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
         for part in range(0, len(jobs), 1000):
             Document.insert_many(documents[part : part + 1000]).execute()
             Job.insert_many(jobs[part : part + 1000]).execute()
-        TenantTurn.update(turn=jobs[-1]["turn"]).where(TenantTurn.tenant == "busy").execute()
+        TenantQueuePosition.update(turn=jobs[-1]["turn"]).where(TenantQueuePosition.tenant == "busy").execute()
 
 
 def row_of(table: Any, key: UUID) -> dict[str, Any]:

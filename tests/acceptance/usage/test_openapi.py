@@ -25,7 +25,7 @@ from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import DriftKind
 from domain.result.artifacts import IMAGE, IMAGES_PART, Artifact
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import transaction
 from models.jobs.records import get_job
 from models.money import drifts
@@ -196,7 +196,7 @@ def run(gateway: Gateway, token: str, values: dict[str, list[Any]], folder: Path
 @pytest.mark.usefixtures("dead")
 def test_schemathesis_finds_nothing(gateway: Gateway, tmp_path: Path) -> None:
     """In at least 2,000 requests, right ones and wrong ones, to every operation."""
-    token = gateway.token(Scope.ADMIN)
+    token = gateway.token(TokenScope.ADMIN)
     with httpx.Client(base_url=gateway.url, headers={"Authorization": f"Bearer {token}"}, timeout=60) as http:
         values = known_values(gateway, http)
     done = run(gateway, token, values, tmp_path / "schemathesis")

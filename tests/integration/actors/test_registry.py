@@ -15,7 +15,7 @@ from actors.broker import RabbitBroker
 from actors.middleware.failures import FailureHandler
 from actors.middleware.rate_limit import RateLimit
 from actors.registry import declare_actors
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import ACTORS, ActorSpec, Message, MessageRefused, validate_message
 from llamaparse.simulator import SimulatorSettings, serve
 from tests.support.database import state_of
@@ -33,7 +33,7 @@ def greet(context, times):
 
 
 def test_one_entry_routes_validates_limits_and_runs_a_new_actor(fresh_amqp_url, tmp_path, monkeypatch):
-    monkeypatch.setitem(ACTORS, "greet", ActorSpec(f"{__name__}:greet", "notify", Greeting, 500, Route.READ))
+    monkeypatch.setitem(ACTORS, "greet", ActorSpec(f"{__name__}:greet", "notify", Greeting, 500, EndpointGroup.READ))
 
     with (
         serve(SimulatorSettings()) as simulator,
@@ -54,7 +54,7 @@ def test_one_entry_routes_validates_limits_and_runs_a_new_actor(fresh_amqp_url, 
             worker.stop(10_000)
             broker.close()
 
-    assert broker.get_actor("greet").options["rate_limit"] == Route.READ
+    assert broker.get_actor("greet").options["rate_limit"] == EndpointGroup.READ
     for kwargs, queue in (({"times": "often"}, "notify"), ({"times": 3}, "parse")):
         with pytest.raises(MessageRefused):
             validate_message(Message("greet", kwargs, "id", 1).encode(), queue)

@@ -19,7 +19,7 @@ from actors.steps.budget_check import WAITING_BATCH
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import Message
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
@@ -140,12 +140,12 @@ def test_waiting_jobs_get_one_message_per_lease(world: World) -> None:
 
 def test_job_is_enqueued_at_its_permit_time_not_at_the_next_sweep(world: World) -> None:
     """The scheduler runs in real time. Only its wakeup time is checked."""
-    first = world.services.limiter.acquire(Route.CREATE, uuid4())
+    first = world.services.limiter.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(first, Granted)
     world.services.limiter.finish(first.permit_id)
     job = a_job(world.now() + timedelta(hours=1), JobState.RESERVED, file_id="dfl-1")
     attempt = Attempt.get(Attempt.job == job.job_id)
-    promised = world.services.limiter.acquire(Route.CREATE, attempt.attempt_id, job.job_id)
+    promised = world.services.limiter.acquire(EndpointGroup.CREATE, attempt.attempt_id, job.job_id)
     assert isinstance(promised, Scheduled)
     _, woke_at = first_message(world)
     assert promised.at - LOOKAHEAD <= woke_at < promised.at + timedelta(seconds=1)

@@ -7,10 +7,10 @@ import pytest
 
 from actors.steps import submit as submit_step
 from domain.config.storage_quotas import StorageQuotas
-from domain.errors import OrderConflict, StorageQuotaExceeded
+from domain.errors import RequestConflict, StorageQuotaExceeded
 from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs import records
 from models.storage.usage import used_bytes
 from models.tables import Job
@@ -101,7 +101,7 @@ def test_each_idempotency_key_keeps_its_own_request_and_answer(site):
 def test_another_tenant_or_user_cannot_correct_a_document(site):
     document_id = str(uuid4())
     first = failed_job(site, document_id=document_id)
-    admin = {"Authorization": f"Bearer {site.gateway.token(Scope.ADMIN)}"}
+    admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
     foreign = post(site, pdf(1), headers=admin, document_id=document_id, tenant="other")
     assert (foreign.status_code, first in foreign.text) == (409, False)
     assert post(site, pdf(1), document_id=document_id, user_id="other").status_code == 409
@@ -198,7 +198,7 @@ def test_a_redelivered_message_never_undoes_a_correction(site):
         assert run(site, str(latest))["state"] == "rejected"
     assert publish(site, path, tier="agentic") == latest
     assert run(site, str(publish(site, path)))["credits"] == 2
-    with pytest.raises(OrderConflict):
+    with pytest.raises(RequestConflict):
         publish(site, path, tier="agentic_plus")
 
 

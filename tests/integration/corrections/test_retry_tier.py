@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 
 from domain.job.states import JobState
 from domain.wire.messages import MessageRefused, validate_message
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from parsegate.cli import cli
@@ -102,7 +102,7 @@ def test_the_command_line_retries_on_a_tier(site):
 def test_no_route_ignores_a_price_field_in_its_query(site):
     file, url = {"file": ("a.pdf", pdf(1))}, "http://127.0.0.1:9/a.pdf"
     create = {"tier": "agentic", "version": "latest"}
-    admin = {"Authorization": f"Bearer {site.gateway.token(Scope.ADMIN)}"}
+    admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
     requests = [
         ("/v1/documents", {"files": file, "data": {"tier": "agentic"}}),
         ("/v1/documents", {"json": {"source_url": url, "tier": "agentic"}}),

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from gateway.http import uploads
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RawConnection, running_gateway, settings_of
@@ -58,7 +58,7 @@ def wait_for_a_file(gateway: Gateway, count: int) -> None:
 
 
 def test_in_flight_idempotency_key_is_409_then_replays_response(gateway: Gateway) -> None:
-    token, other = gateway.token(Scope.SUBMIT), gateway.token(Scope.SUBMIT)
+    token, other = gateway.token(TokenScope.SUBMIT), gateway.token(TokenScope.SUBMIT)
     with start_upload(gateway, token, "k") as first:
         wait_for_a_file(gateway, 1)
         refused = uploaded(gateway, token, "k")
@@ -82,7 +82,7 @@ def test_in_flight_idempotency_key_is_shared_across_gateways(tmp_path: Path) -> 
         running_gateway(tmp_path / "store", settings=settings) as gateway,
         running_gateway(tmp_path / "store", settings=settings) as other,
     ):
-        token = gateway.token(Scope.SUBMIT)
+        token = gateway.token(TokenScope.SUBMIT)
         with start_upload(gateway, token, "k") as first:
             wait_for_a_file(gateway, 1)
             refused = uploaded(other, token, "k")
@@ -101,7 +101,7 @@ def test_in_flight_idempotency_key_is_shared_across_gateways(tmp_path: Path) -> 
 
 
 def test_a_key_whose_request_was_cut_off_is_free_again(gateway: Gateway) -> None:
-    token = gateway.token(Scope.SUBMIT)
+    token = gateway.token(TokenScope.SUBMIT)
     with start_upload(gateway, token, "k"):
         wait_for_a_file(gateway, 1)
     answer = uploaded(gateway, token, "k")
@@ -111,7 +111,7 @@ def test_a_key_whose_request_was_cut_off_is_free_again(gateway: Gateway) -> None
 
 
 def test_upload_limit_is_per_token(gateway: Gateway) -> None:
-    token, other = gateway.token(Scope.SUBMIT), gateway.token(Scope.SUBMIT)
+    token, other = gateway.token(TokenScope.SUBMIT), gateway.token(TokenScope.SUBMIT)
     with start_upload(gateway, token, None), start_upload(gateway, token, None), start_upload(gateway, token, None):
         wait_for_a_file(gateway, MAX_UPLOADS)
         refused = uploaded(gateway, token)

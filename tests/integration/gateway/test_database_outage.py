@@ -19,7 +19,7 @@ from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.v1.documents.progress import MAX_DURATION_S, TOKEN_CHECK_S
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.rejected_webhooks import MAX_KEPT, count_rejections, latest_rejections
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import open_database, transaction
 from models.jobs.records import get_job
 from models.tables import Job
@@ -55,7 +55,7 @@ def test_metrics_report_database_down(tmp_path: Path) -> None:
 
 def test_event_stream_resumes_after_outage(tmp_path: Path) -> None:
     with with_a_job(tmp_path) as (gateway, clocks, job):
-        http = gateway.client(Scope.READ)
+        http = gateway.client(TokenScope.READ)
         with http.stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
             lines = answer.iter_lines()
             stream = events(lines)
@@ -70,7 +70,7 @@ def test_event_stream_resumes_after_outage(tmp_path: Path) -> None:
 
 def test_event_stream_closes_after_max_duration(tmp_path: Path) -> None:
     with with_a_job(tmp_path) as (gateway, clocks, job):
-        with gateway.client(Scope.READ).stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
+        with gateway.client(TokenScope.READ).stream("GET", f"/v1/documents/{job.job_id}/events", timeout=20) as answer:
             stream = events(answer.iter_lines())
             assert next(stream)["event"] == "step"
             clocks.seconds += MAX_DURATION_S

@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import pytest
 
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from tests.integration.gateway.dashboard.test_access import table
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
@@ -36,7 +36,7 @@ def test_reference_covers_every_operation_and_its_first_example_works(gateway, t
     submit = paths["/v1/documents"]["post"]["operationId"]
     command = unescape(re.search(rf'id="{submit}".*?<pre>(.*?)</pre>', page, re.S)[1])
     (tmp_path / "document.pdf").write_bytes(b"A letter")
-    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.SUBMIT)}
+    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(TokenScope.SUBMIT)}
     output = subprocess.check_output(command, shell=True, cwd=tmp_path, env=environment, text=True)
     assert '"job_id"' in output
 

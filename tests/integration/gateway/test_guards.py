@@ -26,7 +26,7 @@ from gateway.http.problems import Problem
 from gateway.openapi.document import document
 from gateway.v1.admin.metrics import Metrics
 from models.admin.gauges import Gauges, read_gauges
-from models.admin.tokens import Bearer, Scope, create_token
+from models.admin.tokens import Bearer, TokenScope, create_token
 from models.jobs.records import get_job
 from models.storage.store import Store
 from models.tables import Document
@@ -102,14 +102,14 @@ def test_large_request_times_out_waiting_behind_same_token(tmp_path: Path, monke
     """The wait is bounded because the body stays in memory."""
     monkeypatch.setattr("gateway.dependencies.PARSE_WAIT_S", 0.01)
     settings, asked = settings_of(), request()
-    asked.context.bearer = Bearer(uuid4(), "one", Scope.READ, "default")
+    asked.context.bearer = Bearer(uuid4(), "one", TokenScope.READ, "default")
 
     async def ask(gateway: Dependencies) -> int:
         await gateway.reading.acquire(str(asked.context.bearer.token_id))
         with pytest.raises(Problem) as refusal:
             await gateway.read(asked, 10_000, lambda: 1)
         assert (refusal.value.status_code, refusal.value.reason) == (503, "reading_busy")
-        asked.context.bearer = Bearer(uuid4(), "another", Scope.READ, "default")
+        asked.context.bearer = Bearer(uuid4(), "another", TokenScope.READ, "default")
         return await gateway.read(asked, 10_000, lambda: 2)
 
     with worker_threads() as pool:
@@ -148,7 +148,7 @@ def test_overlapping_metrics_requests_share_one_read(tmp_path: Path, monkeypatch
 
 
 def test_rate_limit_is_per_token(gateway: Gateway) -> None:
-    busy, other = gateway.token(Scope.READ), gateway.token(Scope.READ)
+    busy, other = gateway.token(TokenScope.READ), gateway.token(TokenScope.READ)
 
     def asked(token: str) -> httpx.Response:
         return httpx.get(f"{gateway.url}/v1/documents", headers={"Authorization": f"Bearer {token}"})
@@ -192,7 +192,7 @@ def test_trusted_proxy_must_be_an_ip_address() -> None:
 def test_user_bound_token_submits_only_for_its_user(tmp_path: Path) -> None:
     user, other = uuid4(), uuid4()
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        token = create_token("bound", Scope.SUBMIT, now=host_now(), user_id=user)
+        token = create_token("bound", TokenScope.SUBMIT, now=host_now(), user_id=user)
         headers = {"Authorization": f"Bearer {token}"}
         submission = {"source_url": "https://example.org/a.pdf"}
         for fields in ({}, {"user_id": str(user)}):
@@ -219,8 +219,8 @@ def test_user_bound_token_submits_only_for_its_user(tmp_path: Path) -> None:
 def test_user_bound_token_cannot_modify_other_users_data(tmp_path: Path) -> None:
     user, other = uuid4(), uuid4()
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        bound = create_token("bound", Scope.SUBMIT, now=host_now(), user_id=user)
-        free = create_token("free", Scope.SUBMIT, now=host_now())
+        bound = create_token("bound", TokenScope.SUBMIT, now=host_now(), user_id=user)
+        free = create_token("free", TokenScope.SUBMIT, now=host_now())
 
         def asked(token: str, method: str, path: str, said: object = None) -> httpx.Response:
             headers = {"Authorization": f"Bearer {token}"}
@@ -260,7 +260,7 @@ def test_tokens_are_accepted_beyond_cache_size(tmp_path: Path, monkeypatch: pyte
     """Only so many are remembered; the others are looked up again."""
     monkeypatch.setattr("gateway.http.auth.CACHE_SIZE", 2)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        tokens = [gateway.token(Scope.READ) for _ in range(4)]
+        tokens = [gateway.token(TokenScope.READ) for _ in range(4)]
         for token in (*tokens, *tokens):
             headers = {"Authorization": f"Bearer {token}"}
             assert gateway.http.get("/v1/mode", headers=headers).status_code == 200

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from gateway.server.timeouts import ConnectionLimits
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway, settings_of
 
@@ -33,13 +33,13 @@ def gateway(tmp_path):
 
 
 def log_in(gateway, origin, sent=""):
-    form = {"token": gateway.token(Scope.ADMIN)}
+    form = {"token": gateway.token(TokenScope.ADMIN)}
     return gateway.http.post(f"{sent}/dashboard/login", data=form, headers={"Origin": origin})
 
 
 @EITHER
 def test_locations_and_links_have_the_prefix(gateway, sent):
-    headers = {"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"}
+    headers = {"Authorization": f"Bearer {gateway.token(TokenScope.ADMIN)}"}
     created = gateway.http.post(f"{sent}/v1/documents", files={"file": ("a.txt", b"text")}, headers=headers)
     assert created.headers["Location"] == f"{PREFIX}/v1/documents/{created.json()['job_id']}"
     assert gateway.http.get(created.headers["Location"], headers=headers).status_code == 200
@@ -108,7 +108,7 @@ def test_upload_under_the_prefix_may_take_longer_than_other_bodies(tmp_path):
 
     with gateway_at(tmp_path, ORIGIN + PREFIX, patience=ConnectionLimits(body_s=1.5, check_interval_s=0.1)) as gateway:
         headers = {
-            "Authorization": f"Bearer {gateway.token(Scope.ADMIN)}",
+            "Authorization": f"Bearer {gateway.token(TokenScope.ADMIN)}",
             "Content-Type": form.headers["Content-Type"],
         }
         assert gateway.http.post(f"{PREFIX}/v1/documents", content=slowly(), headers=headers).status_code == 202

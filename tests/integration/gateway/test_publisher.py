@@ -30,7 +30,7 @@ from domain.backoff import backoff_s
 from domain.errors import StoreRefused, StoreUnavailable
 from domain.wire.messages import QUEUES, Message, validate_message
 from gateway.dependencies import host_now
-from gateway.publishing.amqp_session import AmqpSession, Outcome, amqp_parameters
+from gateway.publishing.amqp_session import AmqpSession, PublishResult, amqp_parameters
 from gateway.publishing.publisher import AmqpPublisher, EmbeddedPublisher, Publisher
 from models.db.database import open_database
 from models.jobs.records import accept_submission, get_job
@@ -188,7 +188,7 @@ def test_send_raises_when_broker_rejects_message(fresh_amqp_url: str, management
                         await publisher.send(event())
                     except StoreUnavailable as error:
                         error_text = str(error)
-            assert Outcome.REJECTED.value in error_text
+            assert PublishResult.REJECTED.value in error_text
             assert publisher.ready
             assert take_all(fresh_amqp_url)
             last = event()
@@ -512,10 +512,10 @@ def test_confirm_after_close_is_ignored(amqp_url: str) -> None:
 
     async def test() -> None:
         session = await AmqpSession.open(amqp_parameters(amqp_url))
-        outcomes: list[Outcome] = []
+        outcomes: list[PublishResult] = []
         session.publish(event(), outcomes.append)
         await session.close()
-        assert outcomes == [Outcome.LOST]
+        assert outcomes == [PublishResult.LOST]
         for multiple in (False, True):
             session._on_confirm(pika.frame.Method(1, pika.spec.Basic.Ack(1, multiple)))
 
@@ -569,7 +569,7 @@ def test_an_unencodable_message_fails_its_whole_batch_and_the_publisher_recovers
         async with started(fresh_amqp_url, confirm_timeout_s=5.0) as publisher:
             session, broken = publisher._session, replace(event(), labels={"tenant": "\ud800"})
             failures = await asyncio.gather(refused(publisher.send(event())), refused(publisher.send(broken)))
-            assert all(Outcome.LOST.value in message for message, _ in failures)
+            assert all(PublishResult.LOST.value in message for message, _ in failures)
             await until(lambda: publisher.ready and publisher._session is not session)
             await publisher.send(last)
 

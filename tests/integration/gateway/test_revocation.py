@@ -14,7 +14,7 @@ from falcon.testing import create_asgi_req
 
 from gateway.dependencies import host_now
 from gateway.http.middleware import recheck_token
-from models.admin.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.service_tables import Token
 from models.storage.store import Store
 from models.tables import Document, Job, UploadFile
@@ -57,7 +57,7 @@ def expire() -> None:
 
 def sent_slowly(gateway: Gateway, body: str, meanwhile: Callable[[], None]) -> int:
     """The status of a request with a new token, once `meanwhile` was done between two halves of its body."""
-    token = create_token("leaving", Scope.ADMIN, now=host_now())
+    token = create_token("leaving", TokenScope.ADMIN, now=host_now())
     method, path, request_args = BODIES[body]
     request = httpx.Request(method, gateway.url + path, **request_args)
     content = request.read()
@@ -109,7 +109,7 @@ class RevokingStore(Store):
 def test_token_revoked_during_file_copy_creates_no_job(tmp_path: Path) -> None:
     store = RevokingStore(str(tmp_path / "store"))
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", store=store) as gateway:
-        headers = {"Authorization": f"Bearer {create_token('leaving', Scope.SUBMIT, now=host_now())}"}
+        headers = {"Authorization": f"Bearer {create_token('leaving', TokenScope.SUBMIT, now=host_now())}"}
         with httpx.Client(base_url=gateway.url, headers=headers) as http:
             file = http.post("/api/v1/beta/files", files=FILE, data={"purpose": "parse"}).raise_for_status().json()
             kept = gateway.files()

@@ -20,7 +20,7 @@ from domain.wire.signatures import signature_003
 from gateway.dependencies import host_now
 from gateway.webhooks.rejections import MAX_HEADER_CHARACTERS
 from models.admin.rejected_webhooks import Rejection, count_rejections, latest_rejections, record_rejections
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.service_tables import RejectedWebhook
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, end, running_gateway, settings_of
@@ -57,7 +57,7 @@ def parsed(job_id: str, markdown: str = "# Policy", **fields: Any) -> bytes:
 
 def rejected(gateway: Gateway, count: int) -> dict[str, Any]:
     """Fetch the rejection report and check that it counts `count` rejections."""
-    report = dict(gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected").raise_for_status().json())
+    report = dict(gateway.client(TokenScope.ADMIN).get("/v1/webhooks/rejected").raise_for_status().json())
     assert sum(report["counts"].values()) == count
     return report
 
@@ -160,17 +160,17 @@ def test_the_last_thousand_are_kept_and_all_are_counted(gateway: Gateway) -> Non
     assert RejectedWebhook.select().count() == 1000
     assert [row.said["number"] for row in latest_rejections(2)] == [399, 398]
     assert count_rejections() == {"dropped": 15, "reason_0": 400, "reason_1": 400, "reason_2": 400}
-    report = gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=3").json()
+    report = gateway.client(TokenScope.ADMIN).get("/v1/webhooks/rejected?limit=3").json()
     assert len(report["items"]) == 3
-    assert gateway.client(Scope.READ).get("/v1/webhooks/rejected").status_code == 403
-    assert gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=1001").status_code == 400
+    assert gateway.client(TokenScope.READ).get("/v1/webhooks/rejected").status_code == 403
+    assert gateway.client(TokenScope.ADMIN).get("/v1/webhooks/rejected?limit=1001").status_code == 400
 
 
 def test_rejection_flood_evicts_only_its_own_reason(gateway: Gateway) -> None:
     record_rejections([Rejection(host_now(), "/r", "no_such_parse", payload={"provider_job_id": "pjb-1"})])
     for _ in range(3):
         record_rejections([Rejection(host_now(), "/r", "signature_wrong")] * 500)
-    items = gateway.client(Scope.ADMIN).get("/v1/webhooks/rejected?limit=1000").json()["items"]
+    items = gateway.client(TokenScope.ADMIN).get("/v1/webhooks/rejected?limit=1000").json()["items"]
     assert Counter(item["reason"] for item in items) == {"signature_wrong": 999, "no_such_parse": 1}
     assert items[-1]["said"] == {"provider_job_id": "pjb-1"}
 

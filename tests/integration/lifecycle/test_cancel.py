@@ -11,7 +11,7 @@ from uuid import UUID, uuid4
 import pytest
 
 from actors.scheduler.loop import sweep
-from domain.errors import NotFound, OrderConflict
+from domain.errors import NotFound, RequestConflict
 from domain.job.events import CreateFailed
 from domain.job.states import AttemptState, JobState
 from domain.money.amounts import Millicredits
@@ -191,7 +191,7 @@ def test_cancel_is_idempotent_and_rejects_finished_jobs(world: World) -> None:
     path = world.folder / "done.txt"
     path.write_text("Done.")
     done = world.run_until(world.submit_file(path))
-    with raises_reason(OrderConflict, "job_has_ended", naming=JobState.COMPLETED):
+    with raises_reason(RequestConflict, "job_has_ended", naming=JobState.COMPLETED):
         cancelled(world, done)
 
 
@@ -213,7 +213,7 @@ def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
     assert world.run_until(again).state == JobState.COMPLETED
     assert find_replacement(job) == again
     assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()) == again
-    with raises_reason(OrderConflict, "nothing_to_retry"):
+    with raises_reason(RequestConflict, "nothing_to_retry"):
         create_retry(records.get_job(again.job_id), who="me", token=None, now=world.now(), due_at=world.now())
 
 
@@ -232,11 +232,11 @@ def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> 
 
 def test_retry_is_rejected_while_attempt_may_still_be_billed(world: World) -> None:
     job = cancelled(world, world.run_until(world.submit_sample(), JobState.PARSING))
-    with raises_reason(OrderConflict, "attempt_open"):
+    with raises_reason(RequestConflict, "attempt_open"):
         create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
     advance(world, 30)
     assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
-    with raises_reason(OrderConflict, "nothing_to_retry"):
+    with raises_reason(RequestConflict, "nothing_to_retry"):
         create_retry(world.submit_sample(), who="me", token=None, now=world.now(), due_at=world.now())
 
 

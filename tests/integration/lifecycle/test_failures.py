@@ -23,7 +23,7 @@ from actors.scheduler.loop import sweep
 from actors.steps.notify import notify
 from actors.steps.retry import retry_job
 from actors.steps.submit import fetch_source
-from domain.errors import CallRefused, OddAnswer
+from domain.errors import InvalidResponse, ProviderRejected
 from domain.job.states import AttemptState, JobState
 from domain.job.submission import Submission, raw_path
 from domain.money.amounts import ZERO, Millicredits
@@ -134,7 +134,7 @@ def test_a_job_that_hangs_and_can_not_be_cancelled_is_not_sent_again(world: Worl
     assert provider is not None
 
     def refuse(provider_job_id: str) -> NoReturn:
-        raise CallRefused("it can't be cancelled", status=409)
+        raise ProviderRejected("it can't be cancelled", status=409)
 
     object.__setattr__(provider, "cancel", refuse)
     pass_time(world, 60)
@@ -174,7 +174,7 @@ TEXT = {"pages": [{"page_number": 1, "text": "a"}]}
     ],
 )
 def test_incomplete_result_is_rejected(parts: dict[str, Any], words: str) -> None:
-    with pytest.raises(OddAnswer, match=words):
+    with pytest.raises(InvalidResponse, match=words):
         to_parsed_document(ParseResult.model_validate({"job": JOB, **parts}), "agentic")
 
 

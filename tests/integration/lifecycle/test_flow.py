@@ -16,7 +16,7 @@ from actors.context import LEASE
 from actors.scheduler.loop import sweep
 from actors.startup import check_storage
 from actors.steps.send import start_parse
-from domain.errors import OddAnswer, OrderConflict
+from domain.errors import InvalidResponse, RequestConflict
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from domain.wire.messages import EventMessage
@@ -82,7 +82,7 @@ def test_repeated_and_stale_messages_change_nothing(world: World) -> None:
     world.drain()
     assert [(step.before, step.after) for step in records.history(job.job_id)] == steps
     assert world.stats()["jobs_created"] == 1
-    with pytest.raises(OrderConflict):
+    with pytest.raises(RequestConflict):
         world.submit(submission.model_copy(update={"tier": "fast"}))
 
 
@@ -184,7 +184,7 @@ def test_retry_reuses_result_of_cancelled_job(world: World, monkeypatch: pytest.
         world.ahead += timedelta(seconds=1)
         sweep(world.services)
         world.drain()
-    get_job, errors = LlamaParseClient.get_job, iter([OddAnswer("a proxy's page")])
+    get_job, errors = LlamaParseClient.get_job, iter([InvalidResponse("a proxy's page")])
 
     def fail_once(client: LlamaParseClient, *args: Any, **more: Any) -> Any:
         for error in errors:

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from domain.job.states import AttemptState, JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
@@ -104,7 +104,7 @@ def test_reservation_is_released_once() -> None:
 def test_deleted_document_cannot_be_retried() -> None:
     job = a_job(NOW)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
-    with raises_reason(OrderConflict, "document_deleted"):
+    with raises_reason(RequestConflict, "document_deleted"):
         overtaken(lambda: retry(job), lambda: erase(job))
     assert Job.select().count() == 1
 

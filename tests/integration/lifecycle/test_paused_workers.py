@@ -20,7 +20,7 @@ from actors.steps.reuse import finish_reuse, reuse_result
 from actors.steps.send import start_parse
 from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
 from actors.transitions import apply
-from domain.errors import OddAnswer, SourceUnavailable
+from domain.errors import InvalidResponse, SourceUnavailable
 from domain.job import events
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.states import AttemptState, JobState, Provenance
@@ -246,7 +246,7 @@ def test_giving_up_affects_only_the_attempt_that_was_read(
     def invalid_response(client: LlamaParseClient, provider_job_id: str, expand: Sequence[str] = ()) -> NoReturn:
         monkeypatch.undo()
         meanwhile(others)
-        raise OddAnswer("no JSON")
+        raise InvalidResponse("no JSON")
 
     monkeypatch.setattr(LlamaParseClient, "get_job", invalid_response)
     steady = world.services.clock
@@ -318,7 +318,7 @@ def test_a_result_that_arrives_while_the_create_response_is_recorded_completes_t
     known = attempts.active_attempt(job.job_id)
     world.settle_simulator()
     Job.update(state=JobState.SUBMITTING).where(Job.job_id == job.job_id).execute()
-    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, told_of=known.provider_job_id)
+    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, hinted_job_id=known.provider_job_id)
     created = events.Created(known.attempt_id, known.provider_job_id, known.project_id, False, world.services.after(60))
     meanwhile(lambda: apply(world.services, job.job_id, created))
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=known.provider_job_id))

@@ -9,7 +9,7 @@ import pytest
 
 from actors.steps.send import MAX_MISSING_FILE_REUPLOADS, start_parse, upload_file
 from domain.job.states import AttemptState, JobState
-from domain.ratelimit.policy import Route, configured_limits
+from domain.ratelimit.policy import EndpointGroup, configured_limits
 from gateway.dependencies import host_now
 from models.jobs import records
 from models.jobs.snapshot import get_snapshot
@@ -50,13 +50,13 @@ def rate_limited(request, tmp_path):
         limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
         job_id = a_job(now).job_id
         Job.update(state=JobState.RESERVED).execute()
-        limiter.finish(limiter.acquire(Route.CREATE, uuid4()).permit_id)
-        assert isinstance(limiter.acquire(Route.CREATE, holder, job_id), Scheduled)
+        limiter.finish(limiter.acquire(EndpointGroup.CREATE, uuid4()).permit_id)
+        assert isinstance(limiter.acquire(EndpointGroup.CREATE, holder, job_id), Scheduled)
 
         def grant():
             nonlocal now
             now += timedelta(seconds=70)
-            assert isinstance(limiter.acquire(Route.CREATE, holder, job_id), Granted)
+            assert isinstance(limiter.acquire(EndpointGroup.CREATE, holder, job_id), Granted)
             return records.get_job(job_id).message
 
         yield records.get_job(job_id), grant

@@ -15,7 +15,7 @@ from uuid import UUID, uuid4
 import pytest
 from peewee import DatabaseError, IntegrityError
 
-from domain.errors import DocumentRefused, OrderConflict, OrderRefused, StoreUnavailable, WrongSchema
+from domain.errors import DocumentRefused, RequestConflict, RequestRejected, StoreUnavailable, WrongSchema
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.settings import Mode
@@ -128,7 +128,7 @@ def test_repeated_submission_creates_one_job(state: str) -> None:
 def test_different_submission_with_same_id_is_rejected(state: str) -> None:
     submission = make_submission()
     records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
-    with pytest.raises(OrderConflict, match=str(submission.document_id)):
+    with pytest.raises(RequestConflict, match=str(submission.document_id)):
         records.accept_submission(submission.model_copy(update={"tier": "agentic"}), who="test", now=NOW, due_at=NOW)
 
 
@@ -143,7 +143,7 @@ def test_deleted_document_cannot_be_resubmitted(state: str) -> None:
     submission = make_submission()
     records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
     Document.update(deleted_at=NOW).where(Document.document_id == submission.document_id).execute()
-    with pytest.raises(OrderConflict, match="deleted"):
+    with pytest.raises(RequestConflict, match="deleted"):
         records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
 
 
@@ -341,17 +341,17 @@ def test_instance_id_is_created_once(state: str) -> None:
 
 
 def test_token_name_cannot_look_like_a_budget_key(state: str) -> None:
-    with pytest.raises(OrderRefused, match="team/day"):
-        tokens.create_token("team/day", tokens.Scope.SUBMIT, now=NOW)
+    with pytest.raises(RequestRejected, match="team/day"):
+        tokens.create_token("team/day", tokens.TokenScope.SUBMIT, now=NOW)
     assert tokens.list_tokens() == []
 
 
 def test_only_the_hash_of_a_token_is_kept(state: str) -> None:
-    token = tokens.create_token("up", tokens.Scope.SUBMIT, now=NOW)
+    token = tokens.create_token("up", tokens.TokenScope.SUBMIT, now=NOW)
     bearer = tokens.find_bearer(token, NOW)
     assert bearer is not None
-    assert bearer.has_scope(tokens.Scope.READ)
-    assert not bearer.has_scope(tokens.Scope.ADMIN)
+    assert bearer.has_scope(tokens.TokenScope.READ)
+    assert not bearer.has_scope(tokens.TokenScope.ADMIN)
     assert tokens.find_bearer(token + "x", NOW) is None
     assert all(token not in str(row.__data__) for row in tokens.list_tokens())
     tokens.revoke_token("up", NOW)
@@ -360,7 +360,7 @@ def test_only_the_hash_of_a_token_is_kept(state: str) -> None:
 
 def test_token_expires_and_records_last_use(state: str) -> None:
     hour = timedelta(hours=1)
-    token = tokens.create_token("brief", tokens.Scope.READ, now=NOW, expires_at=NOW + hour)
+    token = tokens.create_token("brief", tokens.TokenScope.READ, now=NOW, expires_at=NOW + hour)
     (row,) = tokens.list_tokens()
     assert (row.last_used_at, row.expires_at) == (None, NOW + hour)
     for seconds in (1, 59, 61):
@@ -368,8 +368,8 @@ def test_token_expires_and_records_last_use(state: str) -> None:
     (row,) = tokens.list_tokens()
     assert row.last_used_at == NOW + timedelta(seconds=61)
     assert tokens.find_bearer(token, NOW + hour) is None
-    with pytest.raises(OrderRefused, match=f"{NOW:%Y-%m-%d %H:%M}"):
-        tokens.create_token("late", tokens.Scope.READ, now=NOW, expires_at=NOW)
+    with pytest.raises(RequestRejected, match=f"{NOW:%Y-%m-%d %H:%M}"):
+        tokens.create_token("late", tokens.TokenScope.READ, now=NOW, expires_at=NOW)
 
 
 def test_an_event_is_made_once_for_each_receiver(state: str) -> None:

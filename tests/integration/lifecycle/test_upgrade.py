@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from domain.job.states import JobState
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import close_connection, database, open_database, transaction
 from models.jobs import records
 from models.migrations import migrate, steps
@@ -52,7 +52,7 @@ def job_of(filename):
 def test_a_migrated_result_is_served_in_every_format(upgraded, tmp_path):
     job_id = job_of("letter.txt").job_id
     with running_gateway(tmp_path / "store") as gateway:
-        http = gateway.client(Scope.READ)
+        http = gateway.client(TokenScope.READ)
         job = http.get(f"/v1/documents/{job_id}").json()
         assert (job["state"], job["failed_pages"], job["warnings"]) == ("completed", [], [])
         for name in ("markdown", "text", "json", "items"):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from domain.job.states import JobState
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import close_connection, open_database
 from models.migrations import applied, migrate
 from models.money import ledger_check
@@ -56,7 +56,7 @@ def gateway(world, tmp_path):
 
 
 def test_finished_work_keeps_its_dollars_and_new_work_has_the_new_price(shown_before, world, gateway):
-    http, old_id = gateway.client(Scope.ADMIN), shown_before["finished"]["job_id"]
+    http, old_id = gateway.client(TokenScope.ADMIN), shown_before["finished"]["job_id"]
     assert http.get(f"/v1/documents/{old_id}").json()["usd"] == shown_before["finished"]["usd"] == 0.0125
     assert set(re.findall(r"\$0\.0\d+", dashboard_page(gateway, f"jobs/{old_id}"))) == {"$0.01"}
     assert http.get("/v1/usage").json()["usd"] == 58 * 125 / 100_000
@@ -74,7 +74,9 @@ def test_finished_work_keeps_its_dollars_and_new_work_has_the_new_price(shown_be
 
 
 def test_dollar_limits_keep_their_dollars_and_the_split_job_finishes_within_them(shown_before, world, gateway):
-    budgets = {budget["budget"]: budget for budget in gateway.client(Scope.ADMIN).get("/v1/budget").json()["budgets"]}
+    budgets = {
+        budget["budget"]: budget for budget in gateway.client(TokenScope.ADMIN).get("/v1/budget").json()["budgets"]
+    }
     limits = {name: (one["limit_usd"], one["limit_credits"], one["extra_usd"]) for name, one in budgets.items()}
     assert limits == {
         "global/day": (0.075, 50, 0),

@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 
 from domain.errors import CredentialRefused, ParsegateError
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from llamaparse.adapter import LlamaParseProvider, decode_tags, encode_tags
 from llamaparse.client import LlamaParseClient
 from llamaparse.provider import Forbidden, Missing, Tags
@@ -74,7 +74,7 @@ def test_every_page_of_a_listing_passes_the_gate_and_cancelling_does_not():
     with provider_answering(*pages, reply(200, JOB)) as (provider, seen):
         assert [job.id for job in provider.iter_jobs(datetime.now(UTC))] == ["pjb-1", "pjb-2"]
         provider.cancel("pjb-1")
-    assert seen == [(Route.READ, True, None)] * 2
+    assert seen == [(EndpointGroup.READ, True, None)] * 2
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_every_page_of_a_listing_passes_the_gate_and_cancelling_does_not():
 def test_a_403_blames_the_key_only_if_the_job_list_is_forbidden_too(listing, list_error):
     with provider_answering(reply(403, REFUSAL), listing) as (provider, seen), pytest.raises(list_error or Forbidden):
         provider.get("pjb-1")
-    assert seen == [(Route.READ, False, Forbidden), (Route.READ, True, list_error)]
+    assert seen == [(EndpointGroup.READ, False, Forbidden), (EndpointGroup.READ, True, list_error)]
 
 
 def test_a_404_keeps_its_reason_code():

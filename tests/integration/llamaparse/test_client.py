@@ -8,7 +8,7 @@ from datetime import datetime
 
 import pytest
 
-from domain.errors import NotFound, OddAnswer, OrderRefused, ProviderUnavailable
+from domain.errors import InvalidResponse, NotFound, ProviderUnavailable, RequestRejected
 from llamaparse.client import LlamaParseClient
 from llamaparse.schemas import JobStatus, ParseRequest, WebhookConfiguration
 from tests.support.provider.client_calls import DATED, JOB, KEY, MOMENT, REQUEST, SECRET, UPLOAD, connect
@@ -124,7 +124,11 @@ def test_iterate_jobs_reads_every_page() -> None:
 @pytest.mark.parametrize("tokens", [["2", "2"], ["2", "3", "2"]])
 def test_iterate_jobs_rejects_repeated_page_tokens(tokens: list[str]) -> None:
     pages = [reply(200, {"items": [JOB], "next_page_token": token}) for token in tokens]
-    with RawServer(answering(*pages)) as server, connect(server) as client, pytest.raises(OddAnswer, match="token"):
+    with (
+        RawServer(answering(*pages)) as server,
+        connect(server) as client,
+        pytest.raises(InvalidResponse, match="token"),
+    ):
         list(client.iterate_jobs())
 
 
@@ -205,8 +209,8 @@ def test_invalid_id_raises_not_found_without_a_request(job_id: str) -> None:
 )
 def test_a_request_that_cannot_be_sent_is_refused(bad: dict[str, object]) -> None:
     with RawServer(answering(reply(200, JOB))) as server, connect(server) as client:
-        with pytest.raises(OrderRefused):
+        with pytest.raises(RequestRejected):
             client.create_job(ParseRequest(**bad))  # type: ignore[arg-type]
-        with pytest.raises(OrderRefused):
+        with pytest.raises(RequestRejected):
             client.upload_and_create(io.BytesIO(), "a", REQUEST)
         assert server.connections == 0

@@ -11,16 +11,16 @@ import httpx
 import pytest
 
 from domain.errors import (
-    AnswerLost,
-    CallRefused,
     CredentialRefused,
-    OddAnswer,
+    InvalidResponse,
     ParsegateError,
     ProviderBusy,
+    ProviderRejected,
+    ProviderResponseLost,
     ProviderUnavailable,
 )
 from llamaparse.client import LlamaParseClient
-from llamaparse.egress.transport import DeadlineTransport
+from parsegate.egress.transport import DeadlineTransport
 from tests.support.provider.client_calls import (
     FREE,
     JOB,
@@ -81,7 +81,7 @@ def send_non_http_response(conversation: Conversation) -> None:
 )
 @every_call
 def test_lost_response_is_in_doubt_only_for_billable_calls(ask: Ask, paid: bool, script: Script) -> None:
-    assert type(error_of(ask, script)) is (AnswerLost if paid else ProviderUnavailable)
+    assert type(error_of(ask, script)) is (ProviderResponseLost if paid else ProviderUnavailable)
 
 
 def drip_headers(conversation: Conversation) -> None:
@@ -101,7 +101,7 @@ def test_the_deadline_ends_every_call(ask: Ask, paid: bool, script: Script) -> N
     start = time.monotonic()
     error = error_of(ask, script, deadline_s=0.3)
     assert 0.25 < time.monotonic() - start < MAX_ELAPSED_S
-    assert type(error) is (AnswerLost if paid else ProviderUnavailable)
+    assert type(error) is (ProviderResponseLost if paid else ProviderUnavailable)
 
 
 @every_call
@@ -144,7 +144,7 @@ def test_errors_after_sending_began_are_in_doubt(ask: Ask, error: type[httpx.Tra
         raise error(f"with {KEY}", request=request)
 
     client = LlamaParseClient("http://x", KEY, transport=httpx.MockTransport(fail))
-    with client, pytest.raises(AnswerLost) as caught:
+    with client, pytest.raises(ProviderResponseLost) as caught:
         ask(client)
     assert_secret_free(caught.value)
 
@@ -160,7 +160,7 @@ def test_create_on_a_stale_connection_is_in_doubt() -> None:
 
     with RawServer(script) as server, connect(server, transport=DeadlineTransport()) as client:
         client.versions()
-        with pytest.raises(AnswerLost):
+        with pytest.raises(ProviderResponseLost):
             client.create_job(REQUEST)
         assert server.connections == 1
 
@@ -205,14 +205,14 @@ INVALID_RESPONSES = {
 @every_typed_call
 def test_invalid_response_is_in_doubt_only_for_billable_calls(ask: Ask, paid: bool, answer: bytes) -> None:
     error = error_of(ask, answering(answer))
-    assert type(error) is (AnswerLost if paid else OddAnswer)
+    assert type(error) is (ProviderResponseLost if paid else InvalidResponse)
     if HTML in answer:
         assert HTML.decode() in str(error)
 
 
 def test_delete_file_requires_a_success_status() -> None:
-    assert type(error_of(FREE["delete_file"], answering(INVALID_RESPONSES["a proxy's 404"]))) is OddAnswer
-    assert type(error_of(FREE["delete_file"], answering(INVALID_RESPONSES["a redirect"]))) is OddAnswer
+    assert type(error_of(FREE["delete_file"], answering(INVALID_RESPONSES["a proxy's 404"]))) is InvalidResponse
+    assert type(error_of(FREE["delete_file"], answering(INVALID_RESPONSES["a redirect"]))) is InvalidResponse
 
 
 @pytest.mark.parametrize(
@@ -225,7 +225,7 @@ def test_delete_file_requires_a_success_status() -> None:
     ],
 )
 def test_response_with_another_id_is_rejected(ask: Ask, answer: dict[str, object]) -> None:
-    assert type(error_of(ask, answering(reply(200, answer)))) is OddAnswer
+    assert type(error_of(ask, answering(reply(200, answer)))) is InvalidResponse
 
 
 def test_error_names_an_unknown_job_status() -> None:
@@ -239,13 +239,14 @@ def test_error_names_an_unknown_job_status() -> None:
 @every_call
 def test_proxy_error_page_is_quoted_and_truncated(ask: Ask, paid: bool, status: int) -> None:
     error = error_of(ask, answering(reply(status, HTML + b"x" * 500, "text/html")))
-    assert type(error) is (AnswerLost if paid else ProviderUnavailable)
+    assert type(error) is (ProviderResponseLost if paid else ProviderUnavailable)
     assert HTML.decode() in str(error)
     assert len(str(error)) < 300
 
 
 @pytest.mark.parametrize(
-    ("status", "error"), [(400, CallRefused), (401, CredentialRefused), (422, CallRefused), (429, ProviderBusy)]
+    ("status", "error"),
+    [(400, ProviderRejected), (401, CredentialRefused), (422, ProviderRejected), (429, ProviderBusy)],
 )
 @every_call
 def test_4xx_statuses_map_to_typed_errors(ask: Ask, paid: bool, status: int, error: type[ParsegateError]) -> None:
@@ -273,9 +274,9 @@ def test_informational_responses_are_skipped() -> None:
 def test_oversized_response_is_rejected() -> None:
     big = reply(200, JOB | {"name": "x" * 2000})
     with RawServer(answering(big)) as server, connect(server, max_answer_bytes=1000) as client:
-        with pytest.raises(AnswerLost, match="1,000"):
+        with pytest.raises(ProviderResponseLost, match="1,000"):
             client.create_job(REQUEST)
-        with pytest.raises(OddAnswer, match="1,000"):
+        with pytest.raises(InvalidResponse, match="1,000"):
             client.cancel_job("pjb-1")
 
 
@@ -284,7 +285,7 @@ def test_a_result_has_its_own_limit() -> None:
     with RawServer(answering(reply(200, body))) as server:
         with connect(server, max_answer_bytes=1000) as client:
             assert client.get_job("pjb-1").markdown_full == "x" * 2000
-        with connect(server, max_result_bytes=1000) as client, pytest.raises(OddAnswer, match=r"[\d,]+ bytes"):
+        with connect(server, max_result_bytes=1000) as client, pytest.raises(InvalidResponse, match=r"[\d,]+ bytes"):
             client.get_job("pjb-1")
 
 
@@ -295,7 +296,7 @@ def test_endless_response_stops_at_the_size_limit() -> None:
         while True:
             conversation.send(b" " * 65536)
 
-    with RawServer(script) as server, connect(server) as client, pytest.raises(OddAnswer, match=r"[\d,]+ bytes"):
+    with RawServer(script) as server, connect(server) as client, pytest.raises(InvalidResponse, match=r"[\d,]+ bytes"):
         client.versions()
 
 
@@ -309,7 +310,7 @@ def test_gzipped_response_is_decoded() -> None:
 def test_a_gzip_bomb_ends_at_the_limit() -> None:
     """100 MB compressed to 100 KB. The limit applies to decompressed bytes, and decompression stops there."""
     bomb = reply(200, gzip.compress(bytes(100 * 1024 * 1024)), headers={"Content-Encoding": "gzip"})
-    refused = pytest.raises(OddAnswer, match="8,388,608")
+    refused = pytest.raises(InvalidResponse, match="8,388,608")
     with RawServer(answering(bomb)) as server, connect(server) as client:
         tracemalloc.start()
         with refused:

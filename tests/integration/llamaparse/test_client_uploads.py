@@ -11,7 +11,7 @@ from typing import BinaryIO
 
 import pytest
 
-from domain.errors import AnswerLost, CallRefused, ProviderUnavailable, StoreUnavailable
+from domain.errors import ProviderRejected, ProviderResponseLost, ProviderUnavailable, StoreUnavailable
 from llamaparse.client import LlamaParseClient, Timeouts
 from llamaparse.schemas import ParseRequest
 from tests.support.system.raw_server import Conversation, RawServer, answering, reply
@@ -135,7 +135,7 @@ def test_read_errors_and_size_changes_abort_the_upload(kind: type[io.BytesIO]) -
     with RawServer(answering(FILE)) as server, LlamaParseClient(server.url, KEY) as client:
         with pytest.raises(StoreUnavailable):
             client.upload_file(kind(bytes(MIB)), "a.pdf")
-        with pytest.raises(AnswerLost):
+        with pytest.raises(ProviderResponseLost):
             client.upload_and_create(kind(bytes(MIB)), "a.pdf", ParseRequest(tier="fast"))
     assert server.requests == []
 
@@ -161,7 +161,7 @@ def test_upload_to_a_slow_reader_times_out() -> None:
         start = time.monotonic()
         with pytest.raises(ProviderUnavailable) as free:
             client.upload_file(io.BytesIO(bytes(64 * MIB)), "a.pdf")
-        with pytest.raises(AnswerLost):
+        with pytest.raises(ProviderResponseLost):
             client.upload_and_create(io.BytesIO(bytes(64 * MIB)), "a.pdf", ParseRequest(tier="fast"))
         assert 0.5 < time.monotonic() - start < 2 * MAX_ELAPSED_S
     assert type(free.value) is ProviderUnavailable
@@ -175,6 +175,6 @@ def test_rejection_during_the_upload_is_reported() -> None:
         conversation.send(reply(413, {"detail": "too large"}, headers={"Connection": "close"}))
         conversation.discard_body(8 * MIB)
 
-    refused = pytest.raises(CallRefused, match="too large")
+    refused = pytest.raises(ProviderRejected, match="too large")
     with RawServer(script) as server, LlamaParseClient(server.url, KEY) as client, refused:
         client.upload_file(io.BytesIO(bytes(64 * MIB)), "a.pdf")

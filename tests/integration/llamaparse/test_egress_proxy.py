@@ -9,13 +9,13 @@ import httpx
 import pytest
 
 from domain.config.proxies import Proxies
-from domain.errors import AnswerLost, BadSetting, OrderRefused, ProviderUnavailable
+from domain.errors import BadSetting, ProviderResponseLost, ProviderUnavailable, RequestRejected
 from llamaparse.client import LlamaParseClient
-from llamaparse.egress import transport
-from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.egress.transport import DeadlineTransport, guarded_client
 from llamaparse.provider import DownloadFailed
-from llamaparse.session import Call, Session, Timeouts
+from llamaparse.session import ApiSession, Call, Timeouts
+from parsegate.egress import transport
+from parsegate.egress.address_guard import AddressGuard
+from parsegate.egress.transport import DeadlineTransport, guarded_client
 from tests.support.system.certificates import server_context, write_certificate
 from tests.support.system.egress_proxy import egress_proxy
 from tests.support.system.raw_server import RawServer, answering, reply
@@ -40,7 +40,7 @@ def via(url, *hosts, **variables):
 
 
 def pay(proxies, base_url="https://provider.test", deadline_s=5.0, body=b"{}"):
-    with closing(Session(base_url, "llx-key", timeouts=Timeouts(), transport=None, proxies=proxies)) as session:
+    with closing(ApiSession(base_url, "llx-key", timeouts=Timeouts(), transport=None, proxies=proxies)) as session:
         call = Call(method="POST", path="/parse", body=body, deadline_s=deadline_s, limit_bytes=10**6, paid=True)
         return session.send(call).body
 
@@ -128,7 +128,7 @@ def test_failure_after_the_tunnel_is_in_doubt(tls, scheme, response):
     with (
         RawServer(lambda talk: (talk.read(), talk.drip(response)), tls=tls) as provider,
         egress_proxy(provider.port, tls if scheme == "https" else None) as proxy,
-        pytest.raises(AnswerLost),
+        pytest.raises(ProviderResponseLost),
     ):
         pay(via(proxy.url), deadline_s=1.5)
     assert len(provider.requests) == 1
@@ -171,7 +171,7 @@ def test_tunnel_for_an_unlisted_host_leads_to_the_checked_address():
                 return client.get(f"{scheme}://files.test:{files.port}").text
 
         for scheme in ("http", "https"):
-            with pytest.raises(OrderRefused):
+            with pytest.raises(RequestRejected):
                 get(scheme)
         assert get("http", "127.0.0.1") == "file"
         assert [request.target for request in proxy.requests] == [f"127.0.0.1:{files.port}"]
@@ -192,6 +192,6 @@ def test_sources_and_callbacks_use_the_proxy_only_for_listed_hosts():
 def test_private_hosts_never_reach_the_proxy(decoy, host):
     with (
         guarded_client([], timeout=TIMEOUT, resolve=loopback, proxies=via(decoy.url, "*")) as client,
-        pytest.raises(OrderRefused),
+        pytest.raises(RequestRejected),
     ):
         client.get(f"https://{host}:{decoy.port}/")

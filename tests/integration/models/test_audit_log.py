@@ -10,12 +10,12 @@ from uuid import uuid4
 
 import pytest
 
-from domain.errors import NotFound, OrderRefused
+from domain.errors import NotFound, RequestRejected
 from domain.money.budgets import GLOBAL_DAY
 from domain.wire.sealing import seal, unseal
 from gateway.dependencies import host_now
 from models.admin.audit_log import ChangeKind, list_changes
-from models.admin.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.jobs import records
 from models.outbox.job_webhooks import Webhook, add_webhooks, reseal
 from models.service_tables import Change
@@ -38,7 +38,7 @@ def changes(what: ChangeKind) -> list[tuple[str, Any, Any]]:
 
 def test_budget_mode_and_rate_limit_changes_are_audited(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 10)
-    client = gateway.client(Scope.ADMIN)
+    client = gateway.client(TokenScope.ADMIN)
     client.put("/v1/budget", json={"daily_limit_usd": 5}).raise_for_status()
     client.put("/v1/mode", json={"mode": "mock"}).raise_for_status()
     client.put("/v1/limits", json={"parse": "7/1"}).raise_for_status()
@@ -57,7 +57,7 @@ def test_budget_mode_and_rate_limit_changes_are_audited(gateway: Gateway) -> Non
 
 
 def test_rejected_changes_are_not_audited(gateway: Gateway) -> None:
-    client = gateway.client(Scope.ADMIN)
+    client = gateway.client(TokenScope.ADMIN)
     assert client.put("/v1/mode", json={"mode": "fast"}).status_code == 422
     assert client.put("/v1/limits", json={"parse": "x"}).status_code == 422
     with pytest.raises(NotFound):
@@ -67,9 +67,9 @@ def test_rejected_changes_are_not_audited(gateway: Gateway) -> None:
 
 def test_token_creation_and_revocation_are_audited_without_the_secret(gateway: Gateway) -> None:
     now = host_now()
-    secret = create_token("uploads", Scope.SUBMIT, now=now, tenant="t", expires_at=now + timedelta(days=1))
-    with pytest.raises(OrderRefused):
-        create_token("uploads", Scope.ADMIN, now=now)
+    secret = create_token("uploads", TokenScope.SUBMIT, now=now, tenant="t", expires_at=now + timedelta(days=1))
+    with pytest.raises(RequestRejected):
+        create_token("uploads", TokenScope.ADMIN, now=now)
     revoke_token("uploads", now)
     assert changes(ChangeKind.TOKEN_REVOKED) == [("uploads", None, None)]
     (made,) = [one for one in changes(ChangeKind.TOKEN_CREATED) if one[0] == "uploads"]
@@ -78,8 +78,8 @@ def test_token_creation_and_revocation_are_audited_without_the_secret(gateway: G
 
 
 def test_only_admins_can_read_the_audit_log(gateway: Gateway) -> None:
-    assert gateway.client(Scope.SUBMIT).get("/v1/audit").status_code == 403
-    assert gateway.client(Scope.ADMIN).get("/v1/audit?what=nothing").status_code == 400
+    assert gateway.client(TokenScope.SUBMIT).get("/v1/audit").status_code == 403
+    assert gateway.client(TokenScope.ADMIN).get("/v1/audit?what=nothing").status_code == 400
 
 
 def test_webhook_secrets_survive_key_rotation(gateway: Gateway) -> None:

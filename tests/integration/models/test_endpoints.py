@@ -20,7 +20,7 @@ from domain.job.states import JobState
 from domain.wire.events import EventType
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.cancel import cancel_job
 from models.outbox import deliveries, endpoints
 from models.service_tables import Endpoint
@@ -196,7 +196,7 @@ def test_delivery_and_endpoint_routes_are_scoped_to_the_tenant(
     pass_hours(world, 84)
     publisher = RecordingPublisher()
     with running_gateway(tmp_path / "gateway", publisher=lambda pool: publisher) as gateway:
-        body: dict[str, Any] = gateway.client(Scope.READ, "t").get("/v1/deliveries?state=given_up").json()
+        body: dict[str, Any] = gateway.client(TokenScope.READ, "t").get("/v1/deliveries?state=given_up").json()
         (one,) = body["items"]
         assert (one["delivery_id"], one["state"], one["url"]) == (
             str(delivery.delivery_id),
@@ -208,11 +208,11 @@ def test_delivery_and_endpoint_routes_are_scoped_to_the_tenant(
         path = f"/v1/deliveries/{delivery.delivery_id}/redeliver"
         assert gateway.http.post(path).status_code == 403
         for tenant in ("u", "default"):
-            client = gateway.client(Scope.SUBMIT, tenant)
+            client = gateway.client(TokenScope.SUBMIT, tenant)
             assert client.get("/v1/deliveries").json()["items"] == []
             assert client.get("/v1/endpoints").json()["items"] == []
             assert client.post(path).status_code == 404
-        again = gateway.client(Scope.SUBMIT, "t").post(path)
+        again = gateway.client(TokenScope.SUBMIT, "t").post(path)
         assert (again.status_code, again.json()["state"]) == (202, "open")
         assert publisher.nudged[-1].kwargs == {"delivery_id": str(delivery.delivery_id)}
         twice = gateway.http.post(path)
@@ -222,8 +222,8 @@ def test_delivery_and_endpoint_routes_are_scoped_to_the_tenant(
         (found,) = gateway.http.get("/v1/endpoints").json()["items"]
         assert (found["url"], found["disabled_at"] is None) == (receiver.url, False)
         enable = f"/v1/endpoints/{found['endpoint_id']}/enable"
-        assert gateway.client(Scope.SUBMIT, "u").post(enable).status_code == 404
-        assert gateway.client(Scope.SUBMIT, "t").post(enable).json()["url"] == receiver.url
+        assert gateway.client(TokenScope.SUBMIT, "u").post(enable).status_code == 404
+        assert gateway.client(TokenScope.SUBMIT, "t").post(enable).json()["url"] == receiver.url
         Delivery.update(body="").execute()
         Job.update(state=JobState.CANCELLED).execute()
         gone = gateway.http.post(path)
@@ -236,6 +236,6 @@ def test_admin_sees_deliveries_and_endpoints_of_all_tenants(world: World, receiv
         create_delivery(world, receiver, tenant)
     pass_hours(world, 1)
     with running_gateway(tmp_path / "gateway") as gateway:
-        http = gateway.client(Scope.ADMIN)
+        http = gateway.client(TokenScope.ADMIN)
         assert len(http.get("/v1/deliveries").json()["items"]) == 2
         assert {one["tenant"] for one in http.get("/v1/endpoints").json()["items"]} == {"t", "u"}

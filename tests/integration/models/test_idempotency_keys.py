@@ -11,7 +11,7 @@ from uuid import uuid4
 
 import pytest
 
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from models.db.database import close_connection, transaction
 from models.jobs.idempotency import LEASE, RETENTION, acquire_key, bind_key, delete_expired_keys, release_key
 from models.service_tables import IdempotencyKey
@@ -34,7 +34,7 @@ def test_only_one_concurrent_request_binds_a_key() -> None:
         try:
             with transaction():
                 bind_key(key_id, f"document {number}", NOW)
-        except OrderConflict:
+        except RequestConflict:
             return False
         finally:
             close_connection()
@@ -54,7 +54,7 @@ def test_one_process_at_a_time_works_on_a_key() -> None:
     bind_key(key_id, "document 1", NOW)
     release_key(key_id)
     assert acquire_key(key_id, NOW), "what it stands for is known"
-    with pytest.raises(OrderConflict):
+    with pytest.raises(RequestConflict):
         bind_key(key_id, "document 2", NOW)
 
 
@@ -62,7 +62,7 @@ def test_key_expires_after_a_day() -> None:
     key_id = uuid4()
     bind_key(key_id, "document 1", NOW)
     assert delete_expired_keys(NOW + RETENTION) == 0
-    with pytest.raises(OrderConflict):
+    with pytest.raises(RequestConflict):
         bind_key(key_id, "document 2", NOW)
     assert delete_expired_keys(NOW + RETENTION + timedelta(seconds=1)) == 1
     assert not IdempotencyKey.select().exists()

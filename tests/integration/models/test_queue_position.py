@@ -13,8 +13,8 @@ import pytest
 from domain.clock import parse_utc
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.ratelimit.policy import Route, configured_limits
-from models.admin.tokens import Scope
+from domain.ratelimit.policy import EndpointGroup, configured_limits
+from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
@@ -45,7 +45,7 @@ def submit(*, waits: bool = True, **fields: Any) -> UUID:
 
 def position_and_wait(gateway: Gateway, job_id: UUID) -> tuple[int | None, float | None]:
     """Return the queue position and the seconds until the expected start."""
-    body = gateway.client(Scope.ADMIN).get(f"/v1/documents/{job_id}").raise_for_status().json()
+    body = gateway.client(TokenScope.ADMIN).get(f"/v1/documents/{job_id}").raise_for_status().json()
     at = body["expected_start_at"]
     return body["queue_position"], None if at is None else (parse_utc(at) - server_now()).total_seconds()
 
@@ -58,7 +58,7 @@ def test_waiting_job_reports_its_position_and_expected_start(gateway: Gateway) -
     place, seconds = position_and_wait(gateway, waiting[3])
     assert place == 4
     assert seconds == pytest.approx(4.0, abs=0.9)
-    gateway.client(Scope.ADMIN).put("/v1/limits", json={"parse": "1/10"}).raise_for_status()
+    gateway.client(TokenScope.ADMIN).put("/v1/limits", json={"parse": "1/10"}).raise_for_status()
     assert position_and_wait(gateway, waiting[3])[1] == pytest.approx(40.0, abs=0.9)
 
 
@@ -69,12 +69,12 @@ def test_deferred_job_is_expected_to_start_when_its_budget_resets(gateway: Gatew
 
 
 def test_expected_start_is_the_permit_time_and_is_cleared_once_started(gateway: Gateway) -> None:
-    gateway.client(Scope.ADMIN).put("/v1/limits", json={"parse": "1/60"}).raise_for_status()
+    gateway.client(TokenScope.ADMIN).put("/v1/limits", json={"parse": "1/60"}).raise_for_status()
     limiter = RateLimiter(configured_limits(SETTINGS), server_now)
-    assert isinstance(limiter.acquire(Route.CREATE, uuid4()), Granted)
+    assert isinstance(limiter.acquire(EndpointGroup.CREATE, uuid4()), Granted)
     job_id = submit()
     Job.update(state=JobState.RESERVED, turn=None).where(Job.job_id == job_id).execute()
-    promised = limiter.acquire(Route.CREATE, uuid4(), job_id)
+    promised = limiter.acquire(EndpointGroup.CREATE, uuid4(), job_id)
     assert isinstance(promised, Scheduled)
     place, seconds = position_and_wait(gateway, job_id)
     assert place == 0

@@ -14,7 +14,7 @@ import pytest
 from models.db.database import close_connection
 from models.jobs import records
 from models.jobs.idempotency import RETENTION, create_once, delete_expired_keys
-from models.tables import Job, MadeCall
+from models.tables import CompatibleApiCall, Job
 from tests.support.database import KINDS, make_submission, state_of
 
 NOW = datetime(2026, 11, 28, 12, tzinfo=UTC)
@@ -74,7 +74,7 @@ def test_retry_creates_the_job_if_the_original_failed() -> None:
 
     with pytest.raises(LookupError):
         create_once(CALL, fail, is_repeat=False, arrived_at=NOW, now=NOW)
-    assert not MadeCall.select().exists()
+    assert not CompatibleApiCall.select().exists()
     assert called(1)[1]
 
 

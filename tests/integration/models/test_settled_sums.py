@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from domain.money.amounts import Millicredits
-from domain.money.budgets import Scope
+from domain.money.budgets import BudgetScope
 from models.db.database import close_connection, open_database
 from models.jobs import attempts
 from models.migrations import migrate, steps
@@ -52,10 +52,10 @@ def settle_around_midnight() -> None:
 
 
 def check_sums_around_midnight() -> None:
-    assert spent_by_day(DAYS, Scope.GLOBAL, [""]) == {"": [1, 4320]}
-    assert spent_by_day(DAYS, Scope.TENANT, ["acme", "idle"]) == {"acme": [1, 320], "idle": [0, 0]}
-    assert spent_by_day(DAYS, Scope.USER, [str(USER)]) == {str(USER): [1, 4020]}
-    assert spent_by_day(DAYS, Scope.TOKEN, ["scans"]) == {"scans": [0, 20]}
+    assert spent_by_day(DAYS, BudgetScope.GLOBAL, [""]) == {"": [1, 4320]}
+    assert spent_by_day(DAYS, BudgetScope.TENANT, ["acme", "idle"]) == {"acme": [1, 320], "idle": [0, 0]}
+    assert spent_by_day(DAYS, BudgetScope.USER, [str(USER)]) == {str(USER): [1, 4020]}
+    assert spent_by_day(DAYS, BudgetScope.TOKEN, ["scans"]) == {"scans": [0, 20]}
     assert spent_by_hour(DAYS[1]) == {"acme": [320] + [0] * 23, "other": [0, 4000] + [0] * 22}
     assert spent_by_hour(DAYS[1], tenant="acme", user_id=USER) == {"acme": [20] + [0] * 23}
     assert find_ledger_inconsistencies() == []
@@ -87,13 +87,13 @@ def test_an_upgrade_sums_up_what_was_settled_before(kind: str, tmp_path: Path) -
 @pytest.mark.parametrize("told", [0, 1000, 9000])
 def test_a_correction_counts_on_the_day_of_its_settlement(told: int) -> None:
     assert arrange.correct(settle(3000, DAYS[0].starts_at), Millicredits(told), now=NOW, why="told late")
-    assert spent_by_day(DAYS, Scope.GLOBAL, [""]) == {"": [told, 0]}
+    assert spent_by_day(DAYS, BudgetScope.GLOBAL, [""]) == {"": [told, 0]}
     assert find_ledger_inconsistencies() == []
 
 
 @pytest.mark.usefixtures("state")
 def test_a_sum_that_is_wrong_is_found() -> None:
     settle(3000, NOW)
-    SettledSum.delete().where(SettledSum.scope == Scope.TENANT).execute()
+    SettledSum.delete().where(SettledSum.scope == BudgetScope.TENANT).execute()
     [fault] = find_ledger_inconsistencies()
     assert "tenant" in fault

@@ -13,7 +13,7 @@ from structlog.testing import capture_logs
 
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from models import lifecycle
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import database
 from models.jobs.listing import JobFilter, list_jobs
 from models.tables import Job
@@ -83,7 +83,7 @@ def test_ambiguous_id_lists_the_candidates_and_changes_nothing(site):
 
 
 def test_abbreviated_id_ignores_other_tenants(site):
-    other = {"PARSEGATE_TOKEN": site.gateway.token(Scope.SUBMIT, "other")}
+    other = {"PARSEGATE_TOKEN": site.gateway.token(TokenScope.SUBMIT, "other")}
     submit(site, job_id=FIRST)
     submit(site, job_id=SECOND, **other)
     assert FIRST in run(site, "jobs", "show", "abcd").stdout

@@ -3,7 +3,7 @@
 import pytest
 
 from domain.settings import read_settings
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from parsegate.doctor.checks import run_checks
 from tests.support.dashboard import dashboard_page
 from tests.support.database import state_of
@@ -35,7 +35,7 @@ def test_doctor_shows_the_default_rate_and_its_date(database_url, tmp_path):
 
 
 def test_doctor_shows_the_rate_of_a_running_gateway_with_other_settings(database_url, gateway, tmp_path):
-    connection = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.ADMIN)}
+    connection = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(TokenScope.ADMIN)}
     assert "$1.25" in reported_rate(database_url, tmp_path, **connection)
 
 

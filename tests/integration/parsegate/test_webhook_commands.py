@@ -6,7 +6,7 @@ from click.testing import CliRunner
 from structlog.testing import capture_logs
 
 from models.admin.rejected_webhooks import Rejection, record_rejections
-from models.admin.tokens import Scope, create_token
+from models.admin.tokens import TokenScope, create_token
 from parsegate.cli import cli
 from tests.support.serving_site import site_of
 
@@ -22,7 +22,7 @@ def test_rejections_are_listed_whatever_is_known_about_their_body(simulator, tmp
                 Rejection(now, "003", "no_such_parse", body_sha256="b" * 64),
             ]
         )
-        token = create_token("operator", Scope.ADMIN, now=now)
+        token = create_token("operator", TokenScope.ADMIN, now=now)
         environment = {"PARSEGATE_URL": site.gateway.url, "PARSEGATE_TOKEN": token}
         result = CliRunner().invoke(cli, ["webhooks", "rejected"], env=environment, catch_exceptions=False)
     assert result.exit_code == 0, result.output

@@ -4,7 +4,7 @@ import pytest
 
 from domain.job.states import JobState
 from domain.settings import Mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.storage.usage import used_bytes
 from tests.support.gateway_harness import uuid_of
@@ -141,7 +141,7 @@ def test_redo_pays_only_for_the_fallback_pages(site, asked):
     assert (job["state"], job["provenance"], job["fallback_pages"]) == ("completed", "mixed", "5-7")
     assert [page["provenance"] for page in result(site, job_id)["pages"]] == ["real"] * 4 + ["mock"] * 3
     assert page_numbers(site, job_id, "items") == [*range(1, 8)]
-    admin = {"Authorization": f"Bearer {site.gateway.token(Scope.ADMIN)}"}
+    admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
     redo = site.http.post("/v1/redo", json={"provenance": "mock"}, headers=admin).raise_for_status().json()
     assert (redo["pages"], redo["credits"]) == (3, 9)
     assert run(site, redo["jobs"][0]["job_id"])["provenance"] == "real"

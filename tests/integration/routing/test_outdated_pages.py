@@ -9,7 +9,7 @@ from actors.steps.reuse import work_key_of
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import Mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from parsegate_local.pool import ParserPool
@@ -90,7 +90,7 @@ def test_a_redo_parses_the_old_local_pages_again(site, asked, earlier_release):
     site.world.mode = Mode.MOCK
     with earlier_release(1):
         old = run(site, routed(site, "pT"))["job_id"]
-    admin = {"Authorization": f"Bearer {site.gateway.token(Scope.ADMIN)}"}
+    admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
     redo = site.http.post("/v1/redo", json={"provenance": "mock"}, headers=admin).raise_for_status().json()
     run(site, redo["jobs"][0]["job_id"])
     assert (origins(site, old), asked, is_wrong(site, old)) == ([LOCAL, PAID], ["2"], False)

@@ -9,7 +9,7 @@ from actors.recovery.orphans import job_fingerprint
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.settings import Mode, Routing
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from tests.support.gateway_harness import uuid_of
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
@@ -134,7 +134,7 @@ def test_a_redo_pays_only_for_the_hard_pages_that_fell_back(site, asked):
     site.world.mode = Mode.MOCK
     job_id = routed(site, "pTp")
     assert (run(site, job_id)["saved_credits"], origins(site, job_id)) == (0, [LOCAL, ("mock", "table"), LOCAL])
-    admin = {"Authorization": f"Bearer {site.gateway.token(Scope.ADMIN)}"}
+    admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
     redo = site.http.post("/v1/redo", json={"provenance": "mock"}, headers=admin).raise_for_status().json()
     run(site, redo["jobs"][0]["job_id"])
     assert (asked, origins(site, job_id)) == (["2"], [LOCAL, PAID, LOCAL])
@@ -180,4 +180,4 @@ def test_a_message_takes_the_default_and_survives_its_change(site):
     assert job.provenance == "local"
     world.services = plain
     assert world.submit(submission).job_id == job.job_id
-    assert job.document.order_sha256 == submission.fingerprint()
+    assert job.document.request_sha256 == submission.fingerprint()

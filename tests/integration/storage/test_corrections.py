@@ -3,7 +3,7 @@
 import pytest
 
 from domain.job.states import JobState
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.storage.placement import has_pending_writes
 from tests.integration.storage.test_placement import around_upload, delete
@@ -17,7 +17,7 @@ BROKEN = b"%PDF-1.4 and no more"
 def upload(world):
     publisher = RecordingPublisher(nudged=world.queue)
     with running_gateway(world.folder, store=world.services.store, publisher=lambda _: publisher) as gateway:
-        gateway.http.headers["Authorization"] = f"Bearer {gateway.token(Scope.SUBMIT)}"
+        gateway.http.headers["Authorization"] = f"Bearer {gateway.token(TokenScope.SUBMIT)}"
 
         def post(content):
             response = gateway.http.post("/v1/documents", files={"file": ("a.pdf", content)}, data={"document_id": "a"})

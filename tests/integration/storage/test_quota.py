@@ -14,7 +14,7 @@ from actors.scheduler.retention import apply_retention
 from actors.steps.finish import replace_files
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.settings import Mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import close_connection
 from models.jobs import records
 from models.jobs.redo import create_redo, create_retry
@@ -153,10 +153,10 @@ def test_concurrent_merges_lose_no_change(state):
 def test_tenants_have_their_own_quotas_and_see_only_their_own_usage(gateway, start_program):
     statuses = [upload(gateway.client(tenant=name), 2500).status_code for name in ("small", "large", "archive")]
     assert statuses == [413, 202, 202]
-    assert gateway.client(Scope.READ, "large").get("/v1/storage").json()["items"] == [
+    assert gateway.client(TokenScope.READ, "large").get("/v1/storage").json()["items"] == [
         {"tenant": "large", "used_bytes": 2500, "quota_bytes": 1_000_000, "remaining_bytes": 997_500}
     ]
-    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.ADMIN)}
+    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(TokenScope.ADMIN)}
     output = run_to_end(start_program("storage", environment=environment))
     assert [" ".join(line.split()) for line in output.splitlines() if "B" in line] == [
         "archive 2.5 kB unlimited -",

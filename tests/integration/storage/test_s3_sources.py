@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 
 from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
-from domain.errors import BadSetting, OrderRefused
+from domain.errors import BadSetting, RequestRejected
 from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
 from domain.settings import read_settings
@@ -81,7 +81,7 @@ def test_source_under_a_root_is_allowed(source, expected):
     ],
 )
 def test_source_outside_the_roots_or_in_the_store_is_refused(source):
-    with pytest.raises(OrderRefused) as refusal:
+    with pytest.raises(RequestRejected) as refusal:
         locate(source, read_settings(ROOTS, None), "files/own.pdf")
     assert refusal.value.reason == "source_refused"
 

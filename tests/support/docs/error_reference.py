@@ -13,13 +13,13 @@ from tests.support.docs.reference_tables import NOTE, first, table
 ADVICE_BY_CLASS: Final[Mapping[str, str]] = {
     "Waiting": "Nothing. The job resumes automatically, and waiting does not count as a retry.",
     "Transient": "Nothing. Parsegate retries with backoff.",
-    "AnswerLost": "Nothing. Parsegate checks whether the call took effect, and repeats it only if it did not.",
+    "ProviderResponseLost": "Nothing. Parsegate checks whether the call took effect, and repeats it only if not.",
     "StoreRefused": "Fix the address, credentials or permissions. Work then resumes automatically.",
     "Permanent": "Fix the cause given in the message, then run `parsegate jobs retry`.",
-    "OrderRefused": "Fix the request and submit it with a new `document_id`.",
-    "OrderConflict": "Use the existing job, or submit with a different `document_id`.",
+    "RequestRejected": "Fix the request and submit it with a new `document_id`.",
+    "RequestConflict": "Use the existing job, or submit with a different `document_id`.",
     "DocumentRefused": "Fix the document and submit it again.",
-    "CallRefused": "Fix the problem that the provider reports, and submit the document again.",
+    "ProviderRejected": "Fix the problem that the provider reports, and submit the document again.",
     "NotFound": "Check the id and the token's tenant.",
     "FileArchived": "Restore the object that the message names. Then repeat the request, or retry the job.",
     "ResultLost": "Try again in a minute. If the result is still missing, submit with a new `document_id`.",
@@ -164,6 +164,7 @@ def errors_page() -> str:
         "are problem details (RFC 9457) whose `type` is `/problems/<reason>`. Match on the code: messages may change."
         "\n\n## Error classes\n\nThe classes are grouped by how to respond to them.\n\n```text\n"
         + "\n".join(tree) + "\n```\n\n" + table(*rows)
+        + f"\nThe names from earlier releases still work: {_aliases()}.\n"
         + f"\n## Specific reasons\n\nIn a message, `…` stands for a value.\n\n{own}\n"
         f"## Provider failures\n\nIf the provider cannot parse a document, the job fails with the provider's code."
         f"\n\n{failures}\n## Rejected webhooks\n\n`parsegate webhooks rejected` lists events that were rejected or "
@@ -186,6 +187,11 @@ def _below(kind: type[ParsegateError], depth: int = 0) -> Iterator[tuple[type[Pa
     for child in kind.__subclasses__():
         if child.__module__ == errors.__name__:
             yield from _below(child, depth + 1)
+
+
+def _aliases() -> str:
+    classes = {name: kind for name, kind in vars(errors).items() if isinstance(kind, type)}
+    return ", ".join(f"`{name}` is `{kind.__name__}`" for name, kind in classes.items() if name != kind.__name__)
 
 
 def _branch(kind: type[ParsegateError]) -> str | None:

@@ -12,7 +12,7 @@ from dramatiq.middleware import SkipMessage
 
 from actors.broker import DeliveredMessage
 from actors.middleware.failures import MAX_DELIVERIES, MAX_WAIT_S, FailureHandler
-from domain.errors import OrderConflict, StoreUnavailable
+from domain.errors import RequestConflict, StoreUnavailable
 
 UNAVAILABLE = StoreUnavailable("no database")
 
@@ -80,7 +80,7 @@ def test_unexpected_error_is_counted_and_dead_lettered() -> None:
     assert (held.failed, held.requeue, held.reason) == (True, False, "LookupError: x")
 
 
-@pytest.mark.parametrize("error", [LookupError("x"), OrderConflict("y")])
+@pytest.mark.parametrize("error", [LookupError("x"), RequestConflict("y")])
 def test_message_is_dead_lettered_even_if_counting_fails(error: Exception) -> None:
     def count(said: object, error: BaseException) -> None:
         raise UNAVAILABLE

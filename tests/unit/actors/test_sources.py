@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from actors.steps.source import AllowedPaths, is_remote, read_source
-from domain.errors import OrderRefused, SourceUnavailable
+from domain.errors import RequestRejected, SourceUnavailable
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_remote_source_is_detected_in_any_spelling(source: str, remote: bool) ->
 
 @pytest.mark.parametrize("source", ["http://[", "ftp://host/a", "x:", ""])
 def test_malformed_or_unsupported_source_is_rejected(source: str) -> None:
-    with httpx.Client() as http, pytest.raises(OrderRefused, match=r"file://.*http://"):
+    with httpx.Client() as http, pytest.raises(RequestRejected, match=r"file://.*http://"):
         read_source(source, allowed=AllowedPaths(()), http=http)
 
 
@@ -50,7 +50,7 @@ def test_only_the_allowed_file_in_a_private_folder_is_readable(tmp_path: Path) -
 
     assert read(own, own) == b"mine"
     for path, allowed in ((other, own), (link, own), (link, link)):
-        with pytest.raises(OrderRefused, match="PARSEGATE_SOURCE_ROOTS"):
+        with pytest.raises(RequestRejected, match="PARSEGATE_SOURCE_ROOTS"):
             read(path, allowed)
 
 
@@ -66,7 +66,7 @@ def test_secrets_under_any_name_and_siblings_of_a_root_are_refused(tmp_path, nam
     allowed = AllowedPaths([alias], secret=[alias / "key", alias / "not-yet"])
     with httpx.Client() as http:
         assert b"".join(read_source((root / "key.txt").as_uri(), allowed=allowed, http=http)) == b"content"
-        with pytest.raises(OrderRefused) as refused:
+        with pytest.raises(RequestRejected) as refused:
             b"".join(read_source((tmp_path / name).as_uri(), allowed=allowed, http=http))
     assert refused.value.reason == "source_refused"
 
@@ -82,9 +82,9 @@ def test_non_regular_file_is_rejected_without_blocking(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as listening:
         listening.bind(str(tmp_path / "socket"))
         for name in ("pipe", "socket", "n" * 300):
-            with pytest.raises(OrderRefused, match="regular"):
+            with pytest.raises(RequestRejected, match="regular"):
                 read_file((tmp_path / name).as_uri(), tmp_path)
-    with pytest.raises(OrderRefused, match="NUL"):
+    with pytest.raises(RequestRejected, match="NUL"):
         read_file(f"{tmp_path.as_uri()}/a%00.pdf", tmp_path)
 
 
@@ -99,5 +99,5 @@ def test_unrequested_content_encoding_is_rejected() -> None:
     packed = httpx.MockTransport(
         lambda request: httpx.Response(200, headers={"Content-Encoding": "gzip"}, stream=httpx.ByteStream(b"\x1f\x8b"))
     )
-    with httpx.Client(transport=packed) as http, pytest.raises(OrderRefused, match=r"(?i)compress|encoding"):
+    with httpx.Client(transport=packed) as http, pytest.raises(RequestRejected, match=r"(?i)compress|encoding"):
         b"".join(read_source("https://host/a.pdf", allowed=AllowedPaths(()), http=http))

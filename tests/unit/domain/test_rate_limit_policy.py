@@ -15,10 +15,10 @@ from domain.ratelimit.policy import (
     MAX_PAUSE_S,
     MIN_PROBE_CONCURRENCY,
     STABLE_WINDOWS,
+    EndpointGroup,
     Gate,
     Learned,
     Limits,
-    Route,
     configured_limits,
     describe_rate,
     is_trusted,
@@ -216,11 +216,11 @@ def test_clock_going_backwards_gives_the_reduced_rate() -> None:
 )
 def test_a_limit_is_trusted_up_to_what_is_published(text: str, trusted: bool) -> None:
     windows = parse_rates(text)
-    assert is_trusted(Route.UPLOAD, windows, Rate(50, 10), 0, explicit=False) is trusted
-    assert is_trusted(Route.CREATE, windows, Rate(50, 10), 0, explicit=True) is trusted
+    assert is_trusted(EndpointGroup.UPLOAD, windows, Rate(50, 10), 0, explicit=False) is trusted
+    assert is_trusted(EndpointGroup.CREATE, windows, Rate(50, 10), 0, explicit=True) is trusted
     most = min(rate.count for rate in windows)
-    assert is_trusted(Route.CREATE, windows, Rate(50, 10), most, explicit=False) is trusted
-    assert not is_trusted(Route.CREATE, windows, Rate(50, 10), most - 1, explicit=False)
+    assert is_trusted(EndpointGroup.CREATE, windows, Rate(50, 10), most, explicit=False) is trusted
+    assert not is_trusted(EndpointGroup.CREATE, windows, Rate(50, 10), most - 1, explicit=False)
 
 
 def test_learning_window_is_the_shortest_window_with_a_cap() -> None:
@@ -235,8 +235,12 @@ def test_retry_after_is_clamped() -> None:
 def test_configured_limits_come_from_settings() -> None:
     environment = {"PARSEGATE_PARSE_LIMIT": "7/3", "PARSEGATE_HOURLY_LIMIT": "90/3600", "PARSEGATE_MAX_IN_FLIGHT": "12"}
     usual, limits = Settings(), configured_limits(Settings.model_validate(environment))
-    routes = {Route.UPLOAD: usual.upload_limit, Route.CREATE: (Rate(7, 3),), Route.READ: usual.read_limit}
-    assert limits == Limits(routes, (Rate(90, 3600),), 12, frozenset({Route.CREATE}))
+    routes = {
+        EndpointGroup.UPLOAD: usual.upload_limit,
+        EndpointGroup.CREATE: (Rate(7, 3),),
+        EndpointGroup.READ: usual.read_limit,
+    }
+    assert limits == Limits(routes, (Rate(90, 3600),), 12, frozenset({EndpointGroup.CREATE}))
     assert configured_limits(usual).hourly == ()
 
 

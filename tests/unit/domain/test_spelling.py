@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from domain.clock import parse_deadline
-from domain.errors import BadSetting, OrderRefused
+from domain.errors import BadSetting, RequestRejected
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.amounts import Amount, Unit, parse_amount
@@ -80,7 +80,7 @@ def test_unambiguous_commas_and_units_are_read(text, amount):
 def test_refused_amount_names_the_cause(text, cause):
     with pytest.raises(BadSetting, match=cause):
         read_settings({"PARSEGATE_DAILY_BUDGET_USD": text}, None)
-    with pytest.raises(OrderRefused, match=cause):
+    with pytest.raises(RequestRejected, match=cause):
         parse_budget_change({"limit_usd": text}, USD_PER_CREDIT)
 
 

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from gateway.http.bodies import MAX_DEPTH, check_text, parse_json
 from gateway.v1.documents.submission import form_values
 
@@ -108,5 +108,5 @@ def test_form_becomes_json_values(fields: dict[str, list[str]], values: dict[str
     ],
 )
 def test_invalid_form_error_names_the_field(fields: dict[str, list[str]]) -> None:
-    with pytest.raises(OrderRefused, match=repr(next(iter(fields)))):
+    with pytest.raises(RequestRejected, match=repr(next(iter(fields)))):
         form_values(fields)

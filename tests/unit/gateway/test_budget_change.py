@@ -9,7 +9,7 @@ from uuid import UUID
 
 import pytest
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key, parse_limit
 from gateway.v1.money.budget_change import BudgetChange, parse_budget_change
 
@@ -65,7 +65,7 @@ def test_dollars_convert_to_credits_at_the_current_price() -> None:
 @pytest.mark.parametrize("name", ["daily_limit_usd", "limit_usd", "limit_credits", "extra_usd", "extra_credits"])
 @pytest.mark.parametrize("value", INVALID_AMOUNTS, ids=lambda value: repr(value)[:20])
 def test_invalid_amount_is_rejected(name: str, value: object) -> None:
-    with pytest.raises(OrderRefused, match=rf"{name} must"):
+    with pytest.raises(RequestRejected, match=rf"{name} must"):
         parse_budget_change({name: value, "until": UNTIL}, USD_PER_CREDIT)
 
 
@@ -98,7 +98,7 @@ def test_invalid_amount_is_rejected(name: str, value: object) -> None:
     ],
 )
 def test_malformed_budget_change_is_rejected(body: object, named: str) -> None:
-    with pytest.raises(OrderRefused, match=named):
+    with pytest.raises(RequestRejected, match=named):
         parse_budget_change(body, USD_PER_CREDIT)
 
 

@@ -14,7 +14,7 @@ import falcon.asgi
 import pytest
 from falcon.testing import ASGIRequestEventEmitter, create_scope
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.documents import PageCount
 from gateway.http.problems import Problem
 from gateway.v1.money.page_counts import (
@@ -25,7 +25,7 @@ from gateway.v1.money.page_counts import (
     PageCounter,
     declared_counts,
 )
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.storage.store import Store
 from parsegate_local.pool import ParserPool
 from tests.support.hostile.forms import END, file_part
@@ -65,7 +65,7 @@ def form(files: int = 1, token_id: UUID = TOKEN, tenant: str = "default") -> fal
     scope["headers"] = [tuple(pair) for pair in scope["headers"]]  # iterators, which no server sends
     request = falcon.asgi.Request(scope, ASGIRequestEventEmitter(file_part() * files + END))
     request.context.look_again = None
-    request.context.bearer = Bearer(token_id, "a token", Scope.READ, tenant)
+    request.context.bearer = Bearer(token_id, "a token", TokenScope.READ, tenant)
     return request
 
 
@@ -113,7 +113,7 @@ def test_a_form_has_one_time_limit(parsers: BlockingParsers, threads: ThreadPool
 
     async def run() -> CountedForm:
         for _ in range(MAX_COUNTS_PER_TENANT + 1):
-            with pytest.raises(OrderRefused, match=r"\b0 s") as refusal:
+            with pytest.raises(RequestRejected, match=r"\b0 s") as refusal:
                 await counter.count(form(files=50))
             assert refusal.value.reason == "counting_takes_too_long"
         parsers.go.set()
@@ -125,7 +125,7 @@ def test_a_form_has_one_time_limit(parsers: BlockingParsers, threads: ThreadPool
 
 def test_validation_stops_at_the_first_unknown_field() -> None:
     """Pydantic would make a list of all of them first, which takes seconds."""
-    with pytest.raises(OrderRefused, match="documents") as refusal:
+    with pytest.raises(RequestRejected, match="documents") as refusal:
         declared_counts({"documents": [{"pages": 1} | {str(number): 0 for number in range(1000)}]})
     assert refusal.value.__context__ is None
 

@@ -19,7 +19,7 @@ from gateway.dashboard.session import (
     PURPOSE,
     SESSION_LIFETIME,
     FailedLogins,
-    Session,
+    LoginSession,
     Sessions,
     check_origin,
     login_redirect,
@@ -27,12 +27,12 @@ from gateway.dashboard.session import (
     safe_next_path,
 )
 from gateway.http.problems import Problem
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 
 OLD, NEW, FOREIGN = b"1" * 32, b"2" * 32, b"3" * 32
 NOON: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
-BEARER: Final = Bearer(UUID(int=7), "operator", Scope.ADMIN, "default")
-KNOWN: Final = Session(BEARER.token_id, NOON, "its-key")
+BEARER: Final = Bearer(UUID(int=7), "operator", TokenScope.ADMIN, "default")
+KNOWN: Final = LoginSession(BEARER.token_id, NOON, "its-key")
 
 
 def at(moment: datetime, *keys: bytes) -> Sessions:
@@ -174,7 +174,7 @@ def test_same_origin_post_is_accepted(headers: dict[str, str]) -> None:
 FORM: Final = "application/x-www-form-urlencoded"
 
 
-def form(body: bytes, session: Session | None = KNOWN, kind: str = FORM) -> dict[str, str]:
+def form(body: bytes, session: LoginSession | None = KNOWN, kind: str = FORM) -> dict[str, str]:
     return asyncio.run(read_form(request_of("POST", HOME, "", {"content-type": kind}, body), session))
 
 

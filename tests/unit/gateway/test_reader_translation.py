@@ -8,7 +8,7 @@ import typing
 import pytest
 from llama_cloud.types.parsing_create_params import ParsingCreateParams
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.result.reader_format import ReaderFormat
 from gateway.llamacloud.reader.options import OPTIONS, RULE_OPTIONS, Combined, Copied, Refused
 from gateway.llamacloud.reader.translation import translate
@@ -124,12 +124,12 @@ def test_unset_options_of_older_readers_count_as_left_out():
 
 @pytest.mark.parametrize("name", [name for name, option in OPTIONS.items() if isinstance(option, Refused)])
 def test_a_refused_option_is_named(name):
-    with pytest.raises(OrderRefused, match=name):
+    with pytest.raises(RequestRejected, match=name):
         translated(**{name: "true"})
 
 
 def test_a_refusal_names_every_option_and_no_key():
-    with pytest.raises(OrderRefused, match=r"http_proxy.*azure_openai_key") as refused:
+    with pytest.raises(RequestRejected, match=r"http_proxy.*azure_openai_key") as refused:
         translated(azure_openai_key="hunter2", http_proxy="http://user:hunter2@proxy.example")
     assert "hunter2" not in str(refused.value)
 
@@ -159,5 +159,5 @@ def test_a_refusal_names_every_option_and_no_key():
     ids=lambda fields: next(iter(fields)),
 )
 def test_a_bad_value_is_refused_under_its_v1_name(fields):
-    with pytest.raises(OrderRefused, match=next(iter(fields))):
+    with pytest.raises(RequestRejected, match=next(iter(fields))):
         translated(**fields)

@@ -58,19 +58,19 @@ STATUSES = {
     "Waiting": 503,
     "Transient": 503,
     "ProviderUnavailable": 503,
-    "AnswerLost": 503,
+    "ProviderResponseLost": 503,
     "ProviderBusy": 503,
-    "OddAnswer": 503,
+    "InvalidResponse": 503,
     "SourceUnavailable": 503,
     "StoreUnavailable": 503,
     "StoreRefused": 503,
-    "ListenerFull": 503,
+    "EventQueueFull": 503,
     "Permanent": 422,
-    "OrderRefused": 422,
-    "OrderConflict": 409,
+    "RequestRejected": 422,
+    "RequestConflict": 409,
     "StorageQuotaExceeded": 413,
     "DocumentRefused": 422,
-    "CallRefused": 422,
+    "ProviderRejected": 422,
     "NotFound": 404,
     "ResultLost": 404,
     "Misconfigured": 500,
@@ -86,10 +86,10 @@ def test_every_error_of_the_tree_has_its_status() -> None:
     tree = {
         name: kind
         for name, kind in inspect.getmembers(errors, inspect.isclass)
-        if issubclass(kind, errors.ParsegateError)
+        if issubclass(kind, errors.ParsegateError) and name == kind.__name__
     }
     assert set(tree) == set(STATUSES)
-    needed: dict[str, Any] = {"CallRefused": {"status": 404}, "ResultLost": {"job_id": uuid4()}}
+    needed: dict[str, Any] = {"ProviderRejected": {"status": 404}, "ResultLost": {"job_id": uuid4()}}
     for name, kind in tree.items():
         error = kind("words", **needed.get(name, {}))
         assert status_of(error) == STATUSES[name], name
@@ -99,5 +99,5 @@ def test_every_error_of_the_tree_has_its_status() -> None:
 def test_a_reason_may_have_a_status_of_its_own() -> None:
     """An oversized file gives 413, unlike other rejected submissions."""
     assert STATUS_BY_REASON == {"file_too_large": 413, "storage_quota_exceeded": 413}
-    assert status_of(errors.OrderRefused("too large", reason="file_too_large")) == 413
-    assert status_of(errors.OrderRefused("empty", reason="file_empty")) == 422
+    assert status_of(errors.RequestRejected("too large", reason="file_too_large")) == 413
+    assert status_of(errors.RequestRejected("empty", reason="file_empty")) == 422

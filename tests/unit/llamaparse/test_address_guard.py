@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import httpx
 import pytest
 
-from domain.errors import BadSetting, OrderRefused
-from llamaparse.egress.address_guard import AddressGuard, check_url
-from llamaparse.egress.transport import Resolver, guarded_client
+from domain.errors import BadSetting, RequestRejected
+from parsegate.egress.address_guard import AddressGuard, check_url
+from parsegate.egress.transport import Resolver, guarded_client
 from tests.support.decoy import SECOND_LOOPBACK
 from tests.support.samples.refused_urls import REFUSED_URLS
 from tests.support.system.raw_server import RawServer, answering, reply
@@ -108,7 +108,7 @@ PUBLIC_URLS = [
 
 @pytest.mark.parametrize("url", [*PRIVATE_URLS, *MALFORMED_URLS, *REFUSED_URLS], ids=lambda url: url[:60])
 def test_a_bad_url_is_refused_early(url: str) -> None:
-    with pytest.raises(OrderRefused) as caught:
+    with pytest.raises(RequestRejected) as caught:
         check_url(url)
     assert "\n" not in str(caught.value)
 
@@ -133,14 +133,14 @@ def test_a_public_url_is_let_through(url: str) -> None:
     ],
 )
 def test_an_allowed_private_url_is_let_through(url: str, allowed: list[str]) -> None:
-    with pytest.raises(OrderRefused):
+    with pytest.raises(RequestRejected):
         check_url(url)
     check_url(url, allowed)
 
 
 def test_allowlist_entry_permits_only_its_own_hosts() -> None:
     for url in ["http://10.0.1.1", "http://localhost", "http://[::1]"]:
-        with pytest.raises(OrderRefused):
+        with pytest.raises(RequestRejected):
             check_url(url, ["10.0.0.0/24", "intranet"])
 
 
@@ -162,19 +162,19 @@ def guarded(resolve: Resolver, allowed: Sequence[str] = ()) -> httpx.Client:
     "address", ["127.0.0.1", "10.0.0.1", "::1", "::ffff:127.0.0.1", "169.254.169.254", "fe80::1%1"]
 )
 def test_a_name_that_resolves_to_a_private_address_is_refused(address: str) -> None:
-    with pytest.raises(OrderRefused, match="PARSEGATE_PRIVATE_HOSTS"):
+    with pytest.raises(RequestRejected, match="PARSEGATE_PRIVATE_HOSTS"):
         AddressGuard().permitted("innocent.test", [address])
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::ffff:127.0.0.1"])
 def test_the_client_does_not_connect_to_a_name_with_a_private_address(address: str, decoy: RawServer) -> None:
-    with guarded(fixed(address)) as client, pytest.raises(OrderRefused, match="PARSEGATE_PRIVATE_HOSTS"):
+    with guarded(fixed(address)) as client, pytest.raises(RequestRejected, match="PARSEGATE_PRIVATE_HOSTS"):
         client.get(f"http://innocent.test:{decoy.port}")
 
 
 def test_a_private_literal_is_refused_at_the_connection_too() -> None:
     with RawServer(answering(reply())) as server, guarded(fixed("127.0.0.1")) as client:
-        with pytest.raises(OrderRefused):
+        with pytest.raises(RequestRejected):
             client.get(server.url)
         assert server.connections == 0
 
@@ -206,9 +206,9 @@ def test_allowlisted_name_may_resolve_to_a_private_address() -> None:
 
 def test_the_url_is_checked_again_when_it_is_fetched() -> None:
     with RawServer(answering(reply())) as server, guarded(fixed("127.0.0.1"), ["127.0.0.1"]) as client:
-        with pytest.raises(OrderRefused, match="password"):
+        with pytest.raises(RequestRejected, match="password"):
             client.get(f"http://user@name.test:{server.port}")
-        with pytest.raises(OrderRefused, match="http://"):
+        with pytest.raises(RequestRejected, match="http://"):
             client.get("ftp://name.test")
         assert server.connections == 0
 

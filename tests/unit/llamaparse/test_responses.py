@@ -8,13 +8,13 @@ import httpx
 import pytest
 
 from domain.errors import (
-    AnswerLost,
-    CallRefused,
     CredentialRefused,
     CreditsExhausted,
-    OddAnswer,
+    InvalidResponse,
     ParsegateError,
     ProviderBusy,
+    ProviderRejected,
+    ProviderResponseLost,
     ProviderUnavailable,
 )
 from llamaparse.responses import RawResponse, ResponsePolicy, json_object, sort_secrets, status_error
@@ -34,35 +34,35 @@ def error_for(
 
 STATUSES: list[tuple[int, type[ParsegateError], type[ParsegateError], type[ParsegateError], type[ParsegateError]]] = [
     # status, the provider's: free, paid; a proxy's: free, paid
-    (300, OddAnswer, AnswerLost, OddAnswer, AnswerLost),
-    (302, OddAnswer, AnswerLost, OddAnswer, AnswerLost),
-    (304, OddAnswer, AnswerLost, OddAnswer, AnswerLost),
-    (400, CallRefused, CallRefused, OddAnswer, AnswerLost),
+    (300, InvalidResponse, ProviderResponseLost, InvalidResponse, ProviderResponseLost),
+    (302, InvalidResponse, ProviderResponseLost, InvalidResponse, ProviderResponseLost),
+    (304, InvalidResponse, ProviderResponseLost, InvalidResponse, ProviderResponseLost),
+    (400, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
     (401, CredentialRefused, CredentialRefused, CredentialRefused, CredentialRefused),
     (402, CreditsExhausted, CreditsExhausted, CreditsExhausted, CreditsExhausted),
-    (403, CredentialRefused, CredentialRefused, OddAnswer, AnswerLost),
-    (404, CallRefused, CallRefused, OddAnswer, AnswerLost),
-    (405, CallRefused, CallRefused, OddAnswer, AnswerLost),
-    (407, CallRefused, CallRefused, OddAnswer, AnswerLost),
-    (408, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
-    (409, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
-    (413, CallRefused, CallRefused, CallRefused, CallRefused),
-    (415, CallRefused, CallRefused, OddAnswer, AnswerLost),
-    (418, CallRefused, CallRefused, OddAnswer, AnswerLost),
-    (422, CallRefused, CallRefused, OddAnswer, AnswerLost),
-    (425, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
+    (403, CredentialRefused, CredentialRefused, InvalidResponse, ProviderResponseLost),
+    (404, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
+    (405, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
+    (407, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
+    (408, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
+    (409, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
+    (413, ProviderRejected, ProviderRejected, ProviderRejected, ProviderRejected),
+    (415, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
+    (418, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
+    (422, ProviderRejected, ProviderRejected, InvalidResponse, ProviderResponseLost),
+    (425, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
     (429, ProviderBusy, ProviderBusy, ProviderBusy, ProviderBusy),
-    (500, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
-    (502, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
-    (503, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
-    (504, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
-    (599, ProviderUnavailable, AnswerLost, ProviderUnavailable, AnswerLost),
+    (500, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
+    (502, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
+    (503, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
+    (504, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
+    (599, ProviderUnavailable, ProviderResponseLost, ProviderUnavailable, ProviderResponseLost),
 ]
 
 
 def test_json_403_on_a_free_call_is_a_credential_error() -> None:
     assert type(error_for(403, b'{"error": "Forbidden"}')) is CredentialRefused
-    assert type(error_for(403, b'{"error": "Forbidden"}', paid=True)) is AnswerLost
+    assert type(error_for(403, b'{"error": "Forbidden"}', paid=True)) is ProviderResponseLost
 
 
 @pytest.mark.parametrize(("status", "free", "paid", "proxy_free", "proxy_paid"), STATUSES)
@@ -91,8 +91,8 @@ def test_a_success_is_no_error(status: int) -> None:
     "body", [b"", HTML, b"{", b"[]", b'{"message": "no Route matched"}', b'{"detail": 3}', b"\xff"]
 )
 def test_404_with_a_non_provider_body_is_inconclusive(body: bytes) -> None:
-    assert type(error_for(404, body)) is OddAnswer
-    assert type(error_for(404, body, paid=True)) is AnswerLost
+    assert type(error_for(404, body)) is InvalidResponse
+    assert type(error_for(404, body, paid=True)) is ProviderResponseLost
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,7 @@ def test_the_correlation_id_survives_a_long_detail() -> None:
 
 def test_evidence_is_200_characters_of_one_line() -> None:
     error = error_for(404, b"<p>\n" + b"y" * 1000)
-    assert isinstance(error, OddAnswer)
+    assert isinstance(error, InvalidResponse)
     assert error.evidence == "<p> " + "y" * 196
 
 
@@ -204,15 +204,15 @@ def test_json_is_read(content_type: str | None) -> None:
     ],
 )
 def test_non_object_body_is_an_unexpected_response(body: bytes) -> None:
-    with pytest.raises(OddAnswer) as free:
+    with pytest.raises(InvalidResponse) as free:
         read(body)
-    with pytest.raises(AnswerLost) as paid:
+    with pytest.raises(ProviderResponseLost) as paid:
         read(body, paid=True)
     assert free.value.evidence in str(paid.value).replace("\\\\", "\\")
 
 
 def test_wrong_content_type_is_an_unexpected_response() -> None:
-    with pytest.raises(OddAnswer, match="text/html"):
+    with pytest.raises(InvalidResponse, match="text/html"):
         read(b"{}", content_type="text/html; charset=utf-8")
 
 

@@ -12,8 +12,8 @@ from domain.errors import (
     PERMANENT_FAILURES,
     TRANSIENT_FAILURES,
     DocumentRefused,
-    OrderRefused,
     Permanent,
+    RequestRejected,
     Transient,
 )
 from llamaparse.adapter import to_provider_job
@@ -285,11 +285,11 @@ def test_a_full_request() -> None:
     ],
 )
 def test_options_cannot_override_priced_fields(name: str) -> None:
-    with pytest.raises(OrderRefused, match=name):
+    with pytest.raises(RequestRejected, match=name):
         ParseRequest(tier="fast", options={name: "x"})
 
 
 @pytest.mark.parametrize("limits", [{"max_pages": 0}, {"max_pages": -1}, {"target_pages": ""}, {"target_pages": " "}])
 def test_an_empty_page_limit_is_refused(limits: dict[str, Any]) -> None:
-    with pytest.raises(OrderRefused):
+    with pytest.raises(RequestRejected):
         ParseRequest(tier="fast", **limits)

@@ -18,8 +18,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.egress.transport import GRACE_S, RATE_WINDOW_S, DeadlineTransport, MinimumRate, Resolver
+from parsegate.egress.address_guard import AddressGuard
+from parsegate.egress.transport import GRACE_S, RATE_WINDOW_S, DeadlineTransport, MinimumRate, Resolver
 from tests.support.system.raw_server import Conversation, RawServer, Script, answering, reply
 
 DEADLINE_S = 0.3

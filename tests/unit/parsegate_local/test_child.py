@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from domain.errors import DocumentRefused, OrderRefused, Waiting
+from domain.errors import DocumentRefused, RequestRejected, Waiting
 from domain.job.documents import ParsedDocument
 from parsegate.demo.documents import SAMPLES, sample_path
 from parsegate_local.estimates.page_count import count_pages
@@ -114,7 +114,7 @@ def test_pages_asked_for_reach_the_child(pool: ParserPool) -> None:
     text = io.BytesIO(b"one\ftwo\fthree")
     assert pool.parse(text, "a.txt", target_pages="2").text == "two"
     assert pool.parse(text, "a.txt", max_pages=1).text == "one"
-    with pytest.raises(OrderRefused):
+    with pytest.raises(RequestRejected):
         pool.parse(text, "a.txt", target_pages="2-x")
 
 

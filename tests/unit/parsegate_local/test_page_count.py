@@ -21,7 +21,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from domain.errors import DocumentRefused, OrderRefused
+from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import PageCount
 from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.formats.documents import DocumentReader
@@ -283,7 +283,7 @@ def test_a_document_cut_or_overwritten_anywhere_has_a_count(
 def test_audio_and_video_are_rejected_as_unpriced(name: str, content: bytes) -> None:
     """They are billed by the minute, so a page range would reserve one page's price for hours of audio."""
     for count in (count_pages, estimate_unreadable):
-        with pytest.raises(OrderRefused) as refused:
+        with pytest.raises(RequestRejected) as refused:
             count(io.BytesIO(content), name)
         assert refused.value.reason == "not_priced"
 

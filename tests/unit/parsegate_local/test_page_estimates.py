@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from parsegate_local.estimates import package
 from parsegate_local.estimates.page_count import count_pages
 from tests.support.samples import office as samples
@@ -165,5 +165,5 @@ SMALL = {
 @settings(max_examples=200, deadline=None)
 def test_a_damaged_file_still_has_an_estimate(name, at, junk):
     at %= len(SMALL[name])
-    with suppress(OrderRefused):
+    with suppress(RequestRejected):
         assert counted(SMALL[name][:at] + junk + SMALL[name][at + len(junk) :], name).pages >= 1

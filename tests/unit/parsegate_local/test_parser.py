@@ -8,7 +8,7 @@ from typing import Any, Final
 import openpyxl
 import pytest
 
-from domain.errors import DocumentRefused, OrderRefused
+from domain.errors import DocumentRefused, RequestRejected
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.local_parsing import one_page, parse, pdf_of, refused, saved
 
@@ -87,7 +87,7 @@ def test_missing_or_invalid_target_pages_are_rejected(name: str) -> None:
     with pytest.raises(DocumentRefused, match="pages") as refusal:
         parse(PAGED[name](), name, target_pages="4")
     assert refusal.value.reason == "NO_DATA_FOUND_IN_FILE"
-    with pytest.raises(OrderRefused):
+    with pytest.raises(RequestRejected):
         parse(PAGED[name](), name, target_pages="3-1")
 
 

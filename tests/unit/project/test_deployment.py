@@ -21,7 +21,7 @@ from actors.steps.erase import MAX_UPLOAD_DURATION
 from actors.steps.parse_locally import PARSE_LEASE_S
 from actors.steps.send import CREATE_TIMEOUT_S, MAX_CLAIM_AGE, UPLOAD_LEASE_S
 from actors.steps.source import DEADLINE_S
-from domain.ratelimit.policy import ABANDONED_AFTER, Route
+from domain.ratelimit.policy import ABANDONED_AFTER, EndpointGroup
 from domain.settings import Settings, setting_names
 from llamaparse.session import Timeouts
 from parsegate.cli import cli
@@ -240,7 +240,11 @@ def test_rabbitmq_waits_for_the_longest_actor() -> None:
 def test_leases_outlast_the_calls_they_cover() -> None:
     """Otherwise an upload is duplicated, a permit is released early, or a file still uploading is missed."""
     call = Timeouts()
-    longest = {Route.UPLOAD: call.upload_deadline_s, Route.CREATE: call.deadline_s, Route.READ: call.result_deadline_s}
+    longest = {
+        EndpointGroup.UPLOAD: call.upload_deadline_s,
+        EndpointGroup.CREATE: call.deadline_s,
+        EndpointGroup.READ: call.result_deadline_s,
+    }
     assert all(ABANDONED_AFTER[route].total_seconds() > seconds for route, seconds in longest.items())
     assert call.upload_deadline_s < min(UPLOAD_LEASE_S, MAX_UPLOAD_DURATION.total_seconds())
     assert call.deadline_s <= CREATE_TIMEOUT_S

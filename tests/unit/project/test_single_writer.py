@@ -21,7 +21,7 @@ SHARED_COLUMNS = {
         *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes"),  # erasure
     },
     "Attempt": {
-        *("due_at", "tries", "asked_in_vain", "download_failures", "unreachable_since"),  # scheduling
+        *("due_at", "tries", "fetch_failures", "download_failures", "unreachable_since"),  # scheduling
         *("started_at", "deadline_at", "cancel_requested_at", "borrowed"),  # observations of the provider's job
     },
     "History": {"why"},  # erasure

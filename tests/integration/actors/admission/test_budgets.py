@@ -28,7 +28,7 @@ from actors.transitions import apply
 from domain.job.events import Priced
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period
 from domain.settings import Mode, OnExhausted, read_settings
 from llamaparse.simulator import RunningSimulator
 from models.db.database import transaction
@@ -201,7 +201,7 @@ def test_a_zero_budget_sends_nothing(make: WorldFactory) -> None:
 
 def test_budgets_stack_and_one_tenant_does_not_hold_up_another(make: WorldFactory) -> None:
     world = make(100)
-    acme = BudgetKey(Scope.TENANT, Period.DAY, "acme")
+    acme = BudgetKey(BudgetScope.TENANT, Period.DAY, "acme")
     budgets.set_budget(acme, Millicredits(3000), who="t", now=world.now(), zone=ZONE)
     first, second = submit(world, "a", tenant="acme"), submit(world, "b", tenant="acme")
     other = submit(world, "c", tenant="globex")
@@ -248,7 +248,9 @@ def test_job_above_a_lowered_limit_does_not_hide_exhaustion(make: WorldFactory) 
 
 def test_queue_query_handles_hundreds_of_nearly_exhausted_budgets(make: WorldFactory) -> None:
     world = make(1000)
-    blocked = queue.Blocked({BudgetKey(Scope.TENANT, Period.DAY, f"t{n}"): Millicredits(1000) for n in range(600)})
+    blocked = queue.Blocked(
+        {BudgetKey(BudgetScope.TENANT, Period.DAY, f"t{n}"): Millicredits(1000) for n in range(600)}
+    )
     (job,) = enqueued(world, 1, tenant="t599")
     assert not queue.queue_heads(blocked)
     (other,) = enqueued(world, 1, tenant="globex")
@@ -273,7 +275,7 @@ def test_deferred_jobs_add_no_work_to_other_admissions(make: WorldFactory, monke
     world = make(1000)
     tenants = [f"t{number}" for number in range(4)]
     for tenant in tenants:
-        key = BudgetKey(Scope.TENANT, Period.DAY, tenant)
+        key = BudgetKey(BudgetScope.TENANT, Period.DAY, tenant)
         budgets.set_budget(key, Millicredits(CREDITS), who="t", now=world.now(), zone=ZONE)
         world.run_until(submit(world, f"{tenant} spent", tenant=tenant))
     waiting = [submit(world, f"{tenant} {name}", tenant=tenant) for tenant in tenants for name in "ab"]
@@ -281,7 +283,7 @@ def test_deferred_jobs_add_no_work_to_other_admissions(make: WorldFactory, monke
     before, tried = {job.job_id: records.get_job(job.job_id).updated_at for job in waiting}, list[str]()
 
     def remember(attempt: UUID, amount: Millicredits, keys: Any, **kwargs: Any) -> Any:
-        tried.extend(key.subject for key in keys if (key.scope, key.period) == (Scope.TENANT, Period.DAY))
+        tried.extend(key.subject for key in keys if (key.scope, key.period) == (BudgetScope.TENANT, Period.DAY))
         return reserve(attempt, amount, keys, **kwargs)
 
     def count_full_passes(context, newcomer=None):
@@ -300,7 +302,7 @@ def test_deferred_jobs_add_no_work_to_other_admissions(make: WorldFactory, monke
     assert not rounds, "nothing that they wait for became free"
     assert {job.job_id: records.get_job(job.job_id).updated_at for job in waiting} == before
     for number, tenant in enumerate(tenants):
-        key = BudgetKey(Scope.TENANT, Period.DAY, tenant)
+        key = BudgetKey(BudgetScope.TENANT, Period.DAY, tenant)
         budgets.set_budget(key, Millicredits(2 * CREDITS), who="t", now=world.now(), zone=ZONE)
         admit_waiting(world.services)
         states = [records.get_job(job.job_id).state for job in waiting[2 * number : 2 * number + 2]]
@@ -326,7 +328,7 @@ def test_next_job_is_found_behind_a_backlog(make: WorldFactory, monkeypatch: pyt
     world = make(1000)
     monkeypatch.setattr(queue, "MAX_HEADS", most)
     monkeypatch.setattr(queue, "BATCH_SIZE", 3)
-    acme = BudgetKey(Scope.TENANT, Period.DAY, "acme")
+    acme = BudgetKey(BudgetScope.TENANT, Period.DAY, "acme")
     budgets.set_budget(acme, Millicredits(CREDITS), who="t", now=world.now(), zone=ZONE)
     backlog = enqueued(world, 8, tenant="acme")
     (other,) = enqueued(world, 1, tenant="globex")
@@ -585,7 +587,7 @@ def test_a_zero_that_is_explained_later_is_corrected(make: WorldFactory) -> None
     world = make(100)
     world.faults(usage_zero=1)
     job = world.run_until(submit(world, "a"))
-    month = BudgetKey(Scope.GLOBAL, Period.MONTH)
+    month = BudgetKey(BudgetScope.GLOBAL, Period.MONTH)
     budgets.set_budget(month, Millicredits(90_000), who="test", now=world.now(), zone=ZONE)
     for key in (GLOBAL_DAY, month):
         assert budgets.get_balance(key, world.now(), ZONE).spent == CREDITS
@@ -649,7 +651,7 @@ def test_dollar_limit_is_converted_at_the_current_credit_price(make: WorldFactor
     """The credit price doubles tomorrow. The new limit applies from that day's first document."""
     day = NOON.date() + timedelta(days=1)
     world = make(6, PARSEGATE_USD_PER_CREDIT=f"0.00125; {day}: 0.0025")
-    month = BudgetKey(Scope.GLOBAL, Period.MONTH)
+    month = BudgetKey(BudgetScope.GLOBAL, Period.MONTH)
     usd = Decimal("0.25")
     budgets.set_budget(month, Millicredits(200_000), who="test", now=world.now(), zone=ZONE, usd=usd)
     world.run_until(submit(world, "a"))
@@ -695,7 +697,7 @@ def test_process_without_a_budget_setting_leaves_the_budget_unchanged(make: Worl
 def test_price_drop_wakes_deferred_jobs(make: WorldFactory) -> None:
     day = NOON.date() + timedelta(days=1)
     world = make(3, PARSEGATE_USD_PER_CREDIT=f"0.00125; {day}: 0.000625")
-    month, now = BudgetKey(Scope.GLOBAL, Period.MONTH), world.now()
+    month, now = BudgetKey(BudgetScope.GLOBAL, Period.MONTH), world.now()
     budgets.set_budget(month, Millicredits(CREDITS), who="t", now=now, zone=ZONE, usd=Decimal("0.00375"))
     world.ahead += timedelta(hours=11, minutes=59)
     world.run_until(submit(world, "a"))
@@ -787,7 +789,7 @@ def test_all_new_jobs_above_a_lowered_limit_are_rejected_at_once(make: WorldFact
 def test_cheaper_credits_do_not_enlarge_an_open_window(make: WorldFactory) -> None:
     """The dollar limit is already spent, so a lower credit price frees nothing."""
     world = make(100)
-    month, usd = BudgetKey(Scope.GLOBAL, Period.MONTH), Decimal("0.00375")
+    month, usd = BudgetKey(BudgetScope.GLOBAL, Period.MONTH), Decimal("0.00375")
     budgets.set_budget(month, Millicredits(CREDITS), who="test", now=world.now(), zone=ZONE, usd=usd)
     world.run_until(submit(world, "a"))
     price = Decimal("0.000625")

@@ -8,7 +8,7 @@ from actors.scheduler.loop import reprice_budgets
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from domain.settings import read_settings
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.startup import configure_budget
 from models.jobs.records import get_job
 from models.money.budgets import get_balance
@@ -30,7 +30,7 @@ def state(request, tmp_path):
 
 def change_budget(folder, settings, **body):
     with running_gateway(folder / "store", settings=settings, clock=lambda: NOON) as gateway:
-        gateway.client(Scope.ADMIN).put("/v1/budget", json=body).raise_for_status()
+        gateway.client(TokenScope.ADMIN).put("/v1/budget", json=body).raise_for_status()
 
 
 def submit(world, pages):
@@ -80,5 +80,7 @@ def test_dollars_that_buy_no_whole_number_of_millicredits_are_shown_as_given(tmp
     settings = settings_of(**DEFAULT_PLAN)
     configure_budget(settings, NOON)
     with running_gateway(tmp_path / "store", settings=settings, clock=lambda: NOON) as gateway:
-        [daily] = gateway.client(Scope.ADMIN).put("/v1/budget", json={"extra_usd": 5, "until": "2h"}).json()["budgets"]
+        [daily] = (
+            gateway.client(TokenScope.ADMIN).put("/v1/budget", json={"extra_usd": 5, "until": "2h"}).json()["budgets"]
+        )
     assert (daily["limit_usd"], daily["extra_usd"], daily["free_usd"]) == (10, 5, 15)

@@ -8,7 +8,7 @@ from llama_cloud import LlamaCloud
 
 from domain.job.states import JobState, Provenance
 from domain.money.budgets import GLOBAL_DAY
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway
 from tests.support.money import limit
@@ -52,7 +52,7 @@ def test_the_sdk_gets_402_only_if_the_job_would_not_fit_anyway(database, simulat
     with (
         world_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as world,
         running_gateway(tmp_path / "store", settings=world.services.settings) as gateway,
-        LlamaCloud(base_url=gateway.url, api_key=gateway.token(Scope.SUBMIT), max_retries=0) as sdk,
+        LlamaCloud(base_url=gateway.url, api_key=gateway.token(TokenScope.SUBMIT), max_retries=0) as sdk,
     ):
         start_with_raised_limit(world)
         pdf = make_pdf(tmp_path / "ten.pdf", ["a"] * 10)

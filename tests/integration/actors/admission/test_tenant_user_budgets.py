@@ -7,7 +7,7 @@ import pytest
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.v1.money.budget import can_see_budget
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.money import ledger_check
 from models.money.budgets import get_balance, is_known_subject
 from models.money.forecasts import forecast_budgets
@@ -66,5 +66,5 @@ def test_a_new_budget_counts_and_shows_only_its_own_tenant(world):
 
     assert (found.spent, forecasts[IN_ACME].high, is_known_subject(IN_ACME)) == (0, 0, False)
     assert forecasts[GLOBAL_DAY].high > 0
-    assert can_see_budget(Bearer(UUID(int=1), "own", Scope.READ, "acme", USER), found)
-    assert not can_see_budget(Bearer(UUID(int=2), "other", Scope.READ, "globex", USER), found)
+    assert can_see_budget(Bearer(UUID(int=1), "own", TokenScope.READ, "acme", USER), found)
+    assert not can_see_budget(Bearer(UUID(int=2), "other", TokenScope.READ, "globex", USER), found)

@@ -14,13 +14,13 @@ import httpx
 import pytest
 
 from actors.admission.admit import admit_waiting
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope, applicable_budgets, parse_budget_key
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, applicable_budgets, parse_budget_key
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator
-from models.admin.tokens import Scope as Allowed
+from models.admin.tokens import BudgetScope as Allowed
 from models.admin.tokens import create_token
 from models.jobs import queue, records
 from models.jobs.redo import create_redo
@@ -34,7 +34,7 @@ from tests.support.world import World, world_of
 
 ZONE = ZoneInfo("UTC")
 URL = "https://example.org/a.pdf"
-UPLOADS = BudgetKey(Scope.TOKEN, Period.DAY, "uploads")
+UPLOADS = BudgetKey(BudgetScope.TOKEN, Period.DAY, "uploads")
 LLAMACLOUD = {"tier": "fast", "version": "latest"}
 Ask = Callable[..., httpx.Response]
 
@@ -243,16 +243,16 @@ def test_budgets_are_locked_in_name_order() -> None:
     keys = [str(key) for key in applicable_budgets("acme", UUID(int=1), "uploads")]
     assert (keys, len(keys)) == (sorted(keys), 10)
     assert applicable_budgets("acme", UUID(int=1), None) == [
-        key for key in applicable_budgets("acme", UUID(int=1), "x") if key.scope is not Scope.TOKEN
+        key for key in applicable_budgets("acme", UUID(int=1), "x") if key.scope is not BudgetScope.TOKEN
     ]
 
 
 @pytest.mark.parametrize("name", ["uploads", "admin, 2026-11-24 10:00:00", "a/b", "a/day", "x:y"])
 def test_a_tokens_name_is_read_back_from_its_budget(name: str) -> None:
-    key = BudgetKey(Scope.TOKEN, Period.MONTH, name)
+    key = BudgetKey(BudgetScope.TOKEN, Period.MONTH, name)
     assert parse_budget_key(str(key)) == key
 
 
 def test_token_budget_without_a_name_is_rejected() -> None:
-    with pytest.raises(OrderRefused, match="token:NAME"):
+    with pytest.raises(RequestRejected, match="token:NAME"):
         parse_budget_key("token:")

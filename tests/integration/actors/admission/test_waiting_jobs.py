@@ -14,7 +14,7 @@ import pytest
 from actors.scheduler.loop import sweep
 from domain.job.states import JobState, Provenance
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, Scope
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period
 from llamaparse.simulator import RunningSimulator
 from models.jobs import queue, records
 from models.money import budgets, ledger_check
@@ -60,7 +60,7 @@ def limit(world: World, key: BudgetKey, amount: int) -> None:
 @pytest.mark.parametrize("is_first", [True, False], ids=["first in line", "behind one who waits on"])
 def test_deferred_job_reuses_a_result_paid_for_by_another_job(world: World, is_first: bool) -> None:
     poor, rich = uuid4(), uuid4()
-    key = BudgetKey(Scope.USER, Period.DAY, str(poor))
+    key = BudgetKey(BudgetScope.USER, Period.DAY, str(poor))
     limit(world, key, CREDITS)
     world.run_until(submit(world, "first", user_id=poor))
     others = [] if is_first else [submit(world, "another", user_id=poor)]
@@ -74,7 +74,7 @@ def test_deferred_job_reuses_a_result_paid_for_by_another_job(world: World, is_f
 
 
 def test_deferred_jobs_report_their_cost_at_the_current_price(world: World) -> None:
-    month = BudgetKey(Scope.GLOBAL, Period.MONTH)
+    month = BudgetKey(BudgetScope.GLOBAL, Period.MONTH)
     limit(world, month, 2 * CREDITS)
     world.run_until(submit(world, "first"))
     world.run_until(submit(world, "second"))

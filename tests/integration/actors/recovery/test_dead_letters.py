@@ -18,7 +18,7 @@ from peewee import DataError
 
 from actors.recovery import dead_letters
 from actors.recovery.dead_letters import DeadLetterMonitor
-from domain.errors import OrderConflict, StoreUnavailable
+from domain.errors import RequestConflict, StoreUnavailable
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.amounts import Millicredits
@@ -28,7 +28,7 @@ from gateway.dependencies import host_now
 from gateway.v1.admin.dead_letters import LetterSummary, estimate_replay
 from llamaparse.simulator import RunningSimulator
 from models.admin.dead_letters import LOCK_QUEUE, open_dead_letters
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs import records
 from models.jobs.redo import create_retry
 from models.tables import Delivery, Job
@@ -61,7 +61,7 @@ def submission_message(document_id: object = None, **fields: object) -> bytes:
 
 
 def listed(gateway: Gateway) -> list[Any]:
-    return list(gateway.client(Scope.ADMIN).get("/v1/dead-letters").raise_for_status().json()["items"])
+    return list(gateway.client(TokenScope.ADMIN).get("/v1/dead-letters").raise_for_status().json()["items"])
 
 
 def test_both_kinds_are_listed_with_their_reason_and_stay(graves: DeadLetterQueues, gateway: Gateway) -> None:
@@ -108,8 +108,8 @@ def test_replay_resends_the_original_message_and_is_audited(graves: DeadLetterQu
     body = submission_message()
     graves.exceed_delivery_limit("submit", body)
     (letter,) = listed(gateway)
-    assert gateway.client(Scope.READ).post(f"/v1/dead-letters/{letter['id']}/replay").status_code == 403
-    replayed = gateway.client(Scope.ADMIN).post(f"/v1/dead-letters/{letter['id']}/replay")
+    assert gateway.client(TokenScope.READ).post(f"/v1/dead-letters/{letter['id']}/replay").status_code == 403
+    replayed = gateway.client(TokenScope.ADMIN).post(f"/v1/dead-letters/{letter['id']}/replay")
     assert (replayed.status_code, replayed.json()) == (202, letter)
     assert listed(gateway) == []
     assert graves.bodies("submit") == [body]
@@ -119,7 +119,7 @@ def test_replay_resends_the_original_message_and_is_audited(graves: DeadLetterQu
 
 
 def test_cli_shows_replays_and_drops_dead_letters(graves: DeadLetterQueues, gateway: Gateway) -> None:
-    token = gateway.client(Scope.ADMIN).headers["Authorization"].removeprefix("Bearer ")
+    token = gateway.client(TokenScope.ADMIN).headers["Authorization"].removeprefix("Bearer ")
     runner = CliRunner(env={"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": token, "COLUMNS": "200"})
     document_id = str(uuid4())
     body = submission_message(document_id)
@@ -148,7 +148,7 @@ def test_dashboard_replays_and_drops_dead_letters(graves: DeadLetterQueues, gate
     graves.exceed_delivery_limit("submit", body)
     graves.add_dead_letter("parse", b"<b>not json</b>", "<b>refused</b>")
     with httpx.Client(base_url=gateway.url, headers={"Origin": gateway.url}, timeout=30) as visitor:
-        visitor.post("/dashboard/login", data={"token": gateway.token(Scope.ADMIN)})
+        visitor.post("/dashboard/login", data={"token": gateway.token(TokenScope.ADMIN)})
         page = visitor.get("/dashboard/dead-letters").text
         assert "&lt;b&gt;refused&lt;/b&gt;" in page
         assert 'class="cost"' in page
@@ -170,7 +170,7 @@ def test_identical_dead_letters_are_dropped_one_at_a_time(graves: DeadLetterQueu
     ids = [one["id"] for one in listed(gateway)]
     twice = next(letter_id for letter_id in ids if ids.count(letter_id) == 2)
     for left in (2, 1):
-        assert gateway.client(Scope.ADMIN).delete(f"/v1/dead-letters/{twice}").status_code == 200
+        assert gateway.client(TokenScope.ADMIN).delete(f"/v1/dead-letters/{twice}").status_code == 200
         assert graves.count("submit.XQ") == left
     assert gateway.http.delete(f"/v1/dead-letters/{twice}").status_code == 404
     assert graves.bodies("submit.XQ") == [b"other"]
@@ -181,7 +181,7 @@ def test_nothing_is_lost_if_the_queue_of_a_replay_is_gone(graves: DeadLetterQueu
     graves.add_dead_letter("submit", b"kept", "r")
     (letter,) = listed(gateway)
     graves.channel.queue_delete("submit")
-    answer = gateway.client(Scope.ADMIN).post(f"/v1/dead-letters/{letter['id']}/replay")
+    answer = gateway.client(TokenScope.ADMIN).post(f"/v1/dead-letters/{letter['id']}/replay")
     assert answer.status_code == 503
     assert [one["id"] for one in listed(gateway)] == [letter["id"]]
 
@@ -236,7 +236,7 @@ def test_replaying_an_already_accepted_submission_costs_nothing(tmp_path: Path) 
 
 def test_dead_letter_list_is_empty_without_rabbitmq(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        http = gateway.client(Scope.ADMIN)
+        http = gateway.client(TokenScope.ADMIN)
         assert http.get("/v1/dead-letters").json() == {"counts": {}, "items": []}
         answer = http.get("/v1/dead-letters/submit-00")
         assert answer.status_code == 404
@@ -246,7 +246,7 @@ def test_dead_letter_list_is_empty_without_rabbitmq(tmp_path: Path) -> None:
 def test_unreachable_rabbitmq_returns_503(tmp_path: Path) -> None:
     settings = settings_of(PARSEGATE_AMQP_URL="amqp://user:hush@127.0.0.1:9/v")
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
-        answer = gateway.client(Scope.ADMIN).get("/v1/dead-letters")
+        answer = gateway.client(TokenScope.ADMIN).get("/v1/dead-letters")
     assert answer.status_code == 503
     assert "hush" not in answer.text
 
@@ -305,7 +305,7 @@ def test_malformed_submission_fails_and_leaves_its_id_free_for_a_fixed_one(
         assert [estimate_replay(LetterSummary.from_letter(held.letter)).job_id for held in letters.take("submit")] == [
             failed.job_id
         ]
-    with raises_reason(OrderConflict, "nothing_to_retry"):
+    with raises_reason(RequestConflict, "nothing_to_retry"):
         create_retry(failed, who="test", token=None, now=world.now(), due_at=world.now())
     world.handle(Message("submit_document", {"document_id": str(document_id), "source": source}, "m", 1))
     assert world.run_until(Job.get(Job.document == document_id)).state == JobState.COMPLETED

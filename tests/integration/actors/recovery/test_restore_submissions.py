@@ -16,7 +16,7 @@ from actors.recovery.dead_letters import fail_dead_submission
 from actors.scheduler.loop import sweep
 from actors.steps.erase import erase_document
 from actors.steps.submit import fetch_source
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from domain.job.states import JobState, Provenance
 from domain.job.submission import Submission
 from domain.money.budgets import GLOBAL_DAY
@@ -300,7 +300,7 @@ def test_conflicting_dead_letter_does_not_take_the_id_of_a_lost_submission(copie
     with copies.of_now() as copy:
         source = submit(world, document_id).document.source
         other = Message("submit_document", {"document_id": str(document_id), "source": source, "tier": "fast"}, "m", 1)
-        with pytest.raises(OrderConflict) as refused:
+        with pytest.raises(RequestConflict) as refused:
             world.handle(other)
         restore_backup(world, copy)
         reason = {REASON_HEADER: f"{refused.value.reason}: {refused.value}"}

@@ -14,7 +14,7 @@ from actors.results.ingest_003 import ingest_003
 from actors.scheduler.loop import sweep
 from domain.job.events import Hinted
 from domain.job.states import AttemptState, JobState, Provenance
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import Event003Message, EventMessage, Message
 from gateway.publishing.publisher import EmbeddedPublisher
 from models.jobs import attempts, records
@@ -60,7 +60,7 @@ def check_ingested_soon(world: World, job: Job) -> None:
 def test_hint_is_kept_when_the_limiter_postpones_the_webhook(world: World, hands: ProxyHooks) -> None:
     job, event = made_and_never_listed(world, hands)
     with working(world) as worker:
-        searching = worker.services.limiter.acquire(Route.READ, job.job_id, job.job_id)
+        searching = worker.services.limiter.acquire(EndpointGroup.READ, job.job_id, job.job_id)
         assert isinstance(searching, Granted)
         worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
         worker.services.limiter.finish(searching.permit_id)
@@ -149,7 +149,7 @@ def test_stale_poll_response_does_not_undo_a_postponed_webhook(world: World, han
 
         def ends_meanwhile(each: Exchange) -> None:
             each.said = {"job": {**each.said["job"], "status": "RUNNING"}}
-            assert isinstance(worker.services.limiter.acquire(Route.READ, job.job_id, job.job_id), Scheduled)
+            assert isinstance(worker.services.limiter.acquire(EndpointGroup.READ, job.job_id, job.job_id), Scheduled)
 
         hands.tell = ends_meanwhile
         worker.handle("ingest_result", job.job_id)

@@ -14,7 +14,7 @@ import pytest
 
 from actors.scheduler.loop import sweep
 from actors.steps.retry_limit import MAX_ATTEMPTS, MAX_CALLS, RECENT
-from domain.errors import AnswerLost, OddAnswer, OrderRefused
+from domain.errors import InvalidResponse, ProviderResponseLost, RequestRejected
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.wire.messages import EventMessage
 from llamaparse.client import LlamaParseClient
@@ -58,7 +58,7 @@ def test_create_response_for_another_job_goes_in_doubt_and_is_paid_once(
 
 def test_a_refused_create_fails_the_document_and_costs_nothing(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(client: LlamaParseClient, request: Any, **kwargs: Any) -> Any:
-        raise OrderRefused("the provider answered 422: no such version", reason="http_422")
+        raise RequestRejected("the provider answered 422: no such version", reason="http_422")
 
     monkeypatch.setattr(LlamaParseClient, "create_job", refuse)
     job = world.run_until(world.submit_sample())
@@ -85,7 +85,7 @@ def reject_uploads_of(monkeypatch: pytest.MonkeyPatch, rejected_name: str) -> No
 
     def refuse(client: LlamaParseClient, content: Any, filename: str, **kwargs: Any) -> Any:
         if filename == rejected_name:
-            raise OddAnswer("the provider answered 403 with something that is not its own")
+            raise InvalidResponse("the provider answered 403 with something that is not its own")
         return upload(client, content, filename, **kwargs)
 
     monkeypatch.setattr(LlamaParseClient, "upload_file", refuse)
@@ -136,7 +136,7 @@ def test_repeated_create_failures_fail_the_job_only_while_others_succeed(
     assert world.run_until(submit_text(world, 1)).state == JobState.COMPLETED
 
     def fail(client: LlamaParseClient, request: Any, **kwargs: Any) -> Any:
-        raise AnswerLost("the provider answered 500")
+        raise ProviderResponseLost("the provider answered 500")
 
     monkeypatch.setattr(LlamaParseClient, "create_job", fail)
     if not others_are_taken:
@@ -169,7 +169,7 @@ def test_withdrawn_attempt_does_not_count_against_its_document(
 
 def test_cost_of_an_unreadable_result_is_settled(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def unreadable(client: LlamaParseClient, job_id: str, expand: Any) -> Any:
-        raise OddAnswer("the provider's answer is larger than 256 MiB")
+        raise InvalidResponse("the provider's answer is larger than 256 MiB")
 
     monkeypatch.setattr(LlamaParseClient, "get_result", unreadable)
     job = world.run_until(world.submit_sample(), JobState.PARSING)

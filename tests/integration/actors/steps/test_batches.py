@@ -15,7 +15,7 @@ import pytest
 
 from actors.scheduler.loop import sweep
 from actors.steps.batches import finish_batches
-from domain.errors import OrderConflict
+from domain.errors import RequestConflict
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
 from domain.money.budgets import GLOBAL_DAY
@@ -111,7 +111,7 @@ def test_one_event_is_published_when_the_whole_batch_finishes(world: World) -> N
 def test_batch_submission_is_all_or_nothing(world: World) -> None:
     request = make_batch(world, 2)
     records.accept_submission(request.submissions[1], who="me", now=world.now(), due_at=world.now())
-    with pytest.raises(OrderConflict, match=str(request.submissions[1].document_id)):
+    with pytest.raises(RequestConflict, match=str(request.submissions[1].document_id)):
         submit_batch(world, request)
     assert (Batch.select().count(), Document.select().count(), Job.select().count()) == (0, 1, 1)
 
@@ -122,10 +122,10 @@ def test_repeated_batch_submission_is_idempotent(world: World) -> None:
     assert submit_batch(world, request).batch_id == request.batch_id
     assert Job.select().count() == 2
     other = BatchSubmission(request.batch_id, "t", [make_submission(world, 9)], "another", uuid4())
-    with pytest.raises(OrderConflict, match=str(request.batch_id)):
+    with pytest.raises(RequestConflict, match=str(request.batch_id)):
         submit_batch(world, other)
     foreign = BatchSubmission(request.batch_id, "u", request.submissions, "same", uuid4())
-    with pytest.raises(OrderConflict, match=str(request.batch_id)):
+    with pytest.raises(RequestConflict, match=str(request.batch_id)):
         submit_batch(world, foreign)
 
 

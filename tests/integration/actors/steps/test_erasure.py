@@ -18,7 +18,7 @@ from actors.scheduler.loop import sweep
 from actors.scheduler.retention import apply_retention
 from actors.steps.erase import MAX_UPLOAD_DURATION
 from actors.steps.submit import fetch_source
-from domain.errors import OrderConflict, OrderRefused
+from domain.errors import RequestConflict, RequestRejected
 from domain.job.events import Uploaded
 from domain.job.states import JobState
 from domain.wire.messages import Message
@@ -32,7 +32,7 @@ from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivere
 from models.storage import erasures, files
 from models.storage.erasures import Removal, ResourceKind
 from models.storage.store import staged_path
-from models.tables import Attempt, Delivery, Document, ErasedThing, Erasure, Job, UploadFile
+from models.tables import Attempt, Delivery, Document, ErasedItem, Erasure, Job, UploadFile
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.races import overtaken, run_and_disconnect, wait_until_blocked
@@ -182,7 +182,7 @@ def test_deletion_is_idempotent_and_prevents_resubmission(world: World) -> None:
     world.ahead += timedelta(seconds=9)
     request_deletion(world, job)
     assert erasure_of(job).asked_at == first
-    with pytest.raises(OrderConflict, match="deleted"):
+    with pytest.raises(RequestConflict, match="deleted"):
         world.submit_sample(document_id=str(job.document_id))
     assert redo.create_redo(job, who="me", now=world.now(), due_at=world.now()) is None
 
@@ -361,7 +361,7 @@ def test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended(world: 
     """On PostgreSQL the deletion waits for the job's row lock. On SQLite the transactions are serialized."""
     job = world.submit_sample()
     overtaken(
-        lambda: request_deletion(world, job), lambda: arrange.fail(job, OrderRefused("no"), who="t", now=world.now())
+        lambda: request_deletion(world, job), lambda: arrange.fail(job, RequestRejected("no"), who="t", now=world.now())
     )
     assert records.get_job(job.job_id).state == JobState.FAILED
     assert erasures.get_erasure(job.document_id) is not None
@@ -406,4 +406,4 @@ def test_retention_counts_from_the_documents_latest_job(world: World) -> None:
     world.ahead += timedelta(days=3, seconds=5)
     apply_retention(world.services)
     assert erasures.get_erasure(job.document_id) is not None
-    assert ErasedThing.select().count() == 0, "nothing before its message"
+    assert ErasedItem.select().count() == 0, "nothing before its message"

@@ -15,7 +15,7 @@ from actors.steps.erase import GIVE_UP_AFTER, erase_document
 from domain.wire.messages import Message
 from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
-from models.service_tables import Pace
+from models.service_tables import RateLimitState
 from models.storage import erasures
 from models.tables import Attempt, Job
 from tests.support.orphan_jobs import create_orphan, look
@@ -155,5 +155,5 @@ def test_finished_or_unknown_deletion_takes_no_permit(world: World) -> None:
         for document_id in (job.document_id, other.document_id, uuid4()):
             world.queue.append(Message.for_actor("erase_document", world.now(), document_id=document_id))
         worker.drain()
-    assert Pace.select().where(Pace.seen_at.is_null(False)).count() == 0, "nobody took a slot"
+    assert RateLimitState.select().where(RateLimitState.seen_at.is_null(False)).count() == 0, "nobody took a slot"
     assert (world.stats()["requests"], len(erasures.list_removals(other.document_id))) == (before, 0)

@@ -20,11 +20,11 @@ from actors.steps.submit import submit_document
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.settings import Mode
-from llamaparse.egress.transport import guarded_client
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import records
 from models.tables import Delivery
+from parsegate.egress.transport import guarded_client
 from parsegate_local.pool import ParserPool
 from tests.support.database import state_of
 from tests.support.samples.expensive_pdfs import nested_forms

@@ -98,10 +98,10 @@ def test_copy_expires_with_its_original(world: World) -> None:
 def test_duplicates_wait_for_the_leader(world: World) -> None:
     duplicates = [submit(world) for _ in range(4)]
     world.drain()
-    waiting = [job for job in map(reloaded, duplicates) if job.twin_of is not None]
-    (leader,) = [job for job in map(reloaded, duplicates) if job.twin_of is None]
+    waiting = [job for job in map(reloaded, duplicates) if job.leader_job_id is not None]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.leader_job_id is None]
     assert len(waiting) == 3
-    assert {(job.twin_of, job.turn) for job in waiting} == {(leader.job_id, None)}
+    assert {(job.leader_job_id, job.turn) for job in waiting} == {(leader.job_id, None)}
     assert all(str(leader.job_id) in (job.message or "") for job in waiting)
     ended = [world.run_until(job) for job in duplicates]
     assert sorted(job.provenance or "" for job in ended) == ["cached"] * 3 + ["real"]
@@ -118,7 +118,7 @@ def test_if_the_first_fails_the_next_takes_over(world: World) -> None:
     world.faults(job_fails=1.0)
     duplicates = [submit(world) for _ in range(3)]
     world.drain()
-    (leader,) = [job for job in map(reloaded, duplicates) if job.twin_of is None]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.leader_job_id is None]
     assert world.run_until(leader).state == JobState.FAILED
     world.faults(job_fails=0.0)
     ended = {job.job_id: world.run_until(job) for job in duplicates}
@@ -129,12 +129,12 @@ def test_if_the_first_fails_the_next_takes_over(world: World) -> None:
 def test_duplicates_stop_waiting_for_a_deferred_leader(world: World) -> None:
     duplicates = [submit(world) for _ in range(3)]
     world.drain()
-    (leader,) = [job for job in map(reloaded, duplicates) if job.twin_of is None]
+    (leader,) = [job for job in map(reloaded, duplicates) if job.leader_job_id is None]
     now = world.now()
     assert arrange.step(
         leader.job_id, JobState(leader.state), JobState.DEFERRED, who="test", why="test", now=now, due_at=now
     )
-    assert {reloaded(job).twin_of for job in duplicates} == {None}
+    assert {reloaded(job).leader_job_id for job in duplicates} == {None}
     assert all((reloaded(job).due_at or now) <= world.now() for job in duplicates)
 
 
@@ -161,8 +161,8 @@ def test_duplicate_with_a_lost_leader_link_is_rechecked(world: World) -> None:
     world.drain()
     second = submit(world)
     world.drain()
-    assert reloaded(second).twin_of == first.job_id
-    Job.update(twin_of=None).where(Job.job_id == second.job_id).execute()
+    assert reloaded(second).leader_job_id == first.job_id
+    Job.update(leader_job_id=None).where(Job.job_id == second.job_id).execute()
     for job in (first, second):
         assert world.run_until(job).state == JobState.COMPLETED
     assert jobs_created(world) == 1
@@ -260,9 +260,9 @@ def test_duplicate_does_not_reveal_another_tenants_job_id(simulator: RunningSimu
     ):
         duplicates = [submit(world, tenant=tenant) for tenant in ("one", "two")]
         world.drain()
-        (waiting,) = [job for job in map(reloaded, duplicates) if job.twin_of is not None]
+        (waiting,) = [job for job in map(reloaded, duplicates) if job.leader_job_id is not None]
         assert waiting.message
-    assert str(waiting.twin_of) not in waiting.message
+    assert str(waiting.leader_job_id) not in waiting.message
 
 
 def test_work_key_depends_on_bytes_type_tier_options_and_tenant() -> None:

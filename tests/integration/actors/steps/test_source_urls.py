@@ -8,9 +8,9 @@ import httpx
 import pytest
 
 from actors.steps.source import AllowedPaths, read_source
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.submission import Submission
-from llamaparse.egress.transport import guarded_client
+from parsegate.egress.transport import guarded_client
 from tests.support.system.raw_server import RawServer, answering, reply
 
 
@@ -32,7 +32,7 @@ def test_five_redirects_are_followed():
 
 
 def test_a_sixth_redirect_fails_the_document_without_retries():
-    with RawServer(*[redirect("/again")] * 7) as server, pytest.raises(OrderRefused) as refused:
+    with RawServer(*[redirect("/again")] * 7) as server, pytest.raises(RequestRejected) as refused:
         fetch(server)
     assert (refused.value.reason, server.connections) == ("source_too_many_redirects", 6)
 
@@ -52,13 +52,13 @@ def test_every_hop_passes_the_address_guard(location, tmp_path):
     file.write_text("Private.")
     with RawServer(answering(reply(200, "Private."))) as private:
         target = location.format(port=private.port, file=file)
-        with RawServer(redirect("/next"), redirect(target)) as server, pytest.raises(OrderRefused):
+        with RawServer(redirect("/next"), redirect(target)) as server, pytest.raises(RequestRejected):
             fetch(server)
     assert (server.connections, private.connections) == (2, 0)
 
 
 def test_a_redirect_without_a_location_fails_with_its_status():
-    with RawServer(answering(reply(302, ""))) as server, pytest.raises(OrderRefused) as refused:
+    with RawServer(answering(reply(302, ""))) as server, pytest.raises(RequestRejected) as refused:
         fetch(server)
     assert refused.value.reason == "source_http_302"
 

@@ -8,7 +8,7 @@ from uuid import uuid4
 
 import pytest
 
-from models.admin.tokens import Scope, create_token
+from models.admin.tokens import TokenScope, create_token
 from tests.browser.day import NOON
 from tests.integration.gateway.dashboard.test_access import Visitor
 from tests.support.database import KINDS, state_of
@@ -21,7 +21,7 @@ class Site:
     def __init__(self, gateway, publisher, stack):
         self.gateway, self.publisher, self._stack = gateway, publisher, stack
 
-    def log_in(self, scope=Scope.ADMIN, name=None, **token_options):
+    def log_in(self, scope=TokenScope.ADMIN, name=None, **token_options):
         session = LoggedIn(self.gateway)
         self._stack.enter_context(session.http)
         session.log_in(create_token(name or f"{scope}-{uuid4()}", scope, now=NOON, **token_options))

@@ -26,7 +26,7 @@ from gateway.dependencies import Dependencies, host_now
 from gateway.http.auth import CACHE_S, Resource
 from gateway.http.middleware import is_dashboard
 from models.admin import audit_log
-from models.admin.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
 from models.storage.store import Store
@@ -130,7 +130,7 @@ def is_logged_in(visitor: Visitor) -> bool:
 
 
 def test_login_opens_a_session_without_exposing_the_token(gateway: Gateway, visitor: Visitor) -> None:
-    token = gateway.token(Scope.READ)
+    token = gateway.token(TokenScope.READ)
     answer = visitor.log_in(token, "/dashboard?explained=1")
     assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard?explained=1")
     assert token not in answer.headers["set-cookie"]
@@ -149,19 +149,19 @@ def test_request_without_a_session_is_redirected_to_login(gateway: Gateway, visi
     part = {"HX-Request": "true", "HX-Current-URL": f"{gateway.url}/dashboard"}
     answer = visitor.http.get("/dashboard/money", headers=part)
     assert (answer.status_code, answer.headers["hx-redirect"]) == (204, "/dashboard/login")
-    bearer = {"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"}
+    bearer = {"Authorization": f"Bearer {gateway.token(TokenScope.ADMIN)}"}
     assert visitor.http.get("/dashboard", headers=bearer).status_code == 303
 
 
 def test_a_session_opens_the_dashboard_and_nothing_else(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     cookie = {"Cookie": f"{COOKIE}={visitor.http.cookies[COOKIE]}"}
     assert httpx.get(f"{gateway.url}/dashboard", headers=cookie).status_code == 200
     assert httpx.get(f"{gateway.url}/v1/budget", headers=cookie).status_code == 401
 
 
 def test_session_ends_when_its_token_is_revoked(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
-    visitor.log_in(create_token("reader", Scope.READ, now=clocks.now))
+    visitor.log_in(create_token("reader", TokenScope.READ, now=clocks.now))
     assert is_logged_in(visitor)
     revoke_token("reader", clocks.now)
     clocks.pass_by(timedelta(seconds=CACHE_S))
@@ -170,7 +170,7 @@ def test_session_ends_when_its_token_is_revoked(gateway: Gateway, visitor: Visit
 
 
 def test_session_ends_when_its_token_expires(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
-    token = create_token("guest", Scope.READ, now=clocks.now, expires_at=clocks.now + timedelta(hours=1))
+    token = create_token("guest", TokenScope.READ, now=clocks.now, expires_at=clocks.now + timedelta(hours=1))
     visitor.log_in(token)
     clocks.pass_by(timedelta(minutes=59))
     assert is_logged_in(visitor)
@@ -179,7 +179,7 @@ def test_session_ends_when_its_token_expires(gateway: Gateway, visitor: Visitor,
 
 
 def test_a_session_ends_after_twelve_hours(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     clocks.pass_by(timedelta(hours=11, minutes=59))
     assert is_logged_in(visitor)
     clocks.pass_by(timedelta(minutes=1))
@@ -187,7 +187,7 @@ def test_a_session_ends_after_twelve_hours(gateway: Gateway, visitor: Visitor, c
 
 
 def test_logout_ends_the_session_in_this_browser(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     answer = visitor.post("/dashboard/logout", {"form_key": visitor.form_key()})
     assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/login")
     assert re.search("expires=Thu, 01 Jan 1970.*; path=/dashboard;", answer.headers["set-cookie"], re.IGNORECASE)
@@ -196,8 +196,8 @@ def test_logout_ends_the_session_in_this_browser(gateway: Gateway, visitor: Visi
 
 
 def test_rejected_login_does_not_reveal_the_reason(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
-    ended = create_token("ended", Scope.ADMIN, now=clocks.now, expires_at=clocks.now + timedelta(seconds=1))
-    revoked = create_token("revoked", Scope.ADMIN, now=clocks.now)
+    ended = create_token("ended", TokenScope.ADMIN, now=clocks.now, expires_at=clocks.now + timedelta(seconds=1))
+    revoked = create_token("revoked", TokenScope.ADMIN, now=clocks.now)
     revoke_token("revoked", clocks.now)
     clocks.pass_by(timedelta(seconds=2))
     with capture_logs() as logs:
@@ -210,7 +210,7 @@ def test_rejected_login_does_not_reveal_the_reason(gateway: Gateway, visitor: Vi
 
 
 def test_failed_logins_are_rate_limited(gateway: Gateway, visitor: Visitor, other: Visitor, clocks: Clocks) -> None:
-    token = gateway.token(Scope.READ)
+    token = gateway.token(TokenScope.READ)
     other.log_in(token)
     clocks.seconds = 6_000_000.0
     for _ in range(FailedLogins.MAX_FAILURES):
@@ -228,8 +228,8 @@ def test_every_form_requires_its_form_key_and_the_same_origin(
     gateway: Gateway, visitor: Visitor, other: Visitor, tmp_path: Path
 ) -> None:
     """A page that is added later is tried here too."""
-    visitor.log_in(gateway.token(Scope.ADMIN))
-    other.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
+    other.log_in(gateway.token(TokenScope.ADMIN))
     key, foreign = visitor.form_key(), other.form_key()
     tried = 0
     for template, resource in table(tmp_path).items():
@@ -264,7 +264,7 @@ def table(folder: Path) -> dict[str, Resource]:
 
 
 def test_errors_are_rendered_as_html(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     missing = visitor.http.get("/dashboard/drifts/99")
     assert (missing.status_code, "99" in detail_of(missing)) == (404, True)
     nowhere = visitor.http.get("/dashboard/nowhere")
@@ -283,7 +283,7 @@ def test_errors_are_rendered_as_html(gateway: Gateway, visitor: Visitor) -> None
 
 
 def test_database_outage_is_rendered_as_an_html_503(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     clocks.is_away = True
     for answer in (visitor.http.get("/dashboard"), visitor.log_in("pg_nobody")):
         assert (answer.status_code, answer.headers["retry-after"]) == (503, "5")
@@ -293,7 +293,7 @@ def test_database_outage_is_rendered_as_an_html_503(gateway: Gateway, visitor: V
 
 
 def test_successful_logins_are_not_rate_limited(gateway: Gateway, visitor: Visitor) -> None:
-    token = gateway.token(Scope.READ)
+    token = gateway.token(TokenScope.READ)
     assert {visitor.log_in(token).status_code for _ in range(FailedLogins.MAX_FAILURES + 2)} == {303}
 
 
@@ -332,7 +332,7 @@ def _address(host: str) -> tuple[str, int]:
 @pytest.mark.parametrize("origin", ["https://evil.example", "null", "http://["])
 def test_cross_origin_login_is_rejected_on_every_path_variant(gateway: Gateway, path: str, origin: str) -> None:
     """Falcon routes them all alike."""
-    token = gateway.token(Scope.READ)
+    token = gateway.token(TokenScope.READ)
     with httpx.Client(timeout=30) as http:
         answer = http.post(f"{gateway.url}{path}", data={"token": token}, headers={"Origin": origin})
     assert (answer.status_code, "set-cookie" in answer.headers) == (403, False)
@@ -347,7 +347,7 @@ def test_htmx_request_with_a_malformed_current_url_redirects_to_login(gateway: G
 
 def test_static_file_urls_contain_a_content_hash(gateway: Gateway, visitor: Visitor) -> None:
     page = visitor.http.get("/dashboard/login").text
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     page += visitor.http.get("/dashboard").text
     found = set(re.findall(r'(?:src|href)="(/dashboard/static/[^"]+)"', page))
     assert len(found) == 7
@@ -380,7 +380,7 @@ def drift_of(attempt: Attempt) -> int:
 def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     """The form has the same effect as the API on the ledger, the drift and the audit log."""
     drift_id = drift_of(assumed())
-    visitor.log_in(create_token("operator", Scope.ADMIN, now=clocks.now))
+    visitor.log_in(create_token("operator", TokenScope.ADMIN, now=clocks.now))
     page = visitor.http.get("/dashboard").text
     assert f'href="/dashboard/drifts/{drift_id}"' in page
     form = {"form_key": visitor.form_key(), "explanation": " free of charge ", "billed_credits": "0"}
@@ -416,7 +416,7 @@ def test_invalid_form_is_returned_with_its_values(
     gateway: Gateway, visitor: Visitor, fields: dict[str, str], named: str
 ) -> None:
     drift_id = drift_of(assumed())
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     answer = visitor.post(f"/dashboard/drifts/{drift_id}", {"form_key": visitor.form_key(), **fields})
     assert (answer.status_code, named in detail_of(answer)) == (422, True)
     if fields.get("billed_credits"):
@@ -426,7 +426,7 @@ def test_invalid_form_is_returned_with_its_values(
 
 def test_non_admins_see_their_own_drifts_without_the_form(gateway: Gateway, visitor: Visitor) -> None:
     mine, foreign = drift_of(assumed()), drift_of(assumed("other"))
-    visitor.log_in(gateway.token(Scope.SUBMIT))
+    visitor.log_in(gateway.token(TokenScope.SUBMIT))
     page = visitor.http.get("/dashboard").text
     assert f'id="drift-{mine}"' in page
     assert f'id="drift-{foreign}"' not in page
@@ -438,7 +438,7 @@ def test_non_admins_see_their_own_drifts_without_the_form(gateway: Gateway, visi
 
 def test_user_input_is_escaped(gateway: Gateway, visitor: Visitor, clocks: Clocks) -> None:
     drift_id = drift_of(assumed(HOSTILE))
-    visitor.log_in(create_token(HOSTILE.replace("/", ""), Scope.ADMIN, now=clocks.now))
+    visitor.log_in(create_token(HOSTILE.replace("/", ""), TokenScope.ADMIN, now=clocks.now))
     form = {"form_key": visitor.form_key(), "explanation": HOSTILE, "billed_credits": HOSTILE}
     back = visitor.post(f"/dashboard/drifts/{drift_id}", form)
     assert back.status_code == 422
@@ -457,7 +457,7 @@ def test_no_page_has_inline_scripts_or_styles(gateway: Gateway, visitor: Visitor
     """The policy would block it; a page that needs it would be broken."""
     assumed()
     pages = [visitor.http.get("/dashboard/login").text]
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     pages += [visitor.http.get(path).text for path in ("/dashboard", "/dashboard/drifts/1", "/dashboard/nowhere")]
     for page in pages:
         assert not re.search(r"<script(?![^>]*src=)|\sstyle=|\son\w+=|hx-on|javascript:", page)

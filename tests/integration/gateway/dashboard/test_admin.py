@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 from domain.money.budgets import parse_budget_key
 from gateway.dashboard.admin.deliveries import PAGE_SIZE
 from models.admin.audit_log import list_changes
-from models.admin.tokens import Scope, create_token, find_bearer
+from models.admin.tokens import TokenScope, create_token, find_bearer
 from models.money.budgets import get_balance, list_balances
 from models.tables import Delivery, Endpoint, Token
 from tests.browser.day import BERLIN, NOON, delivery
@@ -77,7 +77,7 @@ def test_increase_ends_at_a_time_in_the_budget_time_zone(site):
 
 
 def test_only_an_admin_manages_budgets_and_tokens(site):
-    user = site.log_in(Scope.SUBMIT, "worker")
+    user = site.log_in(TokenScope.SUBMIT, "worker")
     for path in ("budgets/new", "budgets/edit?budget=global", "tokens/new", token_page("worker")):
         assert (user.get(path).status_code, user.send(path, scope="admin").status_code) == (403, 403)
     assert user.get("tokens").status_code == 403
@@ -90,7 +90,7 @@ def test_new_token_is_shown_once_and_never_cached_or_logged(site):
         answer = admin.send("tokens/new", **fields)
     [secret] = re.findall(r"pg_[\w-]{43}", answer.text)
     bearer = find_bearer(secret, NOON)
-    assert (bearer.scope, bearer.tenant, bearer.given_user_id) == (Scope.SUBMIT, "acme", "auth0|a")
+    assert (bearer.scope, bearer.tenant, bearer.given_user_id) == (TokenScope.SUBMIT, "acme", "auth0|a")
     assert find_bearer(secret, NOON + timedelta(days=90)) is None
     assert answer.headers["cache-control"] == "no-store"
     assert [(one.what, one.who) for one in list_changes(2)] == [("token.created", "ops"), ("budget.limit", "ops")]
@@ -117,8 +117,8 @@ def test_token_cannot_grant_more_than_it_has(site):
 
 def test_token_cannot_be_widened_or_revived(site):
     admin = site.log_in(name="ops")
-    create_token("reader", Scope.READ, now=NOON)
-    create_token("old", Scope.READ, now=NOON - timedelta(days=2), expires_at=NOON)
+    create_token("reader", TokenScope.READ, now=NOON)
+    create_token("old", TokenScope.READ, now=NOON - timedelta(days=2), expires_at=NOON)
     assert admin.send(token_page("reader"), scope="submit", expires="").status_code == 422
     assert admin.send(token_page("old"), scope="read", expires="7d").status_code == 422
     assert admin.send(token_page("reader"), scope="read", expires="7d").status_code == 303
@@ -137,7 +137,10 @@ def test_deliveries_are_listed_and_resent_only_for_their_owner(site):
         str(delivery(a_job(NOON, tenant=tenant, user_id=user), "https://a.example/hook?key=hunter2", error="HTTP 500"))
         for tenant, user in (("acme", "ada"), ("acme", "bob"), ("other", "ada"))
     )
-    ada, reader = site.log_in(Scope.SUBMIT, "ada", tenant="acme", user_id="ada"), site.log_in(Scope.READ, tenant="acme")
+    ada, reader = (
+        site.log_in(TokenScope.SUBMIT, "ada", tenant="acme", user_id="ada"),
+        site.log_in(TokenScope.READ, tenant="acme"),
+    )
     page = reader.get("deliveries").text
     assert (set(listed(page)), "hunter2" in page) == ({own, colleague}, False)
     assert listed(ada.get("deliveries").text) == [own]
@@ -167,7 +170,7 @@ def test_disabled_receiver_is_enabled_by_its_tenant(site):
         ({"tenant": "acme", "user_id": "ada"}, 403),
         ({"tenant": "acme"}, 303),
     ):
-        session = site.log_in(Scope.SUBMIT, **options)
+        session = site.log_in(TokenScope.SUBMIT, **options)
         assert (endpoint in session.get("deliveries").text) == (status == 303)
         assert session.send("deliveries", endpoint=endpoint).status_code == status
     assert not Endpoint.select().exists()

@@ -8,7 +8,7 @@ import pytest
 from PIL import Image
 
 from domain.job.documents import ParsedPage
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.integration.gateway.dashboard.test_access import Visitor
@@ -26,7 +26,7 @@ def site(simulator, tmp_path):
 def reader(site):
     visitor = Visitor(site.gateway)
     with visitor.http:
-        visitor.log_in(site.gateway.token(Scope.READ))
+        visitor.log_in(site.gateway.token(TokenScope.READ))
         yield visitor.http
 
 
@@ -42,7 +42,7 @@ def shown_pages(response):
 def test_a_completed_job_offers_a_retry_only_for_missing_pages(site):
     job_id, visitor = site.parse(), Visitor(site.gateway)
     with visitor.http:
-        visitor.log_in(site.gateway.token(Scope.SUBMIT))
+        visitor.log_in(site.gateway.token(TokenScope.SUBMIT))
         assert f"{job_id}/retry" not in visitor.http.get(f"/dashboard/jobs/{job_id}").text
         Job.update(failed_pages=[2]).where(Job.job_id == job_id).execute()
         assert f"{job_id}/retry" in visitor.http.get(f"/dashboard/jobs/{job_id}").text
@@ -73,9 +73,9 @@ def test_files_are_refused_to_other_tenants_and_after_deletion(site, reader):
     stranger = Visitor(site.gateway)
     with stranger.http:
         assert {stranger.http.get(path).status_code for path in paths} == {303}
-        stranger.log_in(site.gateway.token(Scope.SUBMIT, "other"))
+        stranger.log_in(site.gateway.token(TokenScope.SUBMIT, "other"))
         assert {stranger.http.get(path).status_code for path in paths} == {404}
-    site.gateway.client(Scope.ADMIN).delete(f"/v1/documents/{job_id}").raise_for_status()
+    site.gateway.client(TokenScope.ADMIN).delete(f"/v1/documents/{job_id}").raise_for_status()
     assert {reader.get(path).status_code for path in paths} == {410}
     assert "letter.pdf" not in reader.get(paths[0]).text
 

@@ -10,7 +10,7 @@ import pytest
 
 from domain.errors import DocumentRefused
 from gateway.dashboard.joblist import bulk, upload
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.browser.day import NOON, failed_job
@@ -43,7 +43,7 @@ def send_files(session, files, **fields):
 
 def test_review_shows_the_cost_and_changes_nothing(site):
     jobs = failed_job(pages=4, tier="agentic"), failed_job(pages=2, tier="fast"), failed_job(pages=None), a_job(NOON)
-    review = site.log_in(Scope.SUBMIT).send("jobs/bulk", do="retry", **ticked(*jobs))
+    review = site.log_in(TokenScope.SUBMIT).send("jobs/bulk", do="retry", **ticked(*jobs))
     cost = re.search(r'<p id="cost">.*?</p>', review.text, re.DOTALL)[0]
     assert ("42 credits" in cost, "plus 1 job " in cost) == (True, True)
     assert {name for name in confirmation(review) if name.startswith("job-")} == set(ticked(*jobs[:3]))
@@ -51,14 +51,14 @@ def test_review_shows_the_cost_and_changes_nothing(site):
 
 
 def test_review_promises_no_maximum_for_estimated_pages(site):
-    job, user = failed_job(pages=4), site.log_in(Scope.SUBMIT)
+    job, user = failed_job(pages=4), site.log_in(TokenScope.SUBMIT)
     assert "cost up to" in user.send("jobs/bulk", do="retry", **ticked(job)).text
     Job.update(pages_guessed=True).execute()
     assert "cost up to" not in user.send("jobs/bulk", do="retry", **ticked(job)).text
 
 
 def test_concurrent_and_repeated_confirmations_retry_each_job_once(site):
-    jobs, user = [failed_job() for _ in range(3)], site.log_in(Scope.SUBMIT)
+    jobs, user = [failed_job() for _ in range(3)], site.log_in(TokenScope.SUBMIT)
     form = confirmation(user.send("jobs/bulk", do="retry", all="on", state="failed"))
     with ThreadPoolExecutor(3) as pool:
         answers = list(pool.map(lambda _: user.send("jobs/bulk", **form), range(3)))
@@ -85,17 +85,17 @@ def test_each_job_has_its_own_outcome(site):
     own, ended = a_job(NOON, user_id="ada"), failed_job(user_id="ada")
     colleague, foreign = a_job(NOON, user_id="bob", filename="bob.pdf"), a_job(NOON, tenant="x", filename="x.pdf")
     unknown = {f"job-{uuid4()}": "on" for _ in range(bulk.MAX_JOBS - 4)}
-    ada, jobs = site.log_in(Scope.SUBMIT, user_id="ada"), (colleague, foreign, ended, own)
+    ada, jobs = site.log_in(TokenScope.SUBMIT, user_id="ada"), (colleague, foreign, ended, own)
     answer = ada.send("jobs/bulk", do="cancel", confirmed="yes", **ticked(*jobs), **unknown)
     assert heading(answer) == f"1 of {bulk.MAX_JOBS} jobs cancelled"
     assert [get_job(job.job_id).state for job in jobs] == ["received", "received", "failed", "cancelled"]
     assert not re.search(r"(bob|x)\.pdf", answer.text)
     assert ada.send("jobs/bulk", do="cancel", **{"job-1": "on"}).status_code == 400
-    assert site.log_in(Scope.READ).send("jobs/bulk", do="cancel", all="on").status_code == 403
+    assert site.log_in(TokenScope.READ).send("jobs/bulk", do="cancel", all="on").status_code == 403
 
 
 def test_bad_files_do_not_stop_the_rest_and_a_repeated_form_adds_nothing(site):
-    user = site.log_in(Scope.SUBMIT)
+    user = site.log_in(TokenScope.SUBMIT)
     files = [("big.txt", b"x" * 3_000_000), ("a.txt", b"One"), ("empty.txt", b""), ("a.txt", b"Another")]
     assert {heading(send_files(user, files)) for _ in range(2)} == {"2 of 4 files submitted"}
     jobs = list(Job.select())
@@ -105,7 +105,7 @@ def test_bad_files_do_not_stop_the_rest_and_a_repeated_form_adds_nothing(site):
 
 def test_refused_upload_leaves_no_files_and_keeps_the_tier(site, monkeypatch):
     monkeypatch.setattr(upload, "MAX_FILES", 2)
-    user, files = site.log_in(Scope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two")]
+    user, files = site.log_in(TokenScope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two")]
     assert send_files(user, files, form_key="another session's").status_code == 403
     assert "more than 2 files" in detail_of(send_files(user, files * 2))
     assert "<option selected>agentic<" in send_files(user, [("a.txt", b"")], tier="agentic").text
@@ -114,14 +114,14 @@ def test_refused_upload_leaves_no_files_and_keeps_the_tier(site, monkeypatch):
 
 @pytest.mark.parametrize("site_settings", [{"PARSEGATE_STORAGE_QUOTA": "5B"}])
 def test_only_the_files_that_exceed_the_storage_quota_are_refused(site):
-    answer = send_files(site.log_in(Scope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two"), ("c.txt", b"3")])
+    answer = send_files(site.log_in(TokenScope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two"), ("c.txt", b"3")])
     assert "uses 3 B of 5 B" in answer.text
     assert sorted(job.document.filename for job in Job.select()) == ["a.txt", "c.txt"]
     assert len(site.gateway.files()) == 2
 
 
 def test_a_bulk_retry_refuses_a_tier_and_a_single_retry_uses_it(site):
-    job, user = failed_job(tier="agentic"), site.log_in(Scope.SUBMIT)
+    job, user = failed_job(tier="agentic"), site.log_in(TokenScope.SUBMIT)
     assert user.send("jobs/bulk", do="retry", confirmed="on", tier="fast", **ticked(job)).status_code == 422
     assert retries() == []
     user.send(f"jobs/{job.job_id}/retry", tier="fast")

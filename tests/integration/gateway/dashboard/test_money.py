@@ -14,13 +14,12 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from domain.money.amounts import Millicredits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, Period, hour_starts, window_at
-from domain.money.budgets import Scope as Whose
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, hour_starts, window_at
 from domain.money.settlement import DriftKind
 from domain.settings import Settings
 from gateway.dashboard.money import DRIFT_LABELS as KIND_LABELS
 from gateway.dashboard.money import MAX_DRIFTS, MAX_TENANTS, BudgetView, MoneyOverview, Viewer, load_overview
-from models.admin.tokens import Bearer, Scope
+from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.money.budgets import grant_extra, set_budget
 from tests.browser.day import BERLIN, drifted, spend
@@ -29,9 +28,9 @@ from tests.support.gateway_harness import settings_of
 
 NOON: Final = datetime(2026, 11, 24, 11, 20, tzinfo=UTC)
 USER: Final = UUID(int=5)
-ADMIN: Final = Bearer(UUID(int=1), "operator", Scope.ADMIN, "default")
-READER: Final = Bearer(UUID(int=2), "reader", Scope.READ, "acme")
-BOUND: Final = Bearer(UUID(int=3), "bound", Scope.SUBMIT, "acme", USER)
+ADMIN: Final = Bearer(UUID(int=1), "operator", TokenScope.ADMIN, "default")
+READER: Final = Bearer(UUID(int=2), "reader", TokenScope.READ, "acme")
+BOUND: Final = Bearer(UUID(int=3), "bound", TokenScope.SUBMIT, "acme", USER)
 SETTINGS: Final = settings_of(PARSEGATE_BUDGET_TIMEZONE="Europe/Berlin")
 HOUR: Final = timedelta(hours=1)
 BOUNDS: Final = r"\d\d:\d\d \w+|\w+/\w+|\d+ hours"
@@ -216,9 +215,9 @@ def test_hour_boundaries_in_unusual_time_zones() -> None:
 def everybodys(daily: str) -> None:
     """Spending of two tenants and two users, budgets of each, drifts of each."""
     for key in (
-        BudgetKey(Whose.TENANT, Period.DAY, "acme"),
-        BudgetKey(Whose.TENANT, Period.DAY, "other"),
-        BudgetKey(Whose.USER, Period.DAY, str(USER)),
+        BudgetKey(BudgetScope.TENANT, Period.DAY, "acme"),
+        BudgetKey(BudgetScope.TENANT, Period.DAY, "other"),
+        BudgetKey(BudgetScope.USER, Period.DAY, str(USER)),
     ):
         set_limit(key, 1000)
     spend(10, NOON, tenant="acme", user_id=USER)
@@ -270,13 +269,13 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "acme", user_id=USER)
     found = seen(BOUND)
     assert (found.total.credits, len(found.drifts), found.open_drifts) == ("15 credits", 1, 1)
-    assert Viewer(Bearer(UUID(int=4), "root", Scope.ADMIN, "acme", USER)).user_id is None
+    assert Viewer(Bearer(UUID(int=4), "root", TokenScope.ADMIN, "acme", USER)).user_id is None
 
 
 @pytest.mark.usefixtures("daily")
 def test_a_drift_says_what_is_known() -> None:
     reported = drifted(NOON - 2 * HOUR, DriftKind.OVER_RESERVATION, 40, 45, "acme")
-    never = drifted(NOON - 30 * HOUR, DriftKind.NEVER_TOLD, 8, None)
+    never = drifted(NOON - 30 * HOUR, DriftKind.NEVER_REPORTED, 8, None)
     second, first = seen().drifts
     assert (first.job_id, second.job_id) == (reported.job_id, never.job_id)
     assert first.kind == KIND_LABELS[DriftKind.OVER_RESERVATION]
@@ -285,7 +284,7 @@ def test_a_drift_says_what_is_known() -> None:
     assert first.settled is not None
     assert (first.billed.credits, first.settled.credits, first.is_assumed) == ("45 credits", "45 credits", False)
     assert (first.at, first.next_check) == ("10:20 CET", None)
-    assert second.kind == KIND_LABELS[DriftKind.NEVER_TOLD]
+    assert second.kind == KIND_LABELS[DriftKind.NEVER_REPORTED]
     assert second.settled is not None
     assert (second.billed, second.settled.credits, second.is_assumed) == (None, "8 credits", True)
     assert (second.at, second.next_check) == ("2026-11-23 06:20 CET", "2026-11-23 07:20 CET")

@@ -10,7 +10,7 @@ from html import unescape
 import pytest
 
 from domain.money.budgets import GLOBAL_DAY
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.money.budgets import set_budget
 from tests.browser.day import BERLIN, NOON, failed_job, seed_activity, seed_day, spend
 from tests.integration.gateway.dashboard.test_access import detail_of
@@ -37,7 +37,7 @@ def test_figures_agree_with_the_usage_api(site):
     seed_activity()
     period = {"since": "2026-11-21", "until": "2026-11-24"}
     page = site.log_in().get("overview", **period).text
-    api = site.gateway.client(Scope.ADMIN)
+    api = site.gateway.client(TokenScope.ADMIN)
     for by in ("day", "tenant", "tier"):
         report = api.get("/v1/usage", params={"by": by, **period}).json()
         assert credits_by(page, by) == {row["key"]: row["credits"] for row in report["rows"]}
@@ -65,8 +65,8 @@ def test_bound_tokens_see_only_their_own_figures(site):
     spend(2, NOON, tenant="acme", user_id="bob")
     spend(4, NOON, tenant="other", user_id="ada")
     for session, spent, jobs in (
-        (site.log_in(Scope.READ, tenant="acme"), 3, 2),
-        (site.log_in(Scope.READ, tenant="acme", user_id="ada"), 1, 1),
+        (site.log_in(TokenScope.READ, tenant="acme"), 3, 2),
+        (site.log_in(TokenScope.READ, tenant="acme", user_id="ada"), 1, 1),
         (site.log_in(), 4, 1),
     ):
         page = session.get("overview", tenant="other").text

@@ -21,7 +21,7 @@ from gateway.dashboard.joblist.page import PAGE_SIZE
 from gateway.dependencies import host_now
 from models.admin import audit_log
 from models.admin.runtime_settings import effective_mode
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.integration.gateway.dashboard.test_access import Visitor, detail_of, notice_of, visit
@@ -68,7 +68,7 @@ def shown(page: str) -> list[str]:
 
 
 def test_resubmitted_form_creates_one_job(gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher) -> None:
-    visitor.log_in(gateway.token(Scope.SUBMIT))
+    visitor.log_in(gateway.token(TokenScope.SUBMIT))
     document_id = str(uuid4())
     first, again = (submit_form(visitor, document_id=document_id) for _ in range(2))
     (job,) = Job.select()
@@ -79,7 +79,7 @@ def test_resubmitted_form_creates_one_job(gateway: Gateway, visitor: Visitor, pu
 
 
 def test_page_shows_why_an_upload_was_rejected(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.SUBMIT))
+    visitor.log_in(gateway.token(TokenScope.SUBMIT))
     taken = str(uuid4())
     submit_form(visitor, document_id=taken)
     for answer, words in (
@@ -97,7 +97,7 @@ def test_every_job_is_on_one_page_of_the_list(gateway: Gateway, visitor: Visitor
     now = host_now()
     jobs = [str(a_job(now - timedelta(minutes=number), tenant="acme").job_id) for number in range(PAGE_SIZE + 2)]
     a_job(now, tenant="other")
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     first = visitor.http.get(JOBS, params={"tenant": "acme", "state": "received"}).text
     (older,) = re.findall(r'rel="next" href="([^"]+)"', first)
     last = visitor.http.get(unescape(older)).text
@@ -119,13 +119,13 @@ def test_job_list_shows_best_known_page_count(
     job = a_job(host_now())
     if known:
         Job.update(known).where(Job.job_id == job.job_id).execute()
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     assert f'data-label="Pages">{words}</td>' in visitor.http.get(JOBS).text
 
 
 def test_job_can_be_cancelled_and_retried(gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher) -> None:
     job, foreign = a_job(host_now()), a_job(host_now(), tenant="other")
-    visitor.log_in(gateway.token(Scope.SUBMIT))
+    visitor.log_in(gateway.token(TokenScope.SUBMIT))
     key = {"form_key": visitor.form_key()}
     cancelled = visitor.post(f"{JOBS}/{job.job_id}/cancel", key)
     assert (cancelled.status_code, cancelled.headers["location"]) == (303, f"{JOBS}/{job.job_id}?done=cancelled")
@@ -139,7 +139,7 @@ def test_job_can_be_cancelled_and_retried(gateway: Gateway, visitor: Visitor, pu
 
 @pytest.mark.parametrize("gateway", [{"LLAMA_CLOUD_API_KEY": "llx-any"}], indirect=True)
 def test_an_admin_switches_the_mode_and_sets_a_limit(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     key = {"form_key": visitor.form_key()}
 
     def done(**fields: str) -> str:
@@ -167,7 +167,7 @@ def test_an_admin_switches_the_mode_and_sets_a_limit(gateway: Gateway, visitor: 
 def test_invalid_service_setting_shows_error_and_changes_nothing(
     gateway: Gateway, visitor: Visitor, fields: dict[str, str], words: str
 ) -> None:
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     before = len(audit_log.list_changes(10))
     answer = visitor.post("/dashboard/service", {"form_key": visitor.form_key(), **fields})
     assert answer.status_code == 422
@@ -178,14 +178,14 @@ def test_invalid_service_setting_shows_error_and_changes_nothing(
 def test_a_forged_webhook_is_on_the_page_at_once(gateway: Gateway, visitor: Visitor) -> None:
     job_id = str(uuid4())
     assert gateway.post_event(job_id, signature=f"sha256={'0' * 64}").status_code == 401
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     page = visitor.http.get("/dashboard/webhooks").text
     assert f"<code>{job_id}</code>" in page
     assert "<dt>signature wrong</dt><dd>1</dd>" in page
 
 
 def test_dead_letter_form_accepts_only_replay_and_drop(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.ADMIN))
+    visitor.log_in(gateway.token(TokenScope.ADMIN))
     form = {"form_key": visitor.form_key(), "letter": "submit-1", "do": "burn"}
     answer = visitor.post("/dashboard/dead-letters", form)
     assert (answer.status_code, "replay" in detail_of(answer)) == (422, True)
@@ -193,7 +193,7 @@ def test_dead_letter_form_accepts_only_replay_and_drop(gateway: Gateway, visitor
 
 
 def test_money_fragment_has_figures_without_navigation(gateway: Gateway, visitor: Visitor) -> None:
-    visitor.log_in(gateway.token(Scope.READ))
+    visitor.log_in(gateway.token(TokenScope.READ))
     hold(7)
     part = visitor.http.get("/dashboard/money").text
     assert "7 credits" in part

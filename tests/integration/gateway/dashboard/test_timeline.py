@@ -10,7 +10,7 @@ import pytest
 
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
-from domain.ratelimit.policy import Outcome, Route, configured_limits
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
 from domain.wire.messages import EventMessage
 from gateway.dashboard.job.timeline import CALL_LABELS, load_timeline
 from gateway.dashboard.job.timeline import LEDGER_LABELS as ENTRY_LABELS
@@ -39,9 +39,9 @@ def test_timeline_has_steps_calls_ledger_entries_events_and_webhooks(
     ):
         job = world.run_until(world.submit_sample(), JobState.PARSING)
         # A worker's middleware does so around each call.
-        permit = world.services.limiter.acquire(Route.CREATE, uuid4(), job.job_id)
+        permit = world.services.limiter.acquire(EndpointGroup.CREATE, uuid4(), job.job_id)
         assert isinstance(permit, Granted)
-        world.services.limiter.finish(permit.permit_id, Outcome.OK)
+        world.services.limiter.finish(permit.permit_id, CallOutcome.OK)
         world.settle_simulator()
         world.handle_event(EventMessage(job_id=job.job_id, event_id="evt-7", event_type="parse.success"))
         record_rejections(
@@ -56,7 +56,7 @@ def test_timeline_has_steps_calls_ledger_entries_events_and_webhooks(
     for kind, words, who in (
         ("step", "Received:", "submit message"),
         ("money", f"3 credits ($0.00375) {ENTRY_LABELS['reserve']} {GLOBAL_DAY.description}", None),
-        ("call", f"{CALL_LABELS[Route.CREATE]}: ok", None),
+        ("call", f"{CALL_LABELS[EndpointGroup.CREATE]}: ok", None),
         ("step", "evt-7", "ingest_result"),
         ("money", f"3 credits ($0.00375) {ENTRY_LABELS['settle']} {GLOBAL_DAY.description}", None),
         ("event", "document.parsed", None),
@@ -82,7 +82,7 @@ def test_timeline_shows_pending_calls_and_delivery_outcomes(tmp_path: Path) -> N
     now, settings = host_now(), settings_of()
     with state_of("sqlite", tmp_path):
         job = a_job(now)
-        RateLimiter(configured_limits(settings), server_now).acquire(Route.CREATE, uuid4(), job.job_id)
+        RateLimiter(configured_limits(settings), server_now).acquire(EndpointGroup.CREATE, uuid4(), job.job_id)
         targets = (deliveries.EVENTS, "https://deaf.example/hook?token=hush", "https://slow.example/hook")
         delivered, failed, _ = deliveries.add_deliveries(
             deliveries.EventSubject(job.tenant, job.job_id), "document.failed", dict.fromkeys(targets, "{}"), now
@@ -91,7 +91,7 @@ def test_timeline_shows_pending_calls_and_delivery_outcomes(tmp_path: Path) -> N
         deliveries.mark_failed(failed, "answered 500", now=now, due_at=None)
         timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
     (call,) = [moment.description for moment in timeline if moment.kind == "call"]
-    assert call.startswith(CALL_LABELS[Route.CREATE])
+    assert call.startswith(CALL_LABELS[EndpointGroup.CREATE])
     assert not re.search(r"\d|\bok\b", call), "no outcome or duration before the response"
     events = {moment.description for moment in timeline if "document.failed" in moment.description}
     # One line when an event is queued, and a second when it is delivered or given up.

@@ -16,7 +16,7 @@ from domain.job.documents import ParsedPage
 from domain.job.duplicates import work_key_for
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.support.database import state_of
@@ -32,7 +32,7 @@ def opened(tmp_path: Path, policy: str, mode: str = "real") -> Iterator[tuple[Ga
     settings = settings_of(PARSEGATE_ON_BUDGET_EXHAUSTED=policy, LLAMA_CLOUD_API_KEY="llx-test", PARSEGATE_MODE=mode)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
         limit(GLOBAL_DAY, 5)
-        token = gateway.token(Scope.SUBMIT)
+        token = gateway.token(TokenScope.SUBMIT)
         with LlamaCloud(base_url=gateway.url, api_key=token, max_retries=0) as sdk:
             yield gateway, sdk
 

@@ -25,7 +25,7 @@ from llama_cloud import LlamaCloud
 
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models.admin.tokens import Scope, create_token
+from models.admin.tokens import TokenScope, create_token
 from models.db.database import close_connection, open_database
 from tests.conftest import fresh_database, fresh_vhost
 from tests.integration.llamaparse.simulator.test_sdk import (  # noqa: F401 - pytest runs them here
@@ -91,7 +91,7 @@ def provider(running: Running) -> Provider:
     name = f"t{uuid4().hex[:12]}"
     # As `parsegate token create` does, whose process would take longer than most cases.
     open_database(running.settings.get("PARSEGATE_DATABASE_URL") or f"sqlite:///{running.folder}/data/parsegate.db")
-    token = create_token(name, Scope.SUBMIT, now=host_now(), tenant=name)
+    token = create_token(name, TokenScope.SUBMIT, now=host_now(), tenant=name)
     close_connection()
     found = Provider(running.url, running.simulator.base_url, token, job_ids="")
     found.reset()

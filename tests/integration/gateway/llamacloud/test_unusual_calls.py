@@ -15,7 +15,7 @@ from llama_cloud import LlamaCloud
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from domain.settings import Settings
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.support.database import state_of
@@ -44,7 +44,7 @@ def kind() -> str:
 def gateway(request: pytest.FixtureRequest, tmp_path: Path, kind: str) -> Iterator[Gateway]:
     settings = getattr(request, "param", settings_of())
     with state_of(kind, tmp_path), running_gateway(tmp_path / "store", settings=settings) as running:
-        running.client(Scope.SUBMIT)
+        running.client(TokenScope.SUBMIT)
         yield running
 
 

@@ -9,9 +9,9 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.records import StoredFile
@@ -42,22 +42,22 @@ def submit_job(content: StoredFile | None = None, **fields: Any) -> str:
 
 def fail_job(job_id: str) -> None:
     with transaction():
-        assert arrange.fail(records.get_job(UUID(job_id)), OrderRefused("no"), who="t", now=host_now())
+        assert arrange.fail(records.get_job(UUID(job_id)), RequestRejected("no"), who="t", now=host_now())
 
 
 def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> None:
     job_id = submit_job()
     path = f"/v1/documents/{job_id}/cancel"
-    assert gateway.client(Scope.READ).post(path).status_code == 403
-    assert gateway.client(Scope.SUBMIT, "other").post(path).status_code == 404
-    body = gateway.client(Scope.SUBMIT).post(path).raise_for_status().json()
+    assert gateway.client(TokenScope.READ).post(path).status_code == 403
+    assert gateway.client(TokenScope.SUBMIT, "other").post(path).status_code == 404
+    body = gateway.client(TokenScope.SUBMIT).post(path).raise_for_status().json()
     assert (body["job_id"], body["state"], body["reason"]) == (job_id, "cancelled", "cancelled")
     assert "submit-" in body["message"], "names the token"
-    assert gateway.client(Scope.SUBMIT).post(path).json() == body
+    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body
     fail_job(done := submit_job())
-    refused = gateway.client(Scope.ADMIN).post(f"/v1/documents/{done}/cancel")
+    refused = gateway.client(TokenScope.ADMIN).post(f"/v1/documents/{done}/cancel")
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/job_has_ended")
-    assert gateway.client(Scope.ADMIN).post(f"/v1/documents/{uuid4()}/cancel").status_code == 404
+    assert gateway.client(TokenScope.ADMIN).post(f"/v1/documents/{uuid4()}/cancel").status_code == 404
 
 
 @pytest.mark.parametrize(("content", "actor"), [(None, "fetch_source"), (StoredFile("a" * 64, 1), "check_budget")])
@@ -66,16 +66,16 @@ def test_retry_returns_and_enqueues_new_job(
 ) -> None:
     job_id = submit_job(content)
     path = f"/v1/documents/{job_id}/retry"
-    refused = gateway.client(Scope.SUBMIT).post(path)
+    refused = gateway.client(TokenScope.SUBMIT).post(path)
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/nothing_to_retry")
     fail_job(job_id)
-    assert gateway.client(Scope.READ).post(path).status_code == 403
-    assert gateway.client(Scope.SUBMIT, "other").post(path).status_code == 404
-    answer = gateway.client(Scope.SUBMIT).post(path)
+    assert gateway.client(TokenScope.READ).post(path).status_code == 403
+    assert gateway.client(TokenScope.SUBMIT, "other").post(path).status_code == 404
+    answer = gateway.client(TokenScope.SUBMIT).post(path)
     body = answer.json()
     assert (answer.status_code, body["redoes"], body["state"]) == (202, job_id, "received")
     assert answer.headers["location"] == f"/v1/documents/{body['job_id']}"
     assert [(one.actor_name, one.kwargs) for one in publisher.nudged] == [(actor, {"job_id": body["job_id"]})]
-    assert gateway.client(Scope.SUBMIT).post(path).json() == body
-    shown = gateway.client(Scope.READ).get(answer.headers["location"]).json()
+    assert gateway.client(TokenScope.SUBMIT).post(path).json() == body
+    shown = gateway.client(TokenScope.READ).get(answer.headers["location"]).json()
     assert shown["redoes"] == job_id

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from domain.money.budgets import GLOBAL_DAY
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.tables import Batch, Document, Job
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
@@ -28,7 +28,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 
 def posted(gateway: Gateway, body: Any, **headers: str) -> httpx.Response:
-    return gateway.client(Scope.SUBMIT).post("/v1/batches", json=body, headers=headers)
+    return gateway.client(TokenScope.SUBMIT).post("/v1/batches", json=body, headers=headers)
 
 
 def test_batch_creates_one_job_per_document(gateway: Gateway) -> None:
@@ -49,7 +49,7 @@ def test_batch_creates_one_job_per_document(gateway: Gateway) -> None:
     assert (first.tier, first.tags, first.priority, first.callback_url) == ("fast", ["together"], 7, None)
     assert (second.tier, second.tags, second.priority) == ("agentic", ["own"], 7)
     assert str(first.correlation_id) == response_body["correlation_id"] == str(second.correlation_id)
-    shown = gateway.client(Scope.READ).get(answer.headers["location"]).json()
+    shown = gateway.client(TokenScope.READ).get(answer.headers["location"]).json()
     assert shown == {name: value for name, value in response_body.items() if name != "items"}
     assert (shown["state"], shown["documents"], shown["ended"], shown["states"]) == ("running", 2, 0, {"received": 2})
     assert (shown["quote"]["documents"], shown["quote"]["fits"], shown["settled"]) == (0, None, False)
@@ -91,7 +91,7 @@ def test_a_private_url_rejects_the_whole_batch(gateway: Gateway, decoy: RawServe
 
 
 def test_the_same_key_is_the_same_batch(gateway: Gateway) -> None:
-    client = gateway.client(Scope.SUBMIT)
+    client = gateway.client(TokenScope.SUBMIT)
     first, again = (
         client.post("/v1/batches", json={"documents": URLS}, headers={"Idempotency-Key": "k"}).json() for _ in "ab"
     )
@@ -104,7 +104,7 @@ def test_the_same_key_is_the_same_batch(gateway: Gateway) -> None:
 
 
 def test_idempotency_key_is_bound_to_its_first_batch(gateway: Gateway) -> None:
-    client, named = gateway.client(Scope.SUBMIT), str(uuid4())
+    client, named = gateway.client(TokenScope.SUBMIT), str(uuid4())
     key = {"Idempotency-Key": "k"}
     first, again = (client.post("/v1/batches", json={"documents": URLS, "batch_id": named}, headers=key) for _ in "ab")
     assert first.json()["items"] == again.raise_for_status().json()["items"]
@@ -119,12 +119,12 @@ def test_idempotency_key_is_bound_to_its_first_batch(gateway: Gateway) -> None:
 def test_batch_is_private_to_its_tenant(gateway: Gateway) -> None:
     batch_id = posted(gateway, {"documents": URLS}).json()["batch_id"]
     path = f"/v1/batches/{batch_id}"
-    assert gateway.client(Scope.READ).post("/v1/batches", json={"documents": URLS}).status_code == 403
-    assert gateway.client(Scope.READ).post(f"{path}/cancel").status_code == 403
+    assert gateway.client(TokenScope.READ).post("/v1/batches", json={"documents": URLS}).status_code == 403
+    assert gateway.client(TokenScope.READ).post(f"{path}/cancel").status_code == 403
     for method, rest in (("GET", ""), ("POST", "/cancel")):
-        assert gateway.client(Scope.SUBMIT, "other").request(method, path + rest).status_code == 404
-    assert gateway.client(Scope.ADMIN, "other").get(path).status_code == 200
-    cancelled = gateway.client(Scope.SUBMIT).post(f"{path}/cancel").raise_for_status().json()
+        assert gateway.client(TokenScope.SUBMIT, "other").request(method, path + rest).status_code == 404
+    assert gateway.client(TokenScope.ADMIN, "other").get(path).status_code == 200
+    cancelled = gateway.client(TokenScope.SUBMIT).post(f"{path}/cancel").raise_for_status().json()
     assert (cancelled["state"], cancelled["ended"], cancelled["states"]) == ("completed", 2, {"cancelled": 2})
     assert gateway.http.post(f"{path}/cancel").json()["states"] == {"cancelled": 2}
 

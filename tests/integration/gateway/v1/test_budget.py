@@ -12,7 +12,7 @@ import pytest
 from domain.clock import format_utc, parse_utc
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
@@ -41,7 +41,7 @@ def test_budget_shows_spent_and_reserved_amounts(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 8000)
     hold(100, settle=80)
     hold(40)
-    body = gateway.client(Scope.READ).get("/v1/budget").json()
+    body = gateway.client(TokenScope.READ).get("/v1/budget").json()
     assert (body["daily_limit_usd"], body["spent_usd"], body["reserved_usd"], body["free_usd"]) == (10, 0.1, 0.05, 9.85)
     assert parse_utc(body["window"]["ends_at"]) == tomorrow()
     assert parse_utc(body["window"]["starts_at"]) == tomorrow() - timedelta(days=1)
@@ -57,13 +57,13 @@ def test_budget_shows_spent_and_reserved_amounts(gateway: Gateway) -> None:
 
 
 def test_without_a_daily_budget_it_says_so(gateway: Gateway) -> None:
-    body = gateway.client(Scope.READ).get("/v1/budget").json()
+    body = gateway.client(TokenScope.READ).get("/v1/budget").json()
     assert (body["daily_limit_usd"], body["budgets"], body["forecast"]) == (None, [], None)
     assert parse_utc(body["window"]["ends_at"]) == tomorrow()
 
 
 def test_a_limit_is_set_and_shown(gateway: Gateway) -> None:
-    http = gateway.client(Scope.ADMIN)
+    http = gateway.client(TokenScope.ADMIN)
     for value, shown in ((12.5, 12.5), (0, 0), ("unlimited", "unlimited"), (1_000_000, 1_000_000)):
         answer = http.put("/v1/budget", json={"daily_limit_usd": value})
         assert answer.status_code == 200, answer.text
@@ -79,19 +79,19 @@ def test_limit_below_current_spend_is_accepted_with_note(gateway: Gateway) -> No
     limit(GLOBAL_DAY, 8000)
     hold(4000, settle=4000)
     hold(800)
-    body = gateway.client(Scope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 2}).json()
+    body = gateway.client(TokenScope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 2}).json()
     assert (body["daily_limit_usd"], body["spent_usd"], body["reserved_usd"], body["free_usd"]) == (2, 5, 1, 0)
     resumes = f"{tomorrow():%Y-%m-%d %H:%M}"
     assert all(value in body["note"] for value in ("$6.00", "$2.00", resumes))
     assert body["forecast"]["reaches_limit_at"] is not None
-    body = gateway.client(Scope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 0}).json()
+    body = gateway.client(TokenScope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 0}).json()
     assert "$0.00" in body["note"]
     assert resumes not in body["note"], "a new window does not help with a limit of zero"
 
 
 def test_a_temporary_increase_counts_until_it_ends(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 800)
-    http = gateway.client(Scope.ADMIN)
+    http = gateway.client(TokenScope.ADMIN)
     until = host_now() + timedelta(hours=1)
     body = http.put("/v1/budget", json={"extra_usd": 5, "until": format_utc(until)}).json()
     assert (body["daily_limit_usd"], body["free_usd"]) == (1, 6)
@@ -112,7 +112,7 @@ def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: 
     defer(second, far, turn=2)
     defer(first, far, turn=1)
     Job.update(due_at=far).where(Job.job_id == other.job_id).execute()
-    http = gateway.client(Scope.ADMIN)
+    http = gateway.client(TokenScope.ADMIN)
 
     def due(job: Job) -> bool:
         due_at = Job.get_by_id(job.job_id).due_at
@@ -143,13 +143,13 @@ def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:
     for name in ("tenant:acme/day", "tenant:other/day", f"user:{UUID(int=1)}/day"):
         limit(parse_budget_key(name), 10)
 
-    def seen(scope: Scope, tenant: str) -> list[str]:
+    def seen(scope: TokenScope, tenant: str) -> list[str]:
         return [found["budget"] for found in gateway.client(scope, tenant).get("/v1/budget").json()["budgets"]]
 
-    assert seen(Scope.READ, "acme") == ["global/day", "tenant:acme/day"]
-    assert seen(Scope.SUBMIT, "other") == ["global/day", "tenant:other/day"]
-    assert len(seen(Scope.ADMIN, "acme")) == 4
-    for scope in (Scope.READ, Scope.SUBMIT):
+    assert seen(TokenScope.READ, "acme") == ["global/day", "tenant:acme/day"]
+    assert seen(TokenScope.SUBMIT, "other") == ["global/day", "tenant:other/day"]
+    assert len(seen(TokenScope.ADMIN, "acme")) == 4
+    for scope in (TokenScope.READ, TokenScope.SUBMIT):
         assert gateway.client(scope).put("/v1/budget", json={"daily_limit_usd": 5}).status_code == 403
 
 
@@ -187,8 +187,8 @@ def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:
 )
 def test_invalid_budget_is_rejected_and_changes_nothing(gateway: Gateway, body: str, status: int) -> None:
     limit(GLOBAL_DAY, 800)
-    answer = gateway.client(Scope.ADMIN).put("/v1/budget", content=body, headers=JSON)
+    answer = gateway.client(TokenScope.ADMIN).put("/v1/budget", content=body, headers=JSON)
     assert answer.status_code == status, answer.text
     assert answer.json()["detail"]
-    assert gateway.client(Scope.READ).get("/v1/budget").json()["daily_limit_usd"] == 1
-    assert gateway.client(Scope.ADMIN).put("/v1/budget", content="{}").status_code == 415
+    assert gateway.client(TokenScope.READ).get("/v1/budget").json()["daily_limit_usd"] == 1
+    assert gateway.client(TokenScope.ADMIN).put("/v1/budget", content="{}").status_code == 415

@@ -13,7 +13,7 @@ from domain.wire.dead_letters import DeadLetter
 from domain.wire.messages import Message
 from domain.wire.signatures import signature_003
 from gateway.v1.admin.dead_letters import LetterSummary, estimate_replay
-from models.admin.tokens import Scope, create_token
+from models.admin.tokens import TokenScope, create_token
 from models.jobs.records import get_job
 from models.tables import Delivery, Document, Job
 from parsegate.cli import cli
@@ -118,7 +118,7 @@ def test_tenants_share_an_id_without_seeing_or_blocking_each_other(gateway, worl
         assert found(http, document_id="12345") == [str(jobs[tenant].job_id)]
     assert [row["key"] for row in http.get("/v1/usage?by=user").json()["rows"]] == ["12345"]
     assert len({document.user_id for document in Document.select()}) == 3
-    admin = gateway.client(Scope.ADMIN)
+    admin = gateway.client(TokenScope.ADMIN)
     assert len(found(admin, document_id="12345")) == 2
     keys = {row["key"] for row in admin.get("/v1/usage?by=user").json()["rows"]}
     assert keys - {derived} == {"12345 (tenant acme)", "12345 (tenant other)"}
@@ -127,7 +127,7 @@ def test_tenants_share_an_id_without_seeing_or_blocking_each_other(gateway, worl
 @pytest.mark.parametrize(("tenant", "budget"), [("default", f"user:{USER}/month"), ("acme", f"user@acme:{USER}/month")])
 def test_user_budget_counts_and_limits_only_that_tenants_user(gateway, world, pdf, tenant, budget):
     spent = run(world, upload(gateway.client(tenant=tenant), pdf, user_id=USER)).cost / 1000
-    budgets = gateway.client(Scope.ADMIN).put("/v1/budget", json={"budget": budget, "limit_credits": spent * 1.5})
+    budgets = gateway.client(TokenScope.ADMIN).put("/v1/budget", json={"budget": budget, "limit_credits": spent * 1.5})
     [shown] = [entry for entry in budgets.json()["budgets"] if entry["budget"] == budget]
     assert (shown["spent_credits"], shown["note"]) == (spent, None)
     assert shown["forecast"]["expected_usd"] > 0
@@ -150,9 +150,9 @@ def test_filter_finds_a_uuid_in_a_loose_spelling_and_the_text_id_that_looks_like
 def test_token_bound_to_a_text_id_acts_only_as_that_user(gateway, world, pdf):
     foreign = upload(gateway.client(tenant="acme"), pdf, user_id="bob").json()["job_id"]
     for budget in (f"user@acme:{USER}/day", f"user:{USER}/day"):
-        gateway.client(Scope.ADMIN).put("/v1/budget", json={"budget": budget, "limit_usd": 1}).raise_for_status()
+        gateway.client(TokenScope.ADMIN).put("/v1/budget", json={"budget": budget, "limit_usd": 1}).raise_for_status()
     http = gateway.http
-    token = create_token("bound", Scope.SUBMIT, now=world.now(), tenant="acme", user_id=USER)
+    token = create_token("bound", TokenScope.SUBMIT, now=world.now(), tenant="acme", user_id=USER)
     http.headers["Authorization"] = f"Bearer {token}"
     for fields in ({}, {"user_id": USER}):
         path = f"/v1/documents/{upload(http, pdf, **fields).json()['job_id']}"
@@ -175,7 +175,7 @@ def test_token_commands_take_and_show_a_text_id(tmp_path):
 
 
 def test_retry_and_redo_keep_ids_and_metadata_and_deletion_erases_the_metadata(gateway, world, pdf):
-    http = gateway.client(Scope.ADMIN)
+    http = gateway.client(TokenScope.ADMIN)
     path = f"/v1/documents/{upload(http, pdf, mode='mock', **OWN).json()['job_id']}"
     http.post(f"{path}/cancel").raise_for_status()
     retry = http.post(f"{path}/retry")

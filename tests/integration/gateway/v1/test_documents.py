@@ -19,12 +19,12 @@ import httpx
 import pytest
 
 from domain.clock import parse_utc
-from domain.errors import OrderRefused, StoreUnavailable
+from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.states import JobState
 from domain.job.submission import raw_path
 from domain.wire.messages import ACTORS, check_payload
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs import records
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.records import StoredFile, find_job
@@ -282,7 +282,7 @@ def test_refused_json_leaves_nothing_behind(
 ) -> None:
     """A rejected JSON submission creates no row and no message."""
     status, word, body = REFUSED_JSON[case]
-    answer = gateway.client(Scope.ADMIN).post(
+    answer = gateway.client(TokenScope.ADMIN).post(
         "/v1/documents", content=with_decoys(body.encode()), headers={"Content-Type": "application/json; charset=utf-8"}
     )
     assert (answer.status_code, reason(answer)) == (status, word)
@@ -415,7 +415,7 @@ def test_idempotent_replay_returns_original_response_after_retry(either: Gateway
     http = either.client()
     first = submit_url(http, key="k1")
     job, now = job_of(first), datetime.now(UTC)
-    assert arrange.fail(job, OrderRefused("not a document"), who="test", now=now)
+    assert arrange.fail(job, RequestRejected("not a document"), who="test", now=now)
     assert create_retry(records.get_job(job.job_id), who="test", token=None, now=now, due_at=now).job_id != job.job_id
     again = submit_url(http, key="k1")
     assert (again.status_code, again.json(), again.headers["location"]) == (
@@ -494,16 +494,16 @@ def test_tenant_comes_from_token(gateway: Gateway) -> None:
     assert job_of(submit_url(gateway.http, tenant="red")).tenant == "red"
     refused = submit_url(gateway.http, tenant="blue")
     assert (refused.status_code, reason(refused)) == (403, "foreign_tenant")
-    assert job_of(submit_url(gateway.client(Scope.ADMIN, "red"), tenant="blue")).tenant == "blue"
+    assert job_of(submit_url(gateway.client(TokenScope.ADMIN, "red"), tenant="blue")).tenant == "blue"
 
 
 def test_job_of_another_tenant_is_404(either: Gateway) -> None:
     """The same answer as for a job that never was; an admin sees it."""
     path = submit_url(either.client(tenant="red")).headers["Location"]
     assert either.http.get(path).status_code == 200
-    assert either.client(Scope.READ, "red").get(path).status_code == 200
-    assert either.client(Scope.ADMIN, "blue").get(path).status_code == 200
-    http = either.client(Scope.SUBMIT, "blue")
+    assert either.client(TokenScope.READ, "red").get(path).status_code == 200
+    assert either.client(TokenScope.ADMIN, "blue").get(path).status_code == 200
+    http = either.client(TokenScope.SUBMIT, "blue")
     never = http.get(f"/v1/documents/{UUID(int=7)}")
     for answer in (http.get(path), http.get(f"{path}/result"), never):
         assert (answer.status_code, reason(answer)) == (404, "not_found")

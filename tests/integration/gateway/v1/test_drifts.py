@@ -13,7 +13,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import DriftKind
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.jobs import attempts
 from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
@@ -41,7 +41,9 @@ def assumed(tenant: str = "default") -> Attempt:
     return attempt
 
 
-def listed(gateway: Gateway, query: str = "", scope: Scope = Scope.ADMIN, tenant: str = "default") -> list[Any]:
+def listed(
+    gateway: Gateway, query: str = "", scope: TokenScope = TokenScope.ADMIN, tenant: str = "default"
+) -> list[Any]:
     return list(gateway.client(scope, tenant).get(f"/v1/drifts{query}").raise_for_status().json()["items"])
 
 
@@ -50,17 +52,17 @@ def test_a_drift_is_listed_until_it_is_explained(gateway: Gateway) -> None:
     attempt_ids = [drift["attempt_id"] for drift in listed(gateway)]
     assert attempt_ids == [str(other.attempt_id), str(attempt.attempt_id)]
     assert [drift["attempt_id"] for drift in listed(gateway, "?limit=1")] == attempt_ids[:1]
-    (drift,) = listed(gateway, scope=Scope.READ)
+    (drift,) = listed(gateway, scope=TokenScope.READ)
     assert (drift["attempt_id"], drift["job_id"]) == (str(attempt.attempt_id), str(attempt.job_id))
     assert (drift["kind"], drift["priced_credits"], drift["billed_credits"]) == ("unexplained_zero", 30, 0)
     assert (drift["settled_credits"], drift["assumed"], drift["explained_at"]) == (30, True, None)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
-    assert gateway.client(Scope.READ).post(path, json={"explanation": "ours"}).status_code == 403
-    result = gateway.client(Scope.ADMIN).post(path, json={"explanation": " as agreed "}).raise_for_status().json()
+    assert gateway.client(TokenScope.READ).post(path, json={"explanation": "ours"}).status_code == 403
+    result = gateway.client(TokenScope.ADMIN).post(path, json={"explanation": " as agreed "}).raise_for_status().json()
     assert (result["explanation"], result["settled_credits"], result["asked_again_at"]) == ("as agreed", 30, None)
     assert result["explained_by"].startswith("admin")
-    assert listed(gateway, scope=Scope.READ) == []
-    (again,) = listed(gateway, "?all=true", Scope.READ)
+    assert listed(gateway, scope=TokenScope.READ) == []
+    (again,) = listed(gateway, "?all=true", TokenScope.READ)
     assert again == result
 
 
@@ -68,7 +70,7 @@ def test_explaining_with_billed_amount_adjusts_settlement(gateway: Gateway) -> N
     attempt = assumed()
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
-    result = gateway.client(Scope.ADMIN).post(path, json={"explanation": "free of charge", "billed_credits": 0})
+    result = gateway.client(TokenScope.ADMIN).post(path, json={"explanation": "free of charge", "billed_credits": 0})
     assert (result.json()["settled_credits"], result.json()["assumed"]) == (0, False)
     assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
     (entry,) = LedgerEntry.select().where(LedgerEntry.attempt == attempt.attempt_id, LedgerEntry.kind == "adjust")
@@ -77,7 +79,7 @@ def test_explaining_with_billed_amount_adjusts_settlement(gateway: Gateway) -> N
 
 
 def test_manual_amount_can_be_revised_but_provider_amount_cannot(gateway: Gateway) -> None:
-    attempt, http = assumed(), gateway.client(Scope.ADMIN)
+    attempt, http = assumed(), gateway.client(TokenScope.ADMIN)
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
     for billed in (0, 9):
@@ -107,7 +109,7 @@ def test_manual_amount_above_reservation_creates_new_drift(gateway: Gateway) -> 
     (drift,) = listed(gateway)
     path = f"/v1/drifts/{drift['drift_id']}/explain"
     with capture_logs() as lines:
-        result = gateway.client(Scope.ADMIN).post(path, json={"explanation": "their mail", "billed_credits": 45})
+        result = gateway.client(TokenScope.ADMIN).post(path, json={"explanation": "their mail", "billed_credits": 45})
     assert result.json()["settled_credits"] == 45
     (left,) = listed(gateway)
     assert (left["kind"], left["priced_credits"], left["billed_credits"]) == ("over_reservation", 30, 45)
@@ -136,14 +138,16 @@ def test_malformed_explanation_changes_nothing(gateway: Gateway, body: str, stat
     assumed()
     (drift,) = listed(gateway)
     headers = {"Content-Type": "application/json"}
-    answer = gateway.client(Scope.ADMIN).post(f"/v1/drifts/{drift['drift_id']}/explain", content=body, headers=headers)
+    answer = gateway.client(TokenScope.ADMIN).post(
+        f"/v1/drifts/{drift['drift_id']}/explain", content=body, headers=headers
+    )
     assert (answer.status_code, answer.headers["Content-Type"]) == (status, "application/problem+json")
     assert listed(gateway) == [drift]
 
 
 @pytest.mark.parametrize("path", ["7/explain", "0/explain", "9223372036854775808/explain", "x/explain"])
 def test_unknown_drift_is_404(gateway: Gateway, path: str) -> None:
-    answer = gateway.client(Scope.ADMIN).post(f"/v1/drifts/{path}", json={"explanation": "a"})
+    answer = gateway.client(TokenScope.ADMIN).post(f"/v1/drifts/{path}", json={"explanation": "a"})
     assert answer.status_code == 404
 
 
@@ -161,7 +165,7 @@ def test_unknown_drift_is_404(gateway: Gateway, path: str) -> None:
     ],
 )
 def test_a_malformed_parameter_is_400(gateway: Gateway, query: str) -> None:
-    assert gateway.client(Scope.READ).get(f"/v1/drifts{query}").status_code == 400
+    assert gateway.client(TokenScope.READ).get(f"/v1/drifts{query}").status_code == 400
 
 
 def test_drift_event_is_published_once(gateway: Gateway) -> None:

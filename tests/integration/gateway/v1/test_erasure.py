@@ -10,7 +10,7 @@ import pytest
 
 from domain.job.documents import ParsedPage
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.storage.erasures import finish_erasure
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, complete, running_gateway
@@ -31,7 +31,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, publisher: Recording
 
 
 def submit_job(gateway: Gateway, **fields: str) -> str:
-    client = gateway.client(Scope.SUBMIT)
+    client = gateway.client(TokenScope.SUBMIT)
     answer = client.post("/v1/documents", files={"file": ("secret.txt", b"a word")}, data=fields)
     return str(answer.raise_for_status().json()["job_id"])
 
@@ -41,9 +41,9 @@ def test_delete_requires_submit_scope_and_removes_files(gateway: Gateway, publis
     complete(gateway, job_id, [ParsedPage(1, markdown="a word", text="a word")])
     assert len(gateway.files()) == 3
     path = f"/v1/documents/{job_id}"
-    assert gateway.client(Scope.READ).delete(path).status_code == 403
-    assert gateway.client(Scope.SUBMIT, "other").delete(path).status_code == 404
-    client = gateway.client(Scope.SUBMIT)
+    assert gateway.client(TokenScope.READ).delete(path).status_code == 403
+    assert gateway.client(TokenScope.SUBMIT, "other").delete(path).status_code == 404
+    client = gateway.client(TokenScope.SUBMIT)
     assert client.get(f"{path}/erasure").json()["type"] == "/problems/not_deleted"
     assert client.delete(f"/v1/documents/{uuid4()}").status_code == 404
     erasure = client.delete(path).raise_for_status().json()
@@ -59,14 +59,14 @@ def test_delete_requires_submit_scope_and_removes_files(gateway: Gateway, publis
     assert erasure["asked_by"].startswith("submit-")
     last = publisher.nudged[-1]
     assert (last.actor_name, last.kwargs) == ("erase_document", {"document_id": erasure["document_id"]})
-    assert gateway.client(Scope.READ).get(f"{path}/erasure").json() == erasure
-    assert gateway.client(Scope.ADMIN).delete(path).json() == erasure, "asked again, the same"
+    assert gateway.client(TokenScope.READ).get(f"{path}/erasure").json() == erasure
+    assert gateway.client(TokenScope.ADMIN).delete(path).json() == erasure, "asked again, the same"
 
 
 @pytest.mark.parametrize("rest", ["", "/result", "/events", "/cancel", "/retry"])
 def test_deleted_job_is_410_even_for_admins(gateway: Gateway, rest: str) -> None:
     job_id = submit_job(gateway)
-    client = gateway.client(Scope.ADMIN)
+    client = gateway.client(TokenScope.ADMIN)
     client.delete(f"/v1/documents/{job_id}").raise_for_status()
     method = "POST" if rest in {"/cancel", "/retry"} else "GET"
     gone = client.request(method, f"/v1/documents/{job_id}{rest}")
@@ -78,7 +78,7 @@ def test_deleted_job_is_410_even_for_admins(gateway: Gateway, rest: str) -> None
 def test_deleted_document_cannot_be_resubmitted(gateway: Gateway) -> None:
     document_id = str(uuid4())
     job_id = submit_job(gateway, document_id=document_id)
-    client = gateway.client(Scope.SUBMIT)
+    client = gateway.client(TokenScope.SUBMIT)
     client.delete(f"/v1/documents/{job_id}").raise_for_status()
     again = client.post("/v1/documents", files={"file": ("a.txt", b"a word")}, data={"document_id": document_id})
     assert (again.status_code, "deleted" in again.json()["detail"]) == (409, True)
@@ -87,7 +87,7 @@ def test_deleted_document_cannot_be_resubmitted(gateway: Gateway) -> None:
 
 def test_deleting_again_after_erasure_enqueues_nothing(gateway: Gateway, publisher: RecordingPublisher) -> None:
     path = f"/v1/documents/{submit_job(gateway)}"
-    client = gateway.client(Scope.SUBMIT)
+    client = gateway.client(TokenScope.SUBMIT)
     document_id = client.delete(path).raise_for_status().json()["document_id"]
     assert finish_erasure(UUID(document_id), host_now())
     publisher.nudged.clear()

@@ -11,9 +11,9 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import transaction
 from models.jobs import records
 from models.tables import Job
@@ -37,7 +37,9 @@ def submit_job(number: int = 0, **fields: Any) -> str:
     return str(records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job.job_id)
 
 
-def listed(gateway: Gateway, query: str = "", scope: Scope = Scope.ADMIN, tenant: str = "default") -> dict[str, Any]:
+def listed(
+    gateway: Gateway, query: str = "", scope: TokenScope = TokenScope.ADMIN, tenant: str = "default"
+) -> dict[str, Any]:
     return dict(gateway.client(scope, tenant).get(f"/v1/documents{query}").raise_for_status().json())
 
 
@@ -66,7 +68,7 @@ def test_pagination_returns_each_job_once_while_jobs_are_added(gateway: Gateway)
 def test_an_item_is_the_job_without_its_history(gateway: Gateway) -> None:
     job_id = submit_job(filename="policy.pdf")
     (item,) = listed(gateway)["items"]
-    whole = gateway.client(Scope.ADMIN).get(f"/v1/documents/{job_id}").json()
+    whole = gateway.client(TokenScope.ADMIN).get(f"/v1/documents/{job_id}").json()
     assert item == {name: value for name, value in whole.items() if name not in DETAIL_ONLY_FIELDS}
     assert (item["filename"], item["credits"], item["state"]) == ("policy.pdf", 0, "received")
 
@@ -78,7 +80,7 @@ def test_filters_can_be_combined(gateway: Gateway) -> None:
     )
     failed, other = submit_job(2, user_id=user), submit_job(3, tenant="other", filename="report.txt")
     with transaction():
-        arrange.fail(records.get_job(UUID(failed)), OrderRefused("no"), who="t", now=host_now())
+        arrange.fail(records.get_job(UUID(failed)), RequestRejected("no"), who="t", now=host_now())
     for query, found in {
         f"?document_id={document}": [mine],
         f"?user_id={user}": [failed, mine],
@@ -102,11 +104,11 @@ def test_filters_can_be_combined(gateway: Gateway) -> None:
 
 def test_a_token_sees_its_tenants_jobs(gateway: Gateway) -> None:
     mine, foreign = submit_job(1), submit_job(2, tenant="other", filename="secret.pdf")
-    assert ids(listed(gateway, scope=Scope.READ)) == [mine]
-    assert ids(listed(gateway, "?q=secret", scope=Scope.READ)) == []
-    assert ids(listed(gateway, f"?q={foreign}", scope=Scope.READ)) == []
-    assert ids(listed(gateway, scope=Scope.READ, tenant="other")) == [foreign]
-    refused = gateway.client(Scope.READ).get("/v1/documents?tenant=other")
+    assert ids(listed(gateway, scope=TokenScope.READ)) == [mine]
+    assert ids(listed(gateway, "?q=secret", scope=TokenScope.READ)) == []
+    assert ids(listed(gateway, f"?q={foreign}", scope=TokenScope.READ)) == []
+    assert ids(listed(gateway, scope=TokenScope.READ, tenant="other")) == [foreign]
+    refused = gateway.client(TokenScope.READ).get("/v1/documents?tenant=other")
     assert (refused.status_code, refused.json()["type"]) == (403, "/problems/foreign_tenant")
 
 
@@ -121,7 +123,7 @@ def test_a_token_sees_its_tenants_jobs(gateway: Gateway) -> None:
     ],
 )
 def test_malformed_query_is_400(gateway: Gateway, query: str) -> None:
-    answer = gateway.client(Scope.READ).get(f"/v1/documents?{query}")
+    answer = gateway.client(TokenScope.READ).get(f"/v1/documents?{query}")
     assert (answer.status_code, answer.headers["content-type"]) == (400, "application/problem+json"), answer.text
 
 

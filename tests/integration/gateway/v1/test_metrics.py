@@ -12,9 +12,9 @@ from prometheus_client.parser import text_string_to_metric_families
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from domain.money.settlement import DriftKind
-from domain.ratelimit.policy import Outcome, Route, configured_limits
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.money import drifts
 from models.money.budgets import set_budget
@@ -44,16 +44,16 @@ def test_metrics_reflect_current_state(kind: str, tmp_path: Path) -> None:
         set_budget(GLOBAL_DAY, Millicredits(8_000_000), who="test", now=now, zone=zone)
         set_budget(parse_budget_key("tenant:secret/day"), Millicredits(1), who="test", now=now, zone=zone)
         set_budget(parse_budget_key("global/month"), None, who="test", now=now, zone=zone)
-        posted = gateway.client(Scope.SUBMIT).post("/v1/documents", files={"file": ("a.txt", b"A note.")})
+        posted = gateway.client(TokenScope.SUBMIT).post("/v1/documents", files={"file": ("a.txt", b"A note.")})
         job_id = UUID(posted.json()["job_id"])
         attempt = Attempt.create(
             attempt_id=uuid4(), job=job_id, number=1, state="open", provenance="real", estimate=0, created_at=now
         )
         drifts.record_drift(attempt, DriftKind.WRONG_TIER, Millicredits(45_000), now=now)
         limiter = RateLimiter(configured_limits(settings), server_now)
-        permit = limiter.acquire(Route.UPLOAD, uuid4())
+        permit = limiter.acquire(EndpointGroup.UPLOAD, uuid4())
         assert isinstance(permit, Granted)
-        limiter.finish(permit.permit_id, Outcome.REFUSED, error="401", key_id="key")
+        limiter.finish(permit.permit_id, CallOutcome.REFUSED, error="401", key_id="key")
         found = numbers(gateway)
         assert found["parsegate_unfinished_jobs", "received"] == 1
         assert found["parsegate_unexplained_drifts", "wrong_tier"] == 1

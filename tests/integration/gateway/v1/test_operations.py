@@ -12,12 +12,12 @@ import httpx
 import pytest
 import structlog
 
-from domain.ratelimit.policy import Route
+from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode, Settings
 from gateway.dependencies import host_now
 from gateway.http.auth import CACHE_S
 from models.admin.runtime_settings import effective_mode, set_mode
-from models.admin.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.db.database import close_connection, open_database
 from models.jobs.records import get_job
 from models.service_tables import Token
@@ -26,18 +26,18 @@ from tests.support.gateway_harness import Gateway, RecordingPublisher, running_g
 from tests.support.money import a_job, defer
 
 ROUTES = {
-    ("POST", "/v1/documents"): Scope.SUBMIT,
-    ("GET", f"/v1/documents/{UUID(int=7)}"): Scope.READ,
-    ("GET", f"/v1/documents/{UUID(int=7)}/result"): Scope.READ,
-    ("GET", "/v1/mode"): Scope.READ,
-    ("PUT", "/v1/mode"): Scope.ADMIN,
-    ("DELETE", "/v1/mode"): Scope.ADMIN,
-    ("POST", "/v1/quote"): Scope.READ,
-    ("POST", "/v1/redo"): Scope.ADMIN,
-    ("GET", "/v1/budget"): Scope.READ,
-    ("PUT", "/v1/budget"): Scope.ADMIN,
-    ("GET", "/v1/usage"): Scope.READ,
-    ("GET", "/v1/storage"): Scope.READ,
+    ("POST", "/v1/documents"): TokenScope.SUBMIT,
+    ("GET", f"/v1/documents/{UUID(int=7)}"): TokenScope.READ,
+    ("GET", f"/v1/documents/{UUID(int=7)}/result"): TokenScope.READ,
+    ("GET", "/v1/mode"): TokenScope.READ,
+    ("PUT", "/v1/mode"): TokenScope.ADMIN,
+    ("DELETE", "/v1/mode"): TokenScope.ADMIN,
+    ("POST", "/v1/quote"): TokenScope.READ,
+    ("POST", "/v1/redo"): TokenScope.ADMIN,
+    ("GET", "/v1/budget"): TokenScope.READ,
+    ("PUT", "/v1/budget"): TokenScope.ADMIN,
+    ("GET", "/v1/usage"): TokenScope.READ,
+    ("GET", "/v1/storage"): TokenScope.READ,
 }
 """The scope each route requires. Unsupported methods require admin."""
 WITH_BUDGET = {"PARSEGATE_DAILY_BUDGET_USD": "10"}
@@ -81,7 +81,7 @@ def ask(gateway: Gateway, authorization: str | None, route: tuple[str, str] = ("
 @pytest.mark.parametrize("route", ROUTES)
 def test_token_needs_the_scope(gateway: Gateway, route: tuple[str, str]) -> None:
     """A lower scope gets 403 and a missing token 401."""
-    order = [Scope.READ, Scope.SUBMIT, Scope.ADMIN]
+    order = [TokenScope.READ, TokenScope.SUBMIT, TokenScope.ADMIN]
     for scope in order:
         answer = ask(gateway, f"Bearer {gateway.token(scope)}", route)
         if order.index(scope) < order.index(ROUTES[route]):
@@ -115,7 +115,7 @@ def test_scheme_is_bearer_in_any_case(gateway: Gateway) -> None:
 
 def test_revoked_token_is_refused_within_two_seconds(gateway: Gateway, monotonic: Monotonic) -> None:
     """A token is cached for `CACHE_S` and then looked up again."""
-    token = create_token("leaving", Scope.READ, now=host_now())
+    token = create_token("leaving", TokenScope.READ, now=host_now())
     assert ask(gateway, f"Bearer {token}").status_code == 200
     revoke_token("leaving", host_now())
     monotonic.now += CACHE_S - 0.1
@@ -126,7 +126,7 @@ def test_revoked_token_is_refused_within_two_seconds(gateway: Gateway, monotonic
 
 def test_expired_token_is_refused(gateway: Gateway) -> None:
     """By the clock that all hosts agree on."""
-    token = create_token("brief", Scope.READ, now=host_now())
+    token = create_token("brief", TokenScope.READ, now=host_now())
     Token.update(expires_at=host_now()).where(Token.name == "brief").execute()
     assert ask(gateway, f"Bearer {token}").status_code == 401
 
@@ -146,7 +146,7 @@ def test_token_that_can_t_be_looked_up_is_503(tmp_path: Path) -> None:
 
 def test_mode_is_read_and_switched(gateway: Gateway) -> None:
     """The switch is in the database, for every process; who made it is known."""
-    http = gateway.client(Scope.ADMIN)
+    http = gateway.client(TokenScope.ADMIN)
     body = http.get("/v1/mode").json()
     assert (body["mode"], body["source"], body["out_of_credits_until"]) == ("mock", "default", None)
     assert [endpoint["endpoint"] for endpoint in body["endpoints"]] == ["upload", "create", "read"]
@@ -164,7 +164,7 @@ def test_switch_to_mock_mode_wakes_deferred_jobs(gateway: Gateway) -> None:
     now = host_now()
     job = a_job(now)
     defer(job, now + timedelta(hours=1))
-    gateway.client(Scope.ADMIN).put("/v1/mode", json={"mode": "mock"}).raise_for_status()
+    gateway.client(TokenScope.ADMIN).put("/v1/mode", json={"mode": "mock"}).raise_for_status()
     due_at = get_job(job.job_id).due_at
     assert due_at is not None
     assert due_at <= host_now()
@@ -179,7 +179,7 @@ def test_mode_that_lacks_a_setting_is_422(tmp_path: Path, mode: str, said: dict[
     """It is named, and the mode stays what it was."""
     settings = Settings.model_validate({"PARSEGATE_MODE": "mock"} | said)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
-        answer = gateway.client(Scope.ADMIN).put("/v1/mode", json={"mode": mode})
+        answer = gateway.client(TokenScope.ADMIN).put("/v1/mode", json={"mode": mode})
         assert (answer.status_code, answer.json()["type"]) == (422, "/problems/setting_missing")
         assert lacking in answer.json()["detail"]
         current = gateway.http.get("/v1/mode").json()
@@ -191,7 +191,7 @@ def test_every_mode_can_be_switched_to_with_its_settings(tmp_path: Path, mode: s
     """The response never contains the API key."""
     settings = Settings.model_validate(WITH_BUDGET | WITH_KEY)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
-        answer = gateway.client(Scope.ADMIN).put("/v1/mode", json={"mode": mode})
+        answer = gateway.client(TokenScope.ADMIN).put("/v1/mode", json={"mode": mode})
         assert answer.json()["mode"] == mode
         assert "llx" not in answer.text
 
@@ -200,8 +200,8 @@ def test_every_mode_can_be_switched_to_with_its_settings(tmp_path: Path, mode: s
 def test_switch_to_provider_mode_resets_circuit_breaker(tmp_path: Path, mode: str, after: str) -> None:
     settings = Settings.model_validate(WITH_BUDGET | WITH_KEY)
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
-        stop_endpoint(Route.UPLOAD)
-        http = gateway.client(Scope.ADMIN)
+        stop_endpoint(EndpointGroup.UPLOAD)
+        http = gateway.client(TokenScope.ADMIN)
         states = [
             {one["endpoint"]: one["state"] for one in answer.raise_for_status().json()["endpoints"]}
             for answer in (http.get("/v1/mode"), http.put("/v1/mode", json={"mode": mode}))
@@ -226,7 +226,7 @@ def test_switch_to_provider_mode_resets_circuit_breaker(tmp_path: Path, mode: st
 )
 def test_unknown_mode_is_422(gateway: Gateway, body: str, status: int) -> None:
     """So is everything that is not exactly a mode."""
-    http = gateway.client(Scope.ADMIN)
+    http = gateway.client(TokenScope.ADMIN)
     assert http.put("/v1/mode", content=body, headers={"Content-Type": "application/json"}).status_code == status
     assert http.put("/v1/mode", content=body, headers={"Content-Type": "text/plain"}).status_code == 415
 

@@ -12,12 +12,12 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from gateway.dependencies import host_now
 from gateway.v1.documents.progress import MAX_STREAMS_PER_TOKEN
-from models.admin.tokens import Scope, create_token, revoke_token
+from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.db.database import transaction
 from models.jobs import records
 from tests.support import arrange
@@ -50,7 +50,7 @@ def events(lines: Iterator[str]) -> Iterator[dict[str, Any]]:
 
 def follow(gateway: Gateway, job_id: str, **headers: str) -> Any:
     sent: Mapping[str, str] = {name.replace("_", "-"): value for name, value in headers.items()}
-    return gateway.client(Scope.READ).stream("GET", f"/v1/documents/{job_id}/events", headers=sent, timeout=20)
+    return gateway.client(TokenScope.READ).stream("GET", f"/v1/documents/{job_id}/events", headers=sent, timeout=20)
 
 
 def test_stream_sends_history_then_live_steps_then_end(gateway: Gateway) -> None:
@@ -65,7 +65,7 @@ def test_stream_sends_history_then_live_steps_then_end(gateway: Gateway) -> None
     assert rest[-1]["event"] == "end"
     assert (rest[-1]["data"]["job_id"], rest[-1]["data"]["state"]) == (job_id, "completed")
     after = [one["data"]["after"] for one in rest[:-1]]
-    whole = gateway.client(Scope.READ).get(f"/v1/documents/{job_id}").json()["history"]
+    whole = gateway.client(TokenScope.READ).get(f"/v1/documents/{job_id}").json()["history"]
     assert ["received", *after] == [step["after"] for step in whole]
     # A disconnected client resumes where it left off.
     with follow(gateway, job_id, Last_Event_ID=first["id"]) as answer:
@@ -77,13 +77,15 @@ def test_stream_sends_history_then_live_steps_then_end(gateway: Gateway) -> None
 @pytest.mark.parametrize("last", ["", "x", "-1", "9" * 19])
 def test_invalid_last_event_id_is_400(gateway: Gateway, last: str) -> None:
     headers = {"Last-Event-ID": last}
-    assert gateway.client(Scope.READ).get(f"/v1/documents/{submit_job()}/events", headers=headers).status_code == 400
+    assert (
+        gateway.client(TokenScope.READ).get(f"/v1/documents/{submit_job()}/events", headers=headers).status_code == 400
+    )
 
 
 def test_disconnected_streams_are_released(gateway: Gateway) -> None:
     """Closed streams stop counting against the limit within seconds."""
     job_id, followed, until = submit_job(), 0, time.monotonic() + 30
-    http = gateway.client(Scope.READ)
+    http = gateway.client(TokenScope.READ)
     while followed < 2 * MAX_STREAMS_PER_TOKEN:
         assert time.monotonic() < until
         with http.stream("GET", f"/v1/documents/{job_id}/events") as answer:
@@ -95,7 +97,7 @@ def test_disconnected_streams_are_released(gateway: Gateway) -> None:
 
 
 def test_stream_limit_is_per_token(gateway: Gateway) -> None:
-    job_id, http = submit_job(), gateway.client(Scope.READ)
+    job_id, http = submit_job(), gateway.client(TokenScope.READ)
     with ExitStack() as stack:
         path = f"/v1/documents/{job_id}/events"
         for _ in range(MAX_STREAMS_PER_TOKEN):
@@ -106,7 +108,7 @@ def test_stream_limit_is_per_token(gateway: Gateway) -> None:
 
 def test_stream_closes_when_token_is_revoked(gateway: Gateway) -> None:
     """A revoked token is refused in less than 5 s, also where it is in use."""
-    token, job_id = create_token("gone soon", Scope.READ, now=host_now()), submit_job()
+    token, job_id = create_token("gone soon", TokenScope.READ, now=host_now()), submit_job()
     headers = {"Authorization": f"Bearer {token}"}
     with gateway.http.stream("GET", f"/v1/documents/{job_id}/events", headers=headers, timeout=5) as answer:
         lines = answer.iter_lines()
@@ -123,7 +125,7 @@ def test_stream_of_another_tenant_is_404(gateway: Gateway) -> None:
         with follow(gateway, job_id) as answer:
             assert answer.status_code == 404
     with transaction():
-        arrange.fail(records.get_job(UUID(foreign)), OrderRefused("no"), who="t", now=host_now())
+        arrange.fail(records.get_job(UUID(foreign)), RequestRejected("no"), who="t", now=host_now())
     assert records.get_job(UUID(foreign)).state == JobState.FAILED
     with follow(gateway, submit_job(), Last_Event_ID="x") as answer:
         assert answer.status_code == 400

@@ -20,7 +20,7 @@ from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
 from gateway.v1.money.page_counts import MAX_DOCUMENTS, MAX_FILES, MAX_PAGES
 from models.admin.runtime_settings import mark_exhausted
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.money.budgets import get_balance
 from models.tables import Document, Job
 from parsegate.cli.commands.money import MAX_FILES_PER_REQUEST, quote
@@ -50,7 +50,7 @@ def quoted(http: httpx.Client, *files: tuple[str, bytes], **fields: str) -> dict
 
 def test_a_quote_says_pages_price_and_whether_it_fits(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 100)
-    http = gateway.client(Scope.READ)
+    http = gateway.client(TokenScope.READ)
     result = quoted(http, ("a.pdf", pdf(7)), ("notes.txt", b"text"), tier="agentic")
     first, second = result["files"]
     assert first == {
@@ -82,7 +82,7 @@ def test_over_budget_quote_reports_earliest_start(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 100)
     hold(60, settle=20)
     hold(30)
-    http = gateway.client(Scope.SUBMIT)
+    http = gateway.client(TokenScope.SUBMIT)
     result = quoted(http, *[(f"{pages}.pdf", pdf(pages)) for pages in (4, 5, 1, 11)], tier="agentic")
     assert [file["fits"] for file in result["files"]] == [True, False, True, False]
     assert result["files"][1]["starts_at"] == format_utc(tomorrow())
@@ -113,8 +113,8 @@ def test_the_tenants_and_the_users_budgets_count_too(gateway: Gateway) -> None:
     limit(parse_budget_key("tenant:acme/month"), 10)
     user = UUID(int=7)
     limit(parse_budget_key(f"user:{user}/day"), 2)
-    acme = gateway.token(Scope.SUBMIT, "acme")
-    other = gateway.token(Scope.SUBMIT, "other")
+    acme = gateway.token(TokenScope.SUBMIT, "acme")
+    other = gateway.token(TokenScope.SUBMIT, "other")
 
     def fits(token: str, pages: int, **fields: object) -> bool:
         body = {"pages": pages, "tier": "fast", **fields}
@@ -154,7 +154,7 @@ def test_prices_come_from_settings(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
         result = gateway.client().post("/v1/quote", json={"pages": 3, "tier": "fast"}).json()
         assert (result["credits"], result["usd"]) == (1.5, 0.015)
-        http = gateway.client(Scope.ADMIN)
+        http = gateway.client(TokenScope.ADMIN)
         assert http.put("/v1/budget", json={"daily_limit_usd": 12.5}).json()["budgets"][0]["limit_credits"] == 1250
 
 
@@ -222,14 +222,14 @@ def test_ten_thousand_documents_with_many_pages_are_quoted_soon(tmp_path: Path) 
     }
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
         began = time.monotonic()
-        result = gateway.client(Scope.READ).post("/v1/quote", json=body).raise_for_status().json()
+        result = gateway.client(TokenScope.READ).post("/v1/quote", json=body).raise_for_status().json()
         assert time.monotonic() - began < 5
     assert (len(result["files"]), result["pages"]) == (10_000, 10_000 * len(pages.split(",")))
 
 
 @pytest.mark.parametrize("kind", ["sqlite"], indirect=True)
 def test_a_quote_says_what_is_missing(gateway: Gateway, monkeypatch: pytest.MonkeyPatch) -> None:
-    http = gateway.client(Scope.READ)
+    http = gateway.client(TokenScope.READ)
     form = http.post("/v1/quote", files={"tier": (None, "fast")})
     assert (form.status_code, form.json()["type"]) == (422, "/problems/file_missing")
     result = http.post("/v1/quote", json={"documents": [{"filename": "a.pdf"}]})
@@ -262,7 +262,7 @@ def test_the_quote_command_continues_after_a_file_without_a_price(gateway: Gatew
     names = [*(f"{number}.csv" for number in range(MAX_FILES_PER_REQUEST)), "film.mov"]
     for name in names:
         (tmp_path / name).write_text("a,b\n1,2\n")
-    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.READ)}
+    environment = {"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(TokenScope.READ)}
     paths = [str(tmp_path / name) for name in names]
     result = CliRunner().invoke(quote, [*paths, "--json"], env=environment)
     files = json.JSONDecoder().raw_decode(result.stdout, result.stdout.index("{\n"))[0]["files"]  # among log lines

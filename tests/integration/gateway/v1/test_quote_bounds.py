@@ -9,7 +9,7 @@ from click.testing import CliRunner
 import parsegate_client
 from domain.money.budgets import GLOBAL_DAY
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from parsegate.cli.commands import money
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway, settings_of
@@ -75,7 +75,7 @@ def test_a_total_that_leaves_out_a_file_is_no_upper_bound(gateway):
 
 
 def test_the_client_reports_the_bound_and_the_rate(gateway):
-    with parsegate_client.Client(gateway.url, gateway.token(Scope.READ)) as client:
+    with parsegate_client.Client(gateway.url, gateway.token(TokenScope.READ)) as client:
         quote = client.quote(pages=2, tier="agentic_plus")
     assert (quote.credits, quote.usd, quote.files[0].is_upper_bound) == (50, 0.075, True)
     assert (quote.usd_per_credit, quote.rate_date, quote.rate_source) == (0.0015, "2026-11-25", "pay_as_you_go")
@@ -87,7 +87,7 @@ def test_the_command_shows_the_rate_and_the_bound(gateway, tmp_path, monkeypatch
     monkeypatch.setattr(money, "MAX_FILES_PER_REQUEST", files_per_request)
     path = tmp_path / "a.txt"
     path.write_bytes(NOTES)
-    runner = CliRunner(env={"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(Scope.READ)})
+    runner = CliRunner(env={"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": gateway.token(TokenScope.READ)})
     arguments = [*[str(path)] * 4, *flags]
 
     text = runner.invoke(money.quote, arguments).output

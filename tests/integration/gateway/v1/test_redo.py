@@ -13,10 +13,10 @@ import pytest
 
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
-from domain.ratelimit.policy import Outcome, Route, configured_limits
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
 from gateway.dependencies import host_now
 from models.admin import runtime_settings
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.jobs.records import get_job, history
 from models.ratelimit.limiter import Granted, RateLimiter
@@ -43,7 +43,7 @@ def gateway(tmp_path: Path, publisher: RecordingPublisher) -> Iterator[Gateway]:
         yield made
 
 
-def submit_document(gateway: Gateway, scope: Scope = Scope.SUBMIT, **fields: str) -> httpx.Response:
+def submit_document(gateway: Gateway, scope: TokenScope = TokenScope.SUBMIT, **fields: str) -> httpx.Response:
     return httpx.post(
         f"{gateway.url}/v1/documents",
         headers={"Authorization": f"Bearer {gateway.token(scope)}"},
@@ -54,13 +54,13 @@ def submit_document(gateway: Gateway, scope: Scope = Scope.SUBMIT, **fields: str
 
 def mocked(gateway: Gateway, **fields: str) -> str:
     """A job whose result the local parser made."""
-    job_id = str(submit_document(gateway, Scope.ADMIN, **fields).json()["job_id"])
+    job_id = str(submit_document(gateway, TokenScope.ADMIN, **fields).json()["job_id"])
     complete(gateway, job_id, PAGES)
     Job.update(pages=2).where(Job.job_id == UUID(job_id)).execute()
     return job_id
 
 
-def redo(gateway: Gateway, scope: Scope = Scope.ADMIN, **fields: Any) -> httpx.Response:
+def redo(gateway: Gateway, scope: TokenScope = TokenScope.ADMIN, **fields: Any) -> httpx.Response:
     body = {"provenance": "mock", **fields}
     return httpx.post(f"{gateway.url}/v1/redo", headers={"Authorization": f"Bearer {gateway.token(scope)}"}, json=body)
 
@@ -116,7 +116,7 @@ def test_redo_resubmits_each_mock_result_once(gateway: Gateway, publisher: Recor
 
 def test_the_earlier_job_answers_with_the_real_result(gateway: Gateway) -> None:
     first = mocked(gateway)
-    token = {"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"}
+    token = {"Authorization": f"Bearer {gateway.token(TokenScope.ADMIN)}"}
     url = f"{gateway.url}/v1/documents/{first}/result"
     before = httpx.get(url, headers=token)
     assert (before.text, before.headers["Parsegate-Provenance"]) == ("A note.\n\nMore.", "mock")
@@ -169,27 +169,27 @@ def test_redo_requires_api_key(tmp_path: Path) -> None:
 def test_only_admins_can_set_mode_per_job(gateway: Gateway) -> None:
     refused = submit_document(gateway, mode="mock")
     assert (refused.status_code, refused.json()["type"]) == (403, "/problems/mode_not_allowed")
-    answer = submit_document(gateway, Scope.ADMIN, mode="mock")
+    answer = submit_document(gateway, TokenScope.ADMIN, mode="mock")
     assert answer.status_code == 202
     assert get_job(UUID(answer.json()["job_id"])).mode == "mock"
-    assert submit_document(gateway, Scope.ADMIN, mode="fast").status_code == 422
+    assert submit_document(gateway, TokenScope.ADMIN, mode="fast").status_code == 422
 
 
 def test_real_mode_submission_requires_api_key(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        answer = submit_document(gateway, Scope.ADMIN, mode="real")
+        answer = submit_document(gateway, TokenScope.ADMIN, mode="real")
         assert (answer.status_code, answer.json()["type"]) == (422, "/problems/setting_missing")
         assert Job.select().count() == 0
 
 
 def test_mode_reports_open_circuits_and_switching_resets_them(gateway: Gateway) -> None:
-    admin = httpx.Client(base_url=gateway.url, headers={"Authorization": f"Bearer {gateway.token(Scope.ADMIN)}"})
+    admin = httpx.Client(base_url=gateway.url, headers={"Authorization": f"Bearer {gateway.token(TokenScope.ADMIN)}"})
     with admin:
         assert {endpoint["state"] for endpoint in admin.get("/v1/mode").json()["endpoints"]} == {"closed"}
         limiter = RateLimiter(configured_limits(settings_of(**KEY)), server_now)
-        permit = limiter.acquire(Route.CREATE, uuid4())
+        permit = limiter.acquire(EndpointGroup.CREATE, uuid4())
         assert isinstance(permit, Granted)
-        limiter.finish(permit.permit_id, Outcome.REFUSED, error="the provider answered 401: no", key_id="old")
+        limiter.finish(permit.permit_id, CallOutcome.REFUSED, error="the provider answered 401: no", key_id="old")
         runtime_settings.mark_exhausted(host_now() + timedelta(hours=1), "402", now=host_now())
         job = get_job(UUID(str(submit_document(gateway).json()["job_id"])))
         defer(job, host_now() + timedelta(hours=1))

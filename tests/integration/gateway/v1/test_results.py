@@ -11,7 +11,7 @@ import pytest
 
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, complete, end, running_gateway, walk
@@ -130,9 +130,9 @@ def test_removed_result_is_404(gateway: Gateway, job: Job, wanted: str) -> None:
 def test_result_of_another_tenant_is_404(gateway: Gateway, job: Job) -> None:
     """An admin sees it."""
     complete(gateway, str(job.job_id), PAGES)
-    gateway.client(Scope.SUBMIT, "other")
+    gateway.client(TokenScope.SUBMIT, "other")
     assert result(gateway, job).json()["type"] == "/problems/not_found"
-    gateway.client(Scope.ADMIN, "other")
+    gateway.client(TokenScope.ADMIN, "other")
     assert result(gateway, job).status_code == 200
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from domain.settings import Mode
 from domain.wire.signatures import derive_key
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from models.storage.store import CHUNK_BYTES
 from models.tables import Job
 from tests.support.gateway_harness import SECRET_KEY
@@ -88,9 +88,9 @@ def test_artifacts_are_as_visible_as_the_result(site):
     def statuses(token):
         return {site.http.get(path, headers={"Authorization": f"Bearer {token}"}).status_code for path in paths}
 
-    reader = site.gateway.token(Scope.READ)
-    assert statuses(reader) == statuses(site.gateway.token(Scope.ADMIN, "other")) == {200}
-    assert statuses(site.gateway.token(Scope.READ, "other")) == {404}
+    reader = site.gateway.token(TokenScope.READ)
+    assert statuses(reader) == statuses(site.gateway.token(TokenScope.ADMIN, "other")) == {200}
+    assert statuses(site.gateway.token(TokenScope.READ, "other")) == {404}
     assert statuses("none") == {401}
     site.sdk.parsing.delete(job_id)
     assert statuses(reader) == {410}

@@ -12,7 +12,7 @@ import pytest
 from domain.clock import format_utc
 from domain.money.budgets import GLOBAL_DAY
 from gateway.dependencies import host_now
-from models.admin.tokens import Scope
+from models.admin.tokens import TokenScope
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
 from tests.support.money import hold, limit
@@ -41,7 +41,7 @@ def spending(gateway: Gateway) -> Gateway:
 
 
 def test_usage_says_what_was_settled(spending: Gateway) -> None:
-    http = spending.client(Scope.ADMIN)
+    http = spending.client(TokenScope.ADMIN)
     body = http.get("/v1/usage", params={"by": "tag"}).json()
     assert (body["by"], body["credits"], body["usd"], body["documents"]) == ("tag", 10, 0.0125, 2)
     assert [(row["key"], row["credits"]) for row in body["rows"]] == [("q4", 10), ("=cmd|' /C calc'!A0", 8)]
@@ -52,7 +52,7 @@ def test_usage_says_what_was_settled(spending: Gateway) -> None:
 
 
 def test_usage_is_filtered_by_time_range(spending: Gateway) -> None:
-    http = spending.client(Scope.ADMIN)
+    http = spending.client(TokenScope.ADMIN)
     today, now = host_now().date().isoformat(), format_utc(host_now())
     for params, credits_amount in (
         ({"since": today}, 10),
@@ -66,7 +66,7 @@ def test_usage_is_filtered_by_time_range(spending: Gateway) -> None:
 
 
 def test_a_token_sees_its_own_tenants_usage(spending: Gateway) -> None:
-    http = spending.client(Scope.READ, "acme")
+    http = spending.client(TokenScope.READ, "acme")
     body = http.get("/v1/usage", params={"by": "tenant"}).json()
     assert ([row["key"] for row in body["rows"]], body["credits"]) == (["acme"], 8)
     assert http.get("/v1/usage", params={"tenant": "acme"}).json()["credits"] == 8
@@ -76,7 +76,7 @@ def test_a_token_sees_its_own_tenants_usage(spending: Gateway) -> None:
 def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
     for tag in ("+1", "-1", "@SUM(A1)", "\t=1", "  =1", "fine", 'a,b"c'):
         hold(1, settle=1, tags=[tag])
-    answer = spending.client(Scope.ADMIN).get("/v1/usage", params={"by": "tag", "format": "csv"})
+    answer = spending.client(TokenScope.ADMIN).get("/v1/usage", params={"by": "tag", "format": "csv"})
     assert answer.headers["Content-Type"] == "text/csv; charset=utf-8"
     head, *rows = list(csv.reader(io.StringIO(answer.text)))
     assert head == ["tag", "documents", "pages", "credits", "usd"]
@@ -112,5 +112,5 @@ def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
     ],
 )
 def test_invalid_usage_query_is_422(gateway: Gateway, query: str) -> None:
-    answer = gateway.client(Scope.READ).get(f"/v1/usage?{query}")
+    answer = gateway.client(TokenScope.READ).get(f"/v1/usage?{query}")
     assert (answer.status_code, bool(answer.json().get("detail"))) == (422, True)

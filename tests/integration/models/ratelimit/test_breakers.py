@@ -15,12 +15,12 @@ import pytest
 from actors.admission import admit
 from actors.scheduler.loop import sweep
 from actors.steps import send
+from domain.job.engines import Engine
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.budgets import GLOBAL_DAY
 from domain.ratelimit import breaker
-from domain.ratelimit.policy import Outcome, Route
+from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from domain.settings import Mode
-from llamaparse.router import Engine
 from llamaparse.simulator import RunningSimulator
 from models.admin.runtime_settings import clear_exhausted
 from models.jobs import attempts, records
@@ -30,7 +30,7 @@ from models.money.budgets import get_balance
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.limiter import Granted
 from models.ratelimit.waiters import RATE_LIMITED
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Attempt, Delivery, Job
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
@@ -102,7 +102,7 @@ def test_open_breaker_blocks_calls_then_allows_one_probe(worker: Worker, stays_o
     assert worker.world.stats()["requests"] == requests
     assert (waiting.state, waiting.tries, Attempt.get(Attempt.job == late.job_id).tries) == (JobState.RESERVED, 0, 0)
     assert waiting.message_code == RATE_LIMITED
-    assert Pace.get_by_id(Route.UPLOAD).broken_why in waiting.message
+    assert RateLimitState.get_by_id(EndpointGroup.UPLOAD).broken_why in waiting.message
     # The provider is still down, so only one of the four waiting jobs probes it.
     worker.world.ahead += stays_open
     for job in (*made, late):
@@ -144,7 +144,7 @@ def test_hybrid_mode_falls_back_to_the_local_parser(worker: Worker, stays_open: 
         ended = worker.run_until(job)
         assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.MOCK)
     assert get_balance(GLOBAL_DAY, worker.world.now(), worker.services.settings.budget_timezone).reserved == 0
-    assert not Slot.select().where(Slot.used_at.is_null()).exists()
+    assert not Permit.select().where(Permit.used_at.is_null()).exists()
     worker.world.ahead += stays_open
     worker.world.faults(**{DOWN: 0.0})
     worker.services.endpoints.invalidate()
@@ -154,10 +154,10 @@ def test_hybrid_mode_falls_back_to_the_local_parser(worker: Worker, stays_open: 
 
 
 def test_success_of_a_call_started_before_the_outage_does_not_close_the_breaker(world: World) -> None:
-    early = world.services.limiter.acquire(Route.UPLOAD, uuid4())
+    early = world.services.limiter.acquire(EndpointGroup.UPLOAD, uuid4())
     assert isinstance(early, Granted)
-    stop_endpoint(Route.UPLOAD)
-    world.services.limiter.finish(early.permit_id, Outcome.OK)
+    stop_endpoint(EndpointGroup.UPLOAD)
+    world.services.limiter.finish(early.permit_id, CallOutcome.OK)
     assert states()["upload"] == "open"
 
 
@@ -196,7 +196,7 @@ def test_429_responses_do_not_open_the_breaker(worker: Worker) -> None:
 
 def test_slow_calls_open_the_breaker(world: World) -> None:
     with working(world, slow_s=0.0) as worker:
-        worker.services.limiter._slow[Route.READ] = timedelta(days=1)
+        worker.services.limiter._slow[EndpointGroup.READ] = timedelta(days=1)
         made = [submit(world, f"slow {number}") for number in range(3)]
         worker.drain()
         assert states()["upload"] == "open"
@@ -208,7 +208,9 @@ def test_slow_calls_open_the_breaker(world: World) -> None:
 def test_hung_calls_open_the_breaker(world: World) -> None:
     with working(world, slow_s=5.0) as worker:
         for number in range(3):
-            Slot.insert(route=Route.CREATE, holder=UUID(int=number), at=world.now(), used_at=world.now()).execute()
+            Permit.insert(
+                route=EndpointGroup.CREATE, holder=UUID(int=number), at=world.now(), used_at=world.now()
+            ).execute()
         world.ahead += timedelta(seconds=6)
         job = submit(world, "next")
         worker.drain()
@@ -326,7 +328,7 @@ def test_the_clock_wakes_who_waits_when_it_opens(worker: Worker) -> None:
     assert states()["upload"] == "open"
     worker.services.endpoints.invalidate()
     worker.services.limiter.maintain(local=worker.services.route() is Engine.LOCAL)
-    assert not Slot.select().where(Slot.used_at.is_null()).exists()
+    assert not Permit.select().where(Permit.used_at.is_null()).exists()
     sweep(worker.services)
     worker.drain()
     # A job that found the local parser busy is retried.
@@ -350,7 +352,7 @@ def test_routing_takes_less_than_a_millisecond(worker: Worker) -> None:
 def test_probe_of_a_dead_process_expires_quickly(worker: Worker) -> None:
     made = trip_breaker(worker)
     worker.world.ahead += timedelta(seconds=3)
-    taken = worker.services.limiter.acquire(Route.UPLOAD, UUID(int=1))
+    taken = worker.services.limiter.acquire(EndpointGroup.UPLOAD, UUID(int=1))
     assert isinstance(taken, Granted)
     assert states()["upload"] == "half_open"
     worker.world.faults(**{DOWN: 0.0})

@@ -9,13 +9,13 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from domain.ratelimit.policy import INITIAL_SAFE_COUNT, MIN_PROBE_CONCURRENCY, Limits, Outcome, Route
+from domain.ratelimit.policy import INITIAL_SAFE_COUNT, MIN_PROBE_CONCURRENCY, CallOutcome, EndpointGroup, Limits
 from domain.settings import Rate
 from models import migrations
 from models.db.database import close_connection, database, open_database, server_now
 from models.ratelimit.limiter import HUNG_AFTER, Granted, RateLimiter, Scheduled
 from models.ratelimit.overrides import prepare_overrides
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from tests.support.database import KINDS, state_of
 from tests.support.waiting import until
 
@@ -35,10 +35,10 @@ def postgres(tmp_path):
 
 
 def new_limiter(count, seconds=3600, clock=server_now):
-    return RateLimiter(Limits(dict.fromkeys(Route, (Rate(count, seconds),))), clock)
+    return RateLimiter(Limits(dict.fromkeys(EndpointGroup, (Rate(count, seconds),))), clock)
 
 
-def call(limiter, route=Route.UPLOAD, outcome=Outcome.OK, **details):
+def call(limiter, route=EndpointGroup.UPLOAD, outcome=CallOutcome.OK, **details):
     limiter.finish(limiter.acquire(route, uuid4()).permit_id, outcome, **details)
 
 
@@ -73,7 +73,7 @@ def race(url, limiter, route, holders):
     return sum(isinstance(answer.result(), Granted) for answer in answers)
 
 
-@pytest.mark.parametrize("route", Route)
+@pytest.mark.parametrize("route", EndpointGroup)
 def test_acquiring_and_finishing_a_permit_take_one_statement_each(postgres, route):
     limiter = new_limiter(50, 10)
     call(limiter, route)
@@ -83,24 +83,24 @@ def test_acquiring_and_finishing_a_permit_take_one_statement_each(postgres, rout
             assert len(sent) == 1
             end(permit.permit_id)
         assert len(sent) == 2
-    assert [permit.outcome for permit in Slot.select()] == ["ok", "ok"]
+    assert [permit.outcome for permit in Permit.select()] == ["ok", "ok"]
 
 
 def test_requests_that_wait_for_the_row_lock_never_exceed_the_limit(postgres):
     limiter = new_limiter(4)
     call(limiter)
-    assert race(postgres, limiter, Route.UPLOAD, [uuid4() for _ in range(6)]) == 3
+    assert race(postgres, limiter, EndpointGroup.UPLOAD, [uuid4() for _ in range(6)]) == 3
 
 
 def test_requests_that_wait_for_the_row_lock_probe_a_few_at_a_time(postgres):
     limiter = new_limiter(5000, 10)
     for _ in range(INITIAL_SAFE_COUNT):
         call(limiter)
-    assert race(postgres, limiter, Route.UPLOAD, [uuid4() for _ in range(6)]) == MIN_PROBE_CONCURRENCY
+    assert race(postgres, limiter, EndpointGroup.UPLOAD, [uuid4() for _ in range(6)]) == MIN_PROBE_CONCURRENCY
 
 
 def test_racing_requests_of_one_holder_get_one_permit(postgres):
-    assert race(postgres, new_limiter(50), Route.READ, [uuid4()] * 4) == 1
+    assert race(postgres, new_limiter(50), EndpointGroup.READ, [uuid4()] * 4) == 1
 
 
 @pytest.mark.parametrize("override", [{"upload": "1/3600"}, {"hourly": "1/3600"}])
@@ -108,35 +108,35 @@ def test_override_from_another_process_applies_to_the_next_permit(any_database, 
     limiter = new_limiter(50)
     call(limiter)
     new_limiter(50).reconfigure(prepare_overrides(override, "test"))
-    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
 
 
 def test_limit_learned_by_another_process_applies_after_the_pause(any_database):
     now = START
     limiter, other = new_limiter(50, 10, lambda: now), new_limiter(50, 10, lambda: now)
     call(limiter)
-    call(other, outcome=Outcome.BUSY, retry_after_s=1)
+    call(other, outcome=CallOutcome.BUSY, retry_after_s=1)
     now += timedelta(seconds=3)
-    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
 
 
 def test_new_request_does_not_take_the_capacity_of_a_waiting_job(any_database):
     now, holder = START, uuid4()
     limiter = new_limiter(1, 10, lambda: now)
     call(limiter)
-    now = limiter.acquire(Route.UPLOAD, holder).at + timedelta(seconds=1)
-    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
-    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
+    now = limiter.acquire(EndpointGroup.UPLOAD, holder).at + timedelta(seconds=1)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, holder), Granted)
 
 
 def test_hung_call_still_counts_but_no_longer_blocks_its_holder(any_database):
     now, holder = START, uuid4()
     limiter = new_limiter(2, clock=lambda: now)
-    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
-    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Scheduled)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, holder), Granted)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, holder), Scheduled)
     now += HUNG_AFTER
-    assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
-    assert isinstance(limiter.acquire(Route.UPLOAD, uuid4()), Scheduled)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, holder), Granted)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
 
 
 def test_upkeep_learns_from_calls_that_never_took_the_lock(any_database):
@@ -146,7 +146,7 @@ def test_upkeep_learns_from_calls_that_never_took_the_lock(any_database):
         now += timedelta(milliseconds=100)
         call(limiter)
     limiter.maintain()
-    assert Pace.get_by_id(Route.UPLOAD).proven == 15
+    assert RateLimitState.get_by_id(EndpointGroup.UPLOAD).proven == 15
 
 
 def test_upgrade_ends_a_hung_call_whose_holder_has_another_permit(tmp_path):
@@ -155,8 +155,8 @@ def test_upgrade_ends_a_hung_call_whose_holder_has_another_permit(tmp_path):
         migrations.migrate([step for step in migrations.steps() if step[0] < 34])
         for holder, successor in ((uuid4(), None), (uuid4(), START)):
             for used_at in (START, successor):
-                Slot.create(route=Route.READ, holder=holder, at=START, used_at=used_at)
+                Permit.create(route=EndpointGroup.READ, holder=holder, at=START, used_at=used_at)
         migrations.migrate()
-        assert [permit.outcome for permit in Slot.select().order_by(Slot.slot_id)] == ["lost", None, "lost", None]
+        assert [permit.outcome for permit in Permit.select().order_by(Permit.permit_id)] == ["lost", None, "lost", None]
     finally:
         close_connection()

@@ -22,8 +22,7 @@ from actors.registry import declare_actors
 from actors.steps.send import UPLOAD_LEASE_S
 from domain.errors import NotFound, ProviderBusy, StoreUnavailable
 from domain.job.states import AttemptState, JobState, Provenance
-from domain.ratelimit.policy import Limits, Route
-from domain.ratelimit.policy import Outcome as Ended
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, Limits
 from domain.settings import Mode, Rate, parse_rates
 from domain.wire.messages import ACTORS
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
@@ -31,7 +30,7 @@ from models.db.database import close_connection
 from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.ratelimit.waiters import RATE_LIMITED
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Attempt, Job
 from tests.support.database import make_submission, state_of
 from tests.support.worker import Worker, working
@@ -65,13 +64,13 @@ def reserved(world: World, **changes: Any) -> tuple[Job, Attempt]:
 
 def exhaust_create_limit(world: World) -> None:
     """Use up the one create of this minute."""
-    taken = world.services.limiter.acquire(Route.CREATE, uuid4())
+    taken = world.services.limiter.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(taken, Granted)
     world.services.limiter.finish(taken.permit_id)
 
 
-def permits(route: Route) -> list[Slot]:
-    return list(Slot.select().where(Slot.route == route).order_by(Slot.slot_id))
+def permits(route: EndpointGroup) -> list[Permit]:
+    return list(Permit.select().where(Permit.route == route).order_by(Permit.permit_id))
 
 
 def test_every_actor_that_calls_the_provider_is_limited() -> None:
@@ -97,14 +96,14 @@ def test_rate_limited_message_is_acknowledged_and_its_job_rescheduled(world: Wor
             worker.handle("start_parse", job.job_id)
             worker.handle("start_parse", job.job_id)
     assert (world.stats()["requests"], worker.broker.dead_letters) == (0, [])
-    waiting = [permit for permit in permits(Route.CREATE) if permit.used_at is None]
+    waiting = [permit for permit in permits(EndpointGroup.CREATE) if permit.used_at is None]
     assert [permit.job_id for permit in waiting] == [job.job_id for job in found]
     assert len({permit.at for permit in waiting}) == 3
     for job, permit in zip(found, waiting, strict=True):
         now = records.get_job(job.job_id)
         assert (now.state, now.due_at, now.tries) == (JobState.RESERVED, permit.at, 0)
         assert now.message_code == RATE_LIMITED
-        assert all(value in now.message for value in (Route.CREATE, f"{permit.at:%H:%M:%S}", "1 per 60 s"))
+        assert all(value in now.message for value in (EndpointGroup.CREATE, f"{permit.at:%H:%M:%S}", "1 per 60 s"))
 
 
 def test_a_short_wait_is_slept_through_without_rescheduling_the_job(world: World) -> None:
@@ -116,19 +115,19 @@ def test_a_short_wait_is_slept_through_without_rescheduling_the_job(world: World
         now += timedelta(seconds=seconds)
 
     limiter = RateLimiter(world.services.limiter.limits, lambda: now)
-    limiter.finish(limiter.acquire(Route.CREATE, uuid4()).permit_id)
+    limiter.finish(limiter.acquire(EndpointGroup.CREATE, uuid4()).permit_id)
     now += timedelta(seconds=60 - SHORT_WAIT_S / 2)
-    MessagePermits(limiter, Route.CREATE, sleep).take(attempt.attempt_id, job.job_id, 0)
+    MessagePermits(limiter, EndpointGroup.CREATE, sleep).take(attempt.attempt_id, job.job_id, 0)
     assert waits == [SHORT_WAIT_S / 2]
-    assert permits(Route.CREATE)[-1].used_at == now
+    assert permits(EndpointGroup.CREATE)[-1].used_at == now
     assert records.get_job(job.job_id).due_at == job.due_at
 
 
 def test_an_unused_permit_is_returned(world: World) -> None:
     with working(world, take_only) as worker:
         worker.handle("start_parse", reserved(world)[0].job_id)
-    assert Pace.get_by_id(Route.CREATE).acquisitions == 1
-    assert permits(Route.CREATE) == []
+    assert RateLimitState.get_by_id(EndpointGroup.CREATE).acquisitions == 1
+    assert permits(EndpointGroup.CREATE) == []
 
 
 @pytest.mark.parametrize("failure", [StoreUnavailable("the database is away"), RuntimeError("a mistake")])
@@ -178,7 +177,7 @@ def test_messages_that_make_no_call_take_no_permit(world: World) -> None:
         worker.handle("start_parse", uploaded.job_id)
         worker.handle("start_parse", uuid4())
         worker.handle("check_budget", uploaded.job_id)
-    assert Pace.select().where(Pace.seen_at.is_null(False)).count() == 0, "nobody took a permit"
+    assert RateLimitState.select().where(RateLimitState.seen_at.is_null(False)).count() == 0, "nobody took a permit"
 
 
 @pytest.mark.parametrize("cancelled", [False, True])
@@ -188,7 +187,7 @@ def test_a_poll_takes_a_permit_whether_or_not_its_job_has_ended(world: World, ca
         world.cancel(job)
     with working(world) as worker:
         worker.handle("ingest_result", job.job_id)
-    assert permits(Route.READ)[0].job_id == job.job_id
+    assert permits(EndpointGroup.READ)[0].job_id == job.job_id
 
 
 def test_repeated_webhook_triggers_at_most_one_poll_per_second(world: World) -> None:
@@ -204,21 +203,21 @@ def test_repeated_webhook_triggers_at_most_one_poll_per_second(world: World) -> 
     with working(world, ask) as worker:
         for _ in range(100):
             worker.handle("ingest_result", job.job_id, event_type="parse.success")
-        asked = len(permits(Route.READ))
+        asked = len(permits(EndpointGroup.READ))
         assert 1 <= asked <= 1 + (world.now() - began).total_seconds()
         due_at = records.get_job(job.job_id).due_at
         assert due_at is not None
         assert due_at - world.now() < timedelta(seconds=2), "what is new in it is not missed"
         world.ahead += timedelta(seconds=2)
         worker.handle("ingest_result", job.job_id)
-    assert len(permits(Route.READ)) == asked + 1
+    assert len(permits(EndpointGroup.READ)) == asked + 1
 
 
 def test_calls_are_recorded_with_end_time_and_outcome(world: World) -> None:
     def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
         take_permit(job.job_id, job.job_id)
-        (permit,) = permits(Route.READ)
+        (permit,) = permits(EndpointGroup.READ)
         assert permit.done_at is None
         list(worker.services.provider.iter_jobs(world.now()))
         list(worker.services.provider.iter_jobs(world.now()))
@@ -228,7 +227,7 @@ def test_calls_are_recorded_with_end_time_and_outcome(world: World) -> None:
     Job.update(state=JobState.IN_DOUBT).where(Job.job_id == job.job_id).execute()
     with working(world, ask) as worker:
         worker.handle("search_in_doubt", job.job_id)
-    assert [(permit.outcome, permit.done_at is not None) for permit in permits(Route.READ)] == [
+    assert [(permit.outcome, permit.done_at is not None) for permit in permits(EndpointGroup.READ)] == [
         ("ok", True),
         ("ok", True),
     ]
@@ -238,8 +237,8 @@ def test_overlapping_poll_is_rescheduled_without_a_rate_limit_message(world: Wor
     """A webhook and a poll may fetch the job at the same time. The job's status message does not change."""
     job, attempt = reserved(world)
     Job.update(state=JobState.PARSING).where(Job.job_id == job.job_id).execute()
-    assert isinstance(world.services.limiter.acquire(Route.READ, attempt.attempt_id, job.job_id), Granted)
-    again = world.services.limiter.acquire(Route.READ, attempt.attempt_id, job.job_id)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.READ, attempt.attempt_id, job.job_id), Granted)
+    again = world.services.limiter.acquire(EndpointGroup.READ, attempt.attempt_id, job.job_id)
     assert isinstance(again, Scheduled)
     now = records.get_job(job.job_id)
     assert (now.due_at, now.message) == (again.at, job.message)
@@ -257,30 +256,30 @@ def test_429_lowers_the_limit_and_pauses_the_route(world: World) -> None:
     Job.update(state=JobState.IN_DOUBT).where(Job.job_id == job.job_id).execute()
     with working(world, ask) as worker:
         worker.handle("search_in_doubt", job.job_id)
-    row = Pace.get(Pace.name == Route.READ)
+    row = RateLimitState.get(RateLimitState.name == EndpointGroup.READ)
     assert (row.ceiling, row.proven) == (1, 1)
-    assert row.hold_until is not None
-    assert row.hold_until > world.now() + timedelta(seconds=0.2)
-    assert isinstance(world.services.limiter.acquire(Route.READ, uuid4()), Scheduled)
-    assert isinstance(world.services.limiter.acquire(Route.UPLOAD, uuid4()), Granted)
+    assert row.paused_until is not None
+    assert row.paused_until > world.now() + timedelta(seconds=0.2)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.READ, uuid4()), Scheduled)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Granted)
 
 
 def test_hung_call_keeps_its_permit_until_the_client_deadline(world: World) -> None:
-    taken = world.services.limiter.acquire(Route.CREATE, uuid4())
+    taken = world.services.limiter.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(taken, Granted)
     after = uuid4()
-    first = world.services.limiter.acquire(Route.CREATE, after)
+    first = world.services.limiter.acquire(EndpointGroup.CREATE, after)
     assert isinstance(first, Scheduled)
     world.ahead += timedelta(seconds=89)
     world.services.limiter.maintain()
-    assert isinstance(world.services.limiter.acquire(Route.CREATE, after), Scheduled)
-    assert Slot.get(Slot.slot_id == taken.permit_id).outcome is None
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.CREATE, after), Scheduled)
+    assert Permit.get(Permit.permit_id == taken.permit_id).outcome is None
     world.ahead += timedelta(seconds=2)
     world.services.limiter.maintain()
-    assert isinstance(world.services.limiter.acquire(Route.CREATE, after), Scheduled)
-    assert Slot.get(Slot.slot_id == taken.permit_id).outcome == "lost"
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.CREATE, after), Scheduled)
+    assert Permit.get(Permit.permit_id == taken.permit_id).outcome == "lost"
     world.ahead += timedelta(seconds=60)
-    assert isinstance(world.services.limiter.acquire(Route.CREATE, after), Granted)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.CREATE, after), Granted)
 
 
 def test_an_upload_whose_worker_died_begins_again_after_its_lease(world: World) -> None:
@@ -288,20 +287,20 @@ def test_an_upload_whose_worker_died_begins_again_after_its_lease(world: World) 
     job, attempt = reserved(world)
     records.postpone(job, world.now() + timedelta(seconds=UPLOAD_LEASE_S), counts=False)
     dead = RateLimiter(world.services.limiter.limits, world.now)
-    assert isinstance(dead.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Granted)
-    assert isinstance(world.services.limiter.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Scheduled)
+    assert isinstance(dead.acquire(EndpointGroup.UPLOAD, attempt.attempt_id, job.job_id), Granted)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.UPLOAD, attempt.attempt_id, job.job_id), Scheduled)
     world.ahead += timedelta(seconds=17)
     world.services.limiter.maintain()
     due_at = records.get_job(job.job_id).due_at
     assert due_at is not None
     assert due_at <= world.now()
-    assert isinstance(world.services.limiter.acquire(Route.UPLOAD, attempt.attempt_id, job.job_id), Granted)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.UPLOAD, attempt.attempt_id, job.job_id), Granted)
 
 
 def test_mode_switch_wakes_jobs_waiting_for_a_create_permit(world: World) -> None:
     exhaust_create_limit(world)
     job, attempt = reserved(world)
-    assert isinstance(world.services.limiter.acquire(Route.CREATE, attempt.attempt_id, job.job_id), Scheduled)
+    assert isinstance(world.services.limiter.acquire(EndpointGroup.CREATE, attempt.attempt_id, job.job_id), Scheduled)
     due_at = records.get_job(job.job_id).due_at
     assert due_at is not None
     assert due_at > world.now() + timedelta(seconds=50)
@@ -309,20 +308,22 @@ def test_mode_switch_wakes_jobs_waiting_for_a_create_permit(world: World) -> Non
     now_due = records.get_job(job.job_id).due_at
     assert now_due is not None
     assert now_due <= world.now()
-    assert [permit for permit in permits(Route.CREATE) if permit.used_at is None] == []
+    assert [permit for permit in permits(EndpointGroup.CREATE) if permit.used_at is None] == []
 
 
 def test_in_flight_limit_is_enforced(world: World) -> None:
     limits = replace(world.services.limiter.limits, in_flight=2)
-    limiter = RateLimiter(replace(limits, routes={**limits.routes, Route.CREATE: parse_rates("50/10")}), world.now)
+    limiter = RateLimiter(
+        replace(limits, routes={**limits.routes, EndpointGroup.CREATE: parse_rates("50/10")}), world.now
+    )
     (sent, _), (going, about), (late, last) = reserved(world), reserved(world), reserved(world)
     Attempt.update(state=AttemptState.SENT, provider_job_id="pjb-1").where(Attempt.job == sent.job_id).execute()
-    assert isinstance(limiter.acquire(Route.CREATE, about.attempt_id, going.job_id), Granted)
-    answer = limiter.acquire(Route.CREATE, last.attempt_id, late.job_id)
+    assert isinstance(limiter.acquire(EndpointGroup.CREATE, about.attempt_id, going.job_id), Granted)
+    answer = limiter.acquire(EndpointGroup.CREATE, last.attempt_id, late.job_id)
     assert isinstance(answer, Scheduled)
     assert "flight" in answer.why
     Attempt.update(state=AttemptState.COMPLETED).where(Attempt.job == sent.job_id).execute()
-    assert isinstance(limiter.acquire(Route.CREATE, last.attempt_id, late.job_id), Granted)
+    assert isinstance(limiter.acquire(EndpointGroup.CREATE, last.attempt_id, late.job_id), Granted)
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
@@ -334,8 +335,18 @@ def test_threads_respect_the_rate_limit_in_real_time(tmp_path: Path, kind: str, 
         state_of(kind, tmp_path),
         world_of(simulator, tmp_path) as world,
     ):
-        limits = Limits({Route.UPLOAD: parse_rates(told), Route.CREATE: (Rate(1, 1),), Route.READ: (Rate(1, 1),)})
-        published = {Route.UPLOAD: Rate(30, 3), Route.CREATE: Rate(1, 1), Route.READ: Rate(1, 1)}
+        limits = Limits(
+            {
+                EndpointGroup.UPLOAD: parse_rates(told),
+                EndpointGroup.CREATE: (Rate(1, 1),),
+                EndpointGroup.READ: (Rate(1, 1),),
+            }
+        )
+        published = {
+            EndpointGroup.UPLOAD: Rate(30, 3),
+            EndpointGroup.CREATE: Rate(1, 1),
+            EndpointGroup.READ: Rate(1, 1),
+        }
         limiter = RateLimiter(limits, lambda: datetime.now(UTC), published)
         began, ended = call_in_threads(world, limiter, threads=8, calls=90)
         refused = world.stats()["answers_429"]
@@ -358,14 +369,14 @@ def call_in_threads(world: World, limiter: RateLimiter, *, threads: int, calls: 
 
     def one_call(number: int) -> None:
         holder = uuid4()
-        while not isinstance(answer := limiter.acquire(Route.UPLOAD, holder), Granted):
+        while not isinstance(answer := limiter.acquire(EndpointGroup.UPLOAD, holder), Granted):
             pause.wait(max(0.001, limiter.seconds_until(answer.at)))
         times.append(datetime.now(UTC))
         with (world.folder / "a.txt").open("rb") as content:
             try:
                 client.upload(content, f"{number}.txt", uuid4())
             except ProviderBusy:
-                limiter.finish(answer.permit_id, Ended.BUSY)
+                limiter.finish(answer.permit_id, CallOutcome.BUSY)
                 with lock:
                     left[0] += 1
             else:

@@ -17,24 +17,24 @@ from actors.middleware.limited_client import MAX_SHORT_WAITS, NoPermit, current_
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S
 from domain.errors import StoreUnavailable
 from domain.job.states import AttemptState, JobState
-from domain.ratelimit.policy import Outcome, Route
+from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from domain.settings import parse_rates
 from models.jobs import records
 from models.ratelimit.limiter import RateLimiter, Scheduled
 from models.ratelimit.waiters import RATE_LIMITED
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Attempt, Job
 from tests.support.worker import Worker, working
 from tests.support.world import World
 
 
-def permits(route: Route) -> Sequence[Slot]:
-    return list(Slot.select().where(Slot.route == route).order_by(Slot.slot_id))
+def permits(route: EndpointGroup) -> Sequence[Permit]:
+    return list(Permit.select().where(Permit.route == route).order_by(Permit.permit_id))
 
 
 def permit_was_requested() -> bool:
     """Unused permits are deleted, so check the route's last request time."""
-    return bool(Pace.select().where(Pace.seen_at.is_null(False)).exists())
+    return bool(RateLimitState.select().where(RateLimitState.seen_at.is_null(False)).exists())
 
 
 def in_doubt(world: World) -> Job:
@@ -47,7 +47,7 @@ def in_doubt(world: World) -> Job:
 def set_rate_limits(world: World, **rates: str) -> None:
     """Apply these rate limits to all later calls."""
     limits = world.services.limiter.limits
-    routes = {**limits.routes, **{Route(name): parse_rates(rate) for name, rate in rates.items()}}
+    routes = {**limits.routes, **{EndpointGroup(name): parse_rates(rate) for name, rate in rates.items()}}
     world.services = replace(world.services, limiter=RateLimiter(replace(limits, routes=routes), world.now))
 
 
@@ -65,13 +65,13 @@ def test_second_call_of_a_message_waits_only_briefly_for_its_permit(world: World
     def ask_twice(worker: Worker, kwargs: Any) -> None:
         current_permits.get().sleep = pass_time
         worker.services.provider.get_upload(file_id)
-        with nullcontext() if is_made else pytest.raises(NoPermit, match=Route.READ):
+        with nullcontext() if is_made else pytest.raises(NoPermit, match=EndpointGroup.READ):
             worker.services.provider.get_upload(file_id)
         went_on.append(worker)
 
     with working(world, ask_twice) as worker:
         worker.handle("search_in_doubt", job.job_id)
-    made = [permit for permit in permits(Route.READ) if permit.used_at is not None]
+    made = [permit for permit in permits(EndpointGroup.READ) if permit.used_at is not None]
     assert (went_on, len(made), sum(waits) > 0) == ([worker], 2 if is_made else 1, is_made)
 
 
@@ -93,7 +93,7 @@ def test_local_read_errors_do_not_open_the_breaker(world: World) -> None:
         for _ in range(10):
             world.ahead += timedelta(minutes=2)
             worker.handle("upload_file", job.job_id)
-    assert [permit.outcome for permit in permits(Route.UPLOAD)] == ["lost"] * 10, "no breaker has opened"
+    assert [permit.outcome for permit in permits(EndpointGroup.UPLOAD)] == ["lost"] * 10, "no breaker has opened"
 
 
 def test_unrecorded_call_end_is_recorded_when_the_message_finishes(world: World) -> None:
@@ -102,23 +102,23 @@ def test_unrecorded_call_end_is_recorded_when_the_message_finishes(world: World)
 
         ends = 0
 
-        def finish(self, slot_id: int, outcome: Outcome = Outcome.OK, **kwargs: Any) -> None:
+        def finish(self, permit_id: int, outcome: CallOutcome = CallOutcome.OK, **kwargs: Any) -> None:
             self.ends += 1
             if self.ends == 1:
                 raise StoreUnavailable("the database is away")
-            super().finish(slot_id, outcome, **kwargs)
+            super().finish(permit_id, outcome, **kwargs)
 
     def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
         worker.services.provider.get_upload(Attempt.get().file_id)
-        ends.extend(permit.done_at for permit in permits(Route.READ))
+        ends.extend(permit.done_at for permit in permits(EndpointGroup.READ))
 
     job, ends = in_doubt(world), list[object]()
     with working(world, ask) as worker:
         worker.services = replace(worker.services, limiter=FlakyLimiter(world.services.limiter.limits, world.now))
         worker.handle("search_in_doubt", job.job_id)
     assert ends == [None]
-    assert [permit.done_at is None for permit in permits(Route.READ)] == [False]
+    assert [permit.done_at is None for permit in permits(EndpointGroup.READ)] == [False]
 
 
 def test_repeated_short_waits_do_not_keep_the_thread(world: World) -> None:
@@ -184,5 +184,5 @@ def test_lost_result_is_refetched_at_most_once_in_ten_minutes(world: World) -> N
             world.ahead += timedelta(minutes=minutes)
             world.services.store.delete(str(job.parsed_path))
             worker.handle("refetch_result", job.job_id)
-            calls.append(len(permits(Route.READ)))
+            calls.append(len(permits(EndpointGroup.READ)))
     assert calls == [1, 1, 2]

@@ -16,15 +16,15 @@ import pytest
 import models.db.database
 import models.ratelimit.limiter
 import models.ratelimit.permits
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.states import AttemptState, JobState
-from domain.ratelimit.policy import Outcome, Route, configured_limits
-from models.admin.tokens import Scope
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
+from models.admin.tokens import TokenScope
 from models.db.database import server_now
 from models.jobs import records
 from models.ratelimit.limiter import Granted, RateLimiter, Scheduled
 from models.ratelimit.overrides import parse_override, prepare_overrides
-from models.service_tables import Pace, Slot
+from models.service_tables import Permit, RateLimitState
 from models.tables import Job
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
@@ -56,7 +56,7 @@ def entry(said: dict[str, Any], name: str) -> dict[str, Any]:
 
 
 def test_configured_limits_are_shown_and_explained(gateway: Gateway) -> None:
-    body = gateway.client(Scope.READ).get("/v1/limits").raise_for_status().json()
+    body = gateway.client(TokenScope.READ).get("/v1/limits").raise_for_status().json()
     assert {name: body[name] for name in ("parse", "upload", "read", "hourly", "in_flight")} == {
         "parse": "50/10,200/60",
         "upload": "50/5",
@@ -71,18 +71,18 @@ def test_configured_limits_are_shown_and_explained(gateway: Gateway) -> None:
 def test_waiting_jobs_are_listed_with_their_reason(gateway: Gateway) -> None:
     """Jobs are listed in queue order, and a tenant's token sees only that tenant's jobs."""
     limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
-    assert isinstance(limiter.acquire(Route.CREATE, uuid4()), Granted)
+    assert isinstance(limiter.acquire(EndpointGroup.CREATE, uuid4()), Granted)
     job_ids = {tenant: a_job(tenant) for tenant in ("default", "other", "third")}
     for tenant in ("other", "default"):
         Job.update(state=JobState.RESERVED).where(Job.job_id == job_ids[tenant]).execute()
-        assert isinstance(limiter.acquire(Route.CREATE, uuid4(), job_ids[tenant]), Scheduled)
+        assert isinstance(limiter.acquire(EndpointGroup.CREATE, uuid4(), job_ids[tenant]), Scheduled)
     Job.update(turn=1, message="waits for its turn").where(Job.job_id == job_ids["third"]).execute()
-    Job.update(twin_of=job_ids["third"], message="waits for job").where(
+    Job.update(leader_job_id=job_ids["third"], message="waits for job").where(
         Job.job_id == (duplicate := a_job("twins"))
     ).execute()
     Job.update(message="the source did not answer").where(Job.job_id == (again := a_job("again"))).execute()
     a_job("fresh")
-    body = gateway.client(Scope.ADMIN).get("/v1/limits").raise_for_status().json()["waiting"]
+    body = gateway.client(TokenScope.ADMIN).get("/v1/limits").raise_for_status().json()["waiting"]
     assert [(job["job_id"], job["limit"], job["why"]) for job in body] == [
         (str(job_ids["other"]), "parse", "1 per 60 s"),
         (str(job_ids["default"]), "parse", "1 per 60 s"),
@@ -91,11 +91,11 @@ def test_waiting_jobs_are_listed_with_their_reason(gateway: Gateway) -> None:
         (str(again), "retry", "the source did not answer"),
     ]
     assert body[0]["at"] < body[1]["at"]
-    assert len(gateway.client(Scope.ADMIN).get("/v1/limits?waiting=2").json()["waiting"]) == 2
-    (own,) = gateway.client(Scope.READ).get("/v1/limits").json()["waiting"]
+    assert len(gateway.client(TokenScope.ADMIN).get("/v1/limits?waiting=2").json()["waiting"]) == 2
+    (own,) = gateway.client(TokenScope.READ).get("/v1/limits").json()["waiting"]
     assert own["job_id"] == str(job_ids["default"])
     for malformed in ("-1", "1001", "many"):
-        refused = gateway.client(Scope.READ).get(f"/v1/limits?waiting={malformed}")
+        refused = gateway.client(TokenScope.READ).get(f"/v1/limits?waiting={malformed}")
         assert (refused.status_code, refused.headers["content-type"]) == (400, "application/problem+json")
 
 
@@ -105,25 +105,25 @@ def a_job(tenant: str) -> UUID:
 
 
 def test_override_applies_to_every_process_immediately_and_can_be_reset(gateway: Gateway) -> None:
-    http, elsewhere = gateway.client(Scope.ADMIN), another_process()
+    http, elsewhere = gateway.client(TokenScope.ADMIN), another_process()
     body = http.put("/v1/limits", json={"parse": "1/60", "in_flight": 7}).raise_for_status().json()
     assert (body["parse"], body["in_flight"]) == ("1/60", 7)
     assert entry(body, "parse")["configured"] == "50/10,200/60"
     assert entry(body, "parse")["set_by"].startswith("admin")
-    assert isinstance(elsewhere.acquire(Route.CREATE, uuid4()), Granted)
-    waiting = elsewhere.acquire(Route.CREATE, uuid4())
+    assert isinstance(elsewhere.acquire(EndpointGroup.CREATE, uuid4()), Granted)
+    waiting = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(waiting, Scheduled)
     shown = entry(http.get("/v1/limits").json(), "parse")
     assert (shown["waiting"], shown["under_way"], shown["used"]) == (1, 1, [{"window": "1/60", "calls": 1}])
     assert f"{waiting.at:%H:%M:%S}" in shown["explanation"]
     undone = http.put("/v1/limits", json={"parse": "default", "in_flight": "default"}).json()
     assert (undone["parse"], undone["in_flight"]) == ("50/10,200/60", None)
-    (permit,) = Slot.select().where(Slot.used_at.is_null())
+    (permit,) = Permit.select().where(Permit.used_at.is_null())
     assert permit.at < waiting.at, "a raised limit lets those who wait go sooner"
 
 
 def test_in_flight_limit_reports_when_it_is_reached(gateway: Gateway) -> None:
-    http, now = gateway.client(Scope.ADMIN), server_now()
+    http, now = gateway.client(TokenScope.ADMIN), server_now()
     attempt = attempt_of(records.get_job(a_job("t")), 3000, now)
     arrange.set_attempt(
         attempt, state=AttemptState.SENT, submitted_at=now, provider_job_id="pjb-1", base_url="http://p"
@@ -134,23 +134,23 @@ def test_in_flight_limit_reports_when_it_is_reached(gateway: Gateway) -> None:
 
 
 def test_learned_limit_is_shown_and_cleared_by_an_override(gateway: Gateway) -> None:
-    elsewhere, http = another_process(), gateway.client(Scope.ADMIN)
+    elsewhere, http = another_process(), gateway.client(TokenScope.ADMIN)
     for _ in range(3):
-        answer = elsewhere.acquire(Route.CREATE, uuid4())
+        answer = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
         assert isinstance(answer, Granted)
         elsewhere.finish(answer.permit_id)
-    refused = elsewhere.acquire(Route.CREATE, uuid4())
+    refused = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(refused, Granted)
-    elsewhere.finish(refused.permit_id, Outcome.BUSY, retry_after_s=20.0)
+    elsewhere.finish(refused.permit_id, CallOutcome.BUSY, retry_after_s=20.0)
     shown = entry(http.get("/v1/limits").json(), "parse")
     assert (shown["learned"]["ceiling"], shown["learned"]["seconds"]) == (3, 10)
     assert numbers(shown["explanation"]) == [1, 10, 429, 3, 10, 50, 10, 200, 60]
-    assert f"{Pace.get_by_id(Route.CREATE).hold_until:%H:%M:%S}" in shown["explanation"]
-    held = elsewhere.acquire(Route.CREATE, uuid4())
+    assert f"{RateLimitState.get_by_id(EndpointGroup.CREATE).paused_until:%H:%M:%S}" in shown["explanation"]
+    held = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(held, Scheduled)
     assert (held.at - server_now()).total_seconds() == pytest.approx(20, abs=5)
     assert entry(http.put("/v1/limits", json={"parse": "50/10"}).json(), "parse")["learned"] is None
-    assert isinstance(elsewhere.acquire(Route.CREATE, uuid4()), Granted)
+    assert isinstance(elsewhere.acquire(EndpointGroup.CREATE, uuid4()), Granted)
 
 
 @pytest.mark.parametrize(
@@ -178,13 +178,13 @@ def test_malformed_override_is_rejected_and_changes_nothing(
     tmp_path: Path, body: object, status: int, words: str
 ) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path) as gateway:
-        answer = gateway.client(Scope.ADMIN).put("/v1/limits", json=body)
+        answer = gateway.client(TokenScope.ADMIN).put("/v1/limits", json=body)
         assert (answer.status_code, words in answer.json()["detail"]) == (status, True), answer.text
-        assert all(row.override is None for row in Pace.select())
+        assert all(row.override is None for row in RateLimitState.select())
         for kind, refused in (("text/plain", 415), ("application/json", 400)):
             sent = gateway.http.put("/v1/limits", content=b"{", headers={"Content-Type": kind})
             assert sent.status_code == refused
-        assert gateway.client(Scope.READ).put("/v1/limits", json={"parse": "1/1"}).status_code == 403
+        assert gateway.client(TokenScope.READ).put("/v1/limits", json={"parse": "1/1"}).status_code == 403
 
 
 def test_only_optional_limits_accept_none() -> None:
@@ -192,7 +192,7 @@ def test_only_optional_limits_accept_none() -> None:
     assert parse_override("in_flight", 7.0) == "7"
     assert parse_override("parse", "default") is None
     assert parse_override("read", "5/1, 20/60") == "5/1,20/60"
-    with pytest.raises(OrderRefused):
+    with pytest.raises(RequestRejected):
         prepare_overrides({"upload": "none"}, "me")
 
 
@@ -249,12 +249,12 @@ def test_limiter_uses_the_database_clock(monkeypatch: pytest.MonkeyPatch, tmp_pa
 
     with state_of("postgresql", tmp_path):
         limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now)
-        assert isinstance(limiter.acquire(Route.CREATE, uuid4()), Granted)
+        assert isinstance(limiter.acquire(EndpointGroup.CREATE, uuid4()), Granted)
         truth = server_now()
         for module in (models.db.database, models.ratelimit.limiter, models.ratelimit.permits):
             monkeypatch.setattr(module, "datetime", Fast, raising=False)
         promised = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), server_now).acquire(
-            Route.CREATE, uuid4()
+            EndpointGroup.CREATE, uuid4()
         )
         assert isinstance(promised, Scheduled)
         assert timedelta(seconds=50) < promised.at - truth < timedelta(seconds=200)

@@ -15,13 +15,13 @@ from actors.broker import EmbeddedBroker
 from actors.middleware.chain import build_middleware
 from actors.recovery.in_doubt import recover_after_restart
 from domain.errors import StoreUnavailable
-from domain.ratelimit.policy import RENEW_INTERVAL_S, Limits, Route
+from domain.ratelimit.policy import RENEW_INTERVAL_S, EndpointGroup, Limits
 from domain.settings import Rate
 from llamaparse.simulator import RunningSimulator
 from models.db.database import writing
 from models.ratelimit import fast_path, limiter, permits
 from models.ratelimit.limiter import Granted, RateLimiter
-from models.service_tables import Slot
+from models.service_tables import Permit
 from tests.support.database import KINDS, state_of
 from tests.support.waiting import until
 from tests.support.world import world_of
@@ -34,9 +34,9 @@ class Processes:
     now: datetime = datetime(2026, 11, 24, 12, tzinfo=UTC)
 
     def start(self) -> RateLimiter:
-        return RateLimiter(Limits(dict.fromkeys(Route, (Rate(1, 1),))), lambda: self.now)
+        return RateLimiter(Limits(dict.fromkeys(EndpointGroup, (Rate(1, 1),))), lambda: self.now)
 
-    def may_call_after(self, seconds: float, route: Route = Route.UPLOAD) -> bool:
+    def may_call_after(self, seconds: float, route: EndpointGroup = EndpointGroup.UPLOAD) -> bool:
         """Whether another process gets a permit, after the scheduler's upkeep."""
         self.now += timedelta(seconds=seconds)
         self.start().maintain()
@@ -49,14 +49,14 @@ def processes(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Proces
         yield Processes()
 
 
-def begin_call(process: RateLimiter, route: Route = Route.UPLOAD) -> int:
+def begin_call(process: RateLimiter, route: EndpointGroup = EndpointGroup.UPLOAD) -> int:
     taken = process.acquire(route, uuid4())
     assert isinstance(taken, Granted)
     return taken.permit_id
 
 
-@pytest.mark.parametrize("route", Route)
-def test_the_permit_of_a_killed_process_expires(processes: Processes, route: Route) -> None:
+@pytest.mark.parametrize("route", EndpointGroup)
+def test_the_permit_of_a_killed_process_expires(processes: Processes, route: EndpointGroup) -> None:
     begin_call(processes.start(), route)
     assert not processes.may_call_after(15.5, route), "it may have arrived in its lease's last moment"
     assert processes.may_call_after(0.5, route)
@@ -109,7 +109,7 @@ def test_a_running_worker_renews_its_permits_also_after_an_outage(
         world.ahead += timedelta(seconds=1)
         worker.start()
         try:
-            until(lambda: Slot.select().where(Slot.at > Slot.used_at).exists(), 30)
+            until(lambda: Permit.select().where(Permit.at > Permit.used_at).exists(), 30)
         finally:
             worker.stop()
 
@@ -120,6 +120,6 @@ def test_restart_recovery_frees_the_permits_of_the_previous_process(
 ) -> None:
     with state_of(kind, tmp_path), world_of(simulator, tmp_path) as world:
         process, holder = world.services.limiter, uuid4()
-        assert isinstance(RateLimiter(process.limits, world.now).acquire(Route.UPLOAD, holder), Granted)
+        assert isinstance(RateLimiter(process.limits, world.now).acquire(EndpointGroup.UPLOAD, holder), Granted)
         recover_after_restart(world.services)
-        assert isinstance(process.acquire(Route.UPLOAD, holder), Granted)
+        assert isinstance(process.acquire(EndpointGroup.UPLOAD, holder), Granted)

@@ -9,13 +9,13 @@ from uuid import uuid4
 import pytest
 
 from domain.job.states import JobState
-from domain.ratelimit.policy import Limits, Outcome, Route
+from domain.ratelimit.policy import CallOutcome, EndpointGroup, Limits
 from domain.settings import Rate
 from models.db.database import transaction
 from models.ratelimit.call_log import list_calls
 from models.ratelimit.limiter import DUPLICATE_DELAY, IN_PROGRESS, Granted, RateLimiter, Scheduled
 from models.ratelimit.permits import StoredCalls, count_busiest_window
-from models.service_tables import Slot
+from models.service_tables import Permit
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import end
@@ -30,8 +30,8 @@ def after(seconds: float) -> datetime:
 
 
 def ended(start: float, end: float, outcome: str = "ok") -> None:
-    Slot.create(
-        route=Route.CREATE,
+    Permit.create(
+        route=EndpointGroup.CREATE,
         holder=uuid4(),
         at=after(start),
         used_at=after(start),
@@ -44,9 +44,9 @@ def ended(start: float, end: float, outcome: str = "ok") -> None:
 def test_scheduled_and_ended_calls_are_found_by_rank(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), transaction():
         for second in range(5):
-            Slot.create(route=Route.CREATE, holder=uuid4(), at=after(second))
+            Permit.create(route=EndpointGroup.CREATE, holder=uuid4(), at=after(second))
             ended(second - 20, second - 19)
-        calls = StoredCalls(Route.CREATE, NOW)
+        calls = StoredCalls(EndpointGroup.CREATE, NOW)
         assert calls.ahead == 5
         assert [calls.scheduled_at(rank) for rank in range(1, 6)] == [after(second) for second in (4, 3, 2, 1, 0)]
         assert [calls.ended_at(rank) for rank in range(1, 7)] == [
@@ -58,39 +58,39 @@ def test_scheduled_and_ended_calls_are_found_by_rank(kind: str, tmp_path: Path) 
 @pytest.mark.parametrize("kind", KINDS)
 def test_busiest_window_counts_only_recently_ended_successful_calls(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), transaction():
-        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0
+        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 0
         for number in range(20):
             ended(-40 - number / 10, -39)
-        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0, "long ago"
+        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 0, "long ago"
         for start in (-11.0, -9.5, -9.0, -5.0):
             ended(start, start + 0.2)
         ended(-4.0, -0.1, "busy")
-        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 0, "nothing ended just now"
+        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 0, "nothing ended just now"
         ended(-1.5, -1.4)
         ended(-1.2, -0.9)
-        assert count_busiest_window(Route.CREATE, WINDOW, NOW) == 5, "all that lie inside of ten seconds"
+        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 5, "all that lie inside of ten seconds"
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_hung_calls_block_others_only_briefly(kind: str, tmp_path: Path) -> None:
     """After a 429 only a few calls may run at once. Hung calls stop counting toward that limit."""
     now = NOW
-    limits = Limits({route: (Rate(50, 10),) for route in Route})
+    limits = Limits({route: (Rate(50, 10),) for route in EndpointGroup})
     with state_of(kind, tmp_path):
         limiter = RateLimiter(limits, lambda: now)
-        refused = limiter.acquire(Route.UPLOAD, uuid4())
+        refused = limiter.acquire(EndpointGroup.UPLOAD, uuid4())
         assert isinstance(refused, Granted)
         now += timedelta(seconds=1)
-        limiter.finish(refused.permit_id, Outcome.BUSY)
+        limiter.finish(refused.permit_id, CallOutcome.BUSY)
         now += timedelta(minutes=10)
-        taken = [limiter.acquire(Route.UPLOAD, uuid4()) for _ in range(3)]
+        taken = [limiter.acquire(EndpointGroup.UPLOAD, uuid4()) for _ in range(3)]
         assert all(isinstance(one, Granted) for one in taken)
         holder = uuid4()
-        waits = limiter.acquire(Route.UPLOAD, holder)
+        waits = limiter.acquire(EndpointGroup.UPLOAD, holder)
         assert isinstance(waits, Scheduled)
         assert "1 per 10 s" in waits.why, "the rate learned from the 429"
         now += timedelta(seconds=25)
-        assert isinstance(limiter.acquire(Route.UPLOAD, holder), Granted)
+        assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, holder), Granted)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -98,19 +98,19 @@ def test_job_calls_are_archived_after_leaving_every_window(kind: str, tmp_path: 
     """The timeline needs them, and archiving keeps the permit table small."""
     now, job_id = NOW, uuid4()
     with state_of(kind, tmp_path):
-        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: now)
+        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in EndpointGroup}), lambda: now)
         for holder in (job_id, None):
-            taken = limiter.acquire(Route.READ, uuid4(), holder)
+            taken = limiter.acquire(EndpointGroup.READ, uuid4(), holder)
             assert isinstance(taken, Granted)
             now += timedelta(seconds=1)
             limiter.finish(taken.permit_id)
         for minutes, slots in ((50, 3), (20, 2)):
             now += timedelta(minutes=minutes)
             limiter.maintain()
-            assert isinstance(limiter.acquire(Route.READ, uuid4()), Granted)
-            assert Slot.select().count() == slots
+            assert isinstance(limiter.acquire(EndpointGroup.READ, uuid4()), Granted)
+            assert Permit.select().count() == slots
             [call] = list_calls(job_id)
-            assert (call.route, call.used_at, call.done_at, call.outcome) == (Route.READ, NOW, after(1), "ok")
+            assert (call.route, call.used_at, call.done_at, call.outcome) == (EndpointGroup.READ, NOW, after(1), "ok")
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -120,8 +120,8 @@ def test_overlapping_cost_poll_of_a_finished_job_is_rescheduled(kind: str, tmp_p
         end(job, JobState.RECEIVED, JobState.CANCELLED)
         attempt = attempt_of(job, 3000, NOW)
         Attempt.update(due_at=NOW).execute()
-        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in Route}), lambda: NOW)
-        first = limiter.acquire(Route.READ, holder, job.job_id)
+        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in EndpointGroup}), lambda: NOW)
+        first = limiter.acquire(EndpointGroup.READ, holder, job.job_id)
         assert isinstance(first, Granted)
-        assert limiter.acquire(Route.READ, holder, job.job_id) == Scheduled(NOW + DUPLICATE_DELAY, IN_PROGRESS)
+        assert limiter.acquire(EndpointGroup.READ, holder, job.job_id) == Scheduled(NOW + DUPLICATE_DELAY, IN_PROGRESS)
         assert Attempt.get_by_id(attempt.attempt_id).due_at == NOW + DUPLICATE_DELAY

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 
 from domain.errors import BadSetting
-from models.admin.tokens import Scope, create_token, find_bearer
+from models.admin.tokens import TokenScope, create_token, find_bearer
 from models.db.database import close_connection, open_database, server_now
 from models.db.startup import store_url
 from models.migrations import migrate
@@ -50,7 +50,7 @@ def test_a_user_that_may_not_create_schemas_gets_advice_that_works(postgres_url,
             with world_of(simulator, tmp_path) as world:
                 site = Installation(world, url)
                 site.start(TRIAL)
-                token = create_token("ours", Scope.READ, now=server_now())
+                token = create_token("ours", TokenScope.READ, now=server_now())
                 with pytest.raises(BadSetting, match='CREATE SCHEMA "Our data_trial"'):
                     site.start(LIVE)
                 admin.execute(f'CREATE SCHEMA "Our data_trial" AUTHORIZATION {user}')

@@ -6,10 +6,10 @@ import pytest
 from pydantic import SecretStr
 
 from actors.steps.source import allowed_paths
-from domain.errors import BadSetting, OrderRefused, StoreUnavailable
+from domain.errors import BadSetting, RequestRejected, StoreUnavailable
 from domain.job.states import JobState
 from domain.settings import SIMULATOR_KEY
-from models.admin.tokens import Scope, create_token, find_bearer
+from models.admin.tokens import TokenScope, create_token, find_bearer
 from models.db.database import close_connection, open_database
 from models.db.startup import database_url, store_url
 from models.jobs.records import get_job
@@ -72,7 +72,7 @@ def job_ids():
 
 def test_a_released_trial_moves_aside_with_its_files_and_tokens(site):
     site.write_simulated_since()
-    token = create_token("ours", Scope.READ, now=site.world.now())
+    token = create_token("ours", TokenScope.READ, now=site.world.now())
     done, waiting = site.parse(simulated=True), site.world.submit_sample()
     assert site.read(DataSet.LIVE) is DataSet.TRIAL
 
@@ -142,7 +142,7 @@ def test_live_work_cannot_name_the_trials_files_as_sources(site):
     folder = site.world.folder
     allowed = allowed_paths(site.settings, folder / "store", job.document.raw_path)
     for path in (folder / "store" / "trial" / job.parsed_path, folder / "parsegate.trial.db"):
-        with pytest.raises(OrderRefused):
+        with pytest.raises(RequestRejected):
             allowed.check(path, str(path))
 
 

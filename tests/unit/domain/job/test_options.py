@@ -8,7 +8,7 @@ from typing import Any, get_args
 import pytest
 from llama_cloud.types import ParsingLanguages, parsing_create_params
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.options import LANGUAGES, OPTIONS_SCHEMA, UNPRICED, check_options
 from domain.money.prices import LATEST_PRICES, parse_prices, prices_at
 from domain.money.pricing import has_mixed_prices, price, price_counted
@@ -61,13 +61,13 @@ def nested(path: str, value: Any) -> dict[str, Any]:
     ],
 )
 def test_an_invalid_option_is_refused_by_name(path: str, value: Any) -> None:
-    with pytest.raises(OrderRefused, match=path.rpartition(".")[2]):
+    with pytest.raises(RequestRejected, match=path.rpartition(".")[2]):
         check_options("agentic", nested(path, value))
 
 
 @pytest.mark.parametrize("name", [*UNPRICED, "forms"])
 def test_a_rule_cannot_switch_on_a_feature_without_a_price(name: str) -> None:
-    with pytest.raises(OrderRefused, match=name):
+    with pytest.raises(RequestRejected, match=name):
         check_options("agentic", nested(RULES, [{"parsing_conf": {name: True}}]))
 
 
@@ -76,7 +76,7 @@ def test_a_rule_cannot_switch_on_a_feature_without_a_price(name: str) -> None:
     [("fast", "forms", "enrich"), ("cost_effective", "cost_optimizer", {"enable": True})],
 )
 def test_an_option_that_the_tier_does_not_offer_is_refused(tier: str, name: str, value: Any) -> None:
-    with pytest.raises(OrderRefused, match=name):
+    with pytest.raises(RequestRejected, match=name):
         check_options(tier, {"processing_options": {name: value}})
 
 

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job import events as e
 from domain.job.change import Change
 from domain.job.states import (
@@ -27,7 +27,7 @@ from domain.wire.events import EventType
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 LATER = NOW + timedelta(minutes=5)
 A, NEW, OTHER = UUID(int=1), UUID(int=2), UUID(int=3)
-ERROR = OrderRefused("No.", reason="no")
+ERROR = RequestRejected("No.", reason="no")
 PRICING = e.Pricing(3, False, None, 3000, "key")
 RESERVATION = e.Reservation(3, 3000, 1000)
 COST = e.Cost(2000, "billed")
@@ -56,7 +56,9 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         "tries": 0,
         "submitted_at": None if attempt_state == "open" else NOW,
         "provider_job_id": "pjb-1" if attempt_state in {"sent", "completed", "failed"} else None,
-        **dict.fromkeys(("billed", "settled_at", "told_of", "base_url", "file_id", "project_id", "provider_date")),
+        **dict.fromkeys(
+            ("billed", "settled_at", "hinted_job_id", "base_url", "file_id", "project_id", "provider_date")
+        ),
         **dict.fromkeys(("assumed", "borrowed"), False),
         "target_pages": None,
     }
@@ -106,7 +108,7 @@ TABLE = [
     (e.PagesLost(), {"new": ""}),
     (e.Priced(PRICING), {"new": ""}),
     (e.PricingFailed(ERROR), {"new": "failed"}),
-    (e.PricingFailed(OrderRefused("No.", reason="over_a_whole_window")), {"new": "rejected"}),
+    (e.PricingFailed(RequestRejected("No.", reason="over_a_whole_window")), {"new": "rejected"}),
     (e.Admitted(Provenance.REAL, RESERVATION, pricing=PRICING), {"new": "reserved :open $reserve"}),
     (e.Admitted(Provenance.REAL, RESERVATION), dict.fromkeys(("queued", "deferred"), "reserved :open $reserve")),
     (e.Admitted(Provenance.MOCK, e.Reservation(3)), dict.fromkeys(("queued", "deferred"), "reserved :open")),
@@ -267,7 +269,7 @@ def test_an_attempt_transition_outside_the_table_is_refused(before):
     ],
 )
 def test_a_provider_job_is_polled_at_once_if_no_webhook_will_come(created, hint, is_soon):
-    change = decide(snapshot("in_doubt", "in_doubt", told_of=hint), created, NOW)
+    change = decide(snapshot("in_doubt", "in_doubt", hinted_job_id=hint), created, NOW)
     assert (change.job["due_at"] < LATER) is is_soon
 
 

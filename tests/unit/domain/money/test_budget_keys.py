@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.budgets import (
     GLOBAL_DAY,
     Period,
@@ -48,14 +48,14 @@ def test_budget_key_is_parsed_and_described(text: str, full: str, named: list[st
     "text", ["", "acme", "tenant:", "tenant", "global:x", "tenant:a/week", "tenant:" + "x" * 256, "/day"]
 )
 def test_invalid_budget_key_is_rejected(text: str) -> None:
-    with pytest.raises(OrderRefused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         parse_budget_key(text)
     assert repr(text[:80]) in str(refused.value)
     assert "tenant:NAME" in str(refused.value)
 
 
 def test_user_budget_key_requires_a_valid_id() -> None:
-    with pytest.raises(OrderRefused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         parse_budget_key("user:b\nob/day")
     assert "128" in str(refused.value)
 
@@ -106,7 +106,7 @@ def test_limit_is_parsed_from_dollars_or_credits(text: str, limit: int | None) -
     ],
 )
 def test_invalid_limit_is_rejected(text: str, hint: str) -> None:
-    with pytest.raises(OrderRefused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         parse_limit(text, Decimal("0.00125"))
     assert repr(text) in str(refused.value)
     assert hint in str(refused.value)

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.money.amounts import (
     Millicredits,
     format_credits,
@@ -70,7 +70,7 @@ def test_most_expensive_reachable_option_is_priced(options: dict[str, Any], cred
     ],
 )
 def test_reserved_options_are_rejected(options: dict[str, Any], named: list[str]) -> None:
-    with pytest.raises(OrderRefused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         price(5, "cost_effective", options)
     assert all(name in str(refused.value) for name in named)
 
@@ -94,7 +94,7 @@ def test_reserved_options_are_rejected(options: dict[str, Any], named: list[str]
     ],
 )
 def test_invalid_page_ranges_are_rejected(ranges: dict[str, Any], named: list[str]) -> None:
-    with pytest.raises(OrderRefused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         price(5, "cost_effective", {"page_ranges": ranges})
     assert all(name in str(refused.value) for name in named)
 
@@ -112,7 +112,7 @@ def test_page_range_is_not_applied_twice() -> None:
 
 
 def test_an_unknown_tier_is_refused() -> None:
-    with pytest.raises(OrderRefused) as refused:
+    with pytest.raises(RequestRejected) as refused:
         price(1, "premium", {})
     assert "'premium'" in str(refused.value)
     assert "fast, cost_effective, agentic, agentic_plus" in str(refused.value)
@@ -142,7 +142,7 @@ def test_no_more_pages_are_asked_for_than_were_reserved(
     target = ",".join(f"{first}-{first + more}" for first, more in parts)
     try:
         parse_target_pages(target)
-    except OrderRefused:
+    except RequestRejected:
         return
     taken = take_target_pages(target, reserved)
     assert count_target_pages(taken, pages) <= min(reserved, count_target_pages(target, pages))

@@ -59,4 +59,4 @@ def test_unreported_bill_is_awaited_then_assumed() -> None:
     assert decide_settlement(bill(None), reserved=RESERVED, page_price=PAGE, overdue=False, tier_prices=TIERS) is None
     settled = decide_settlement(bill(None), reserved=RESERVED, page_price=PAGE, overdue=True, tier_prices=TIERS)
     assert settled is not None
-    assert (settled.amount, settled.assumed, settled.drift) == (RESERVED, True, DriftKind.NEVER_TOLD)
+    assert (settled.amount, settled.assumed, settled.drift) == (RESERVED, True, DriftKind.NEVER_REPORTED)

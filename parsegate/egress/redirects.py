@@ -28,7 +28,7 @@ def follow_redirects(
     Raises:
         httpx.TooManyRedirects: there are more than `MAX_REDIRECTS`.
         httpx.InvalidURL: the URL or a redirect's location is malformed.
-        httpx.TransportError, OrderRefused: as the client raises them.
+        httpx.TransportError, RequestRejected: as the client raises them.
     """
     try:
         target = httpx.URL(url)

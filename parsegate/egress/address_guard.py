@@ -22,7 +22,7 @@ from typing import Final
 
 import httpx
 
-from domain.errors import BadSetting, OrderRefused
+from domain.errors import BadSetting, RequestRejected
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
@@ -122,7 +122,7 @@ class AddressGuard:
         self._networks = tuple(networks)
 
     def check_url(self, url: str) -> None:
-        """Raise OrderRefused if the URL is not HTTP(S), contains credentials or is visibly private.
+        """Raise RequestRejected if the URL is not HTTP(S), contains credentials or is visibly private.
 
         Makes no DNS lookup.
         """
@@ -131,18 +131,18 @@ class AddressGuard:
             # httpx decodes the name lazily, so force it to reject an undecodable one.
             _ = parsed.host
         except (httpx.InvalidURL, UnicodeError) as error:
-            raise OrderRefused(f"the URL is malformed: {str(error)[:120]}") from None
+            raise RequestRejected(f"the URL is malformed: {str(error)[:120]}") from None
         if parsed.scheme not in {"http", "https"}:
-            raise OrderRefused("the URL must start with http:// or https://")
+            raise RequestRejected("the URL must start with http:// or https://")
         if parsed.userinfo:
-            raise OrderRefused("the URL must not contain a user name or password")
+            raise RequestRejected("the URL must not contain a user name or password")
         if parsed.port is not None and not 0 < parsed.port < 65536:
-            raise OrderRefused(f"the URL has the invalid port {parsed.port}")
+            raise RequestRejected(f"the URL has the invalid port {parsed.port}")
         host = parsed.raw_host.decode("ascii").removesuffix(".")
         address = _parse_literal(host)
         is_name = len(host) <= MAX_HOST_LENGTH and _HOST_NAME.fullmatch(host) and not _NUMBER.fullmatch(host)
         if address is None and not is_name:
-            raise OrderRefused("the URL has no valid host")
+            raise RequestRejected("the URL has no valid host")
         if host in self._names:
             return
         if host == "localhost" or host.endswith(".localhost"):
@@ -150,16 +150,16 @@ class AddressGuard:
         else:
             refused = address is not None and not self._allows(address)
         if refused:
-            raise OrderRefused(self._refusal_message(host))
+            raise RequestRejected(self._refusal_message(host))
 
     def permitted(self, host: str, addresses: Sequence[str]) -> list[str]:
-        """Return the host's permitted addresses, in order. Raises OrderRefused if all are rejected."""
+        """Return the host's permitted addresses, in order. Raises RequestRejected if all are rejected."""
         name = host.lower().removesuffix(".")
         if name in self._names:
             return list(addresses)
         accepted = [text for text in addresses if self._allows(ip_address(text))]
         if addresses and not accepted:
-            raise OrderRefused(self._refusal_message(name))
+            raise RequestRejected(self._refusal_message(name))
         return accepted
 
     def _allows(self, address: Address) -> bool:

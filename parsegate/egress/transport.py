@@ -28,8 +28,8 @@ import httpx
 from domain.clock import boot_seconds
 from domain.config.proxies import DEFAULT_PORTS, Proxies, Proxy, authority, is_local_name
 from domain.errors import BadSetting
-from llamaparse.egress.address_guard import AddressGuard
-from llamaparse.egress.tunnel import NestedTls, ProxyFailed, open_tunnel, proxy_errors, proxy_headers
+from parsegate.egress.address_guard import AddressGuard
+from parsegate.egress.tunnel import NestedTls, ProxyFailed, open_tunnel, proxy_errors, proxy_headers
 
 MonotonicClock = Callable[[], float]
 
@@ -219,7 +219,7 @@ class _Backend(httpcore.NetworkBackend):
         raise problem
 
     def addresses(self, host: str, port: int, seconds: float | None) -> Sequence[str]:
-        """Return the host's permitted addresses. Raises OrderRefused if the guard rejects all of them."""
+        """Return the host's permitted addresses. Raises RequestRejected if the guard rejects all of them."""
         found = self._look_up(host, port, seconds)
         return found if self._guard is None else self._guard.permitted(host, found)
 
@@ -250,7 +250,7 @@ class _Backend(httpcore.NetworkBackend):
         return result
 
 
-class _Route(Enum):
+class _ProxyMode(Enum):
     """How a request passes through a proxy."""
 
     FORWARD = auto()
@@ -264,13 +264,13 @@ class _Route(Enum):
 class _ProxyBackend(_Backend):
     """Connects through a proxy, whose own address is exempt from the guard."""
 
-    def __init__(self, direct: _Backend, proxy: Proxy, route: _Route, tls: ssl.SSLContext) -> None:
+    def __init__(self, direct: _Backend, proxy: Proxy, route: _ProxyMode, tls: ssl.SSLContext) -> None:
         super().__init__(None, direct._resolve, direct._clock)
         self._direct, self._proxy, self._route, self._tls = direct, proxy, route, tls
         self._to_proxy = _Backend(None, self._resolve, self._clock)
 
     def addresses(self, host: str, port: int, seconds: float | None) -> Sequence[str]:
-        if self._route is not _Route.PINNED:
+        if self._route is not _ProxyMode.PINNED:
             return [host]
         try:
             return self._direct.addresses(host, port, seconds)
@@ -284,8 +284,8 @@ class _ProxyBackend(_Backend):
             stream = self._to_proxy.connect_tcp(proxy.host, proxy.port, limit)
             if proxy.scheme == "https":
                 stream = stream.start_tls(self._tls, proxy.host, limit)
-        if self._route is not _Route.FORWARD:
-            advice = LIST_HOST.format(host=host) if self._route is _Route.PINNED else ""
+        if self._route is not _ProxyMode.FORWARD:
+            advice = LIST_HOST.format(host=host) if self._route is _ProxyMode.PINNED else ""
             open_tunnel(stream, proxy, address, port, limit, advice)
         return stream
 
@@ -331,7 +331,7 @@ class DeadlineTransport(httpx.BaseTransport):
     provider's links, it also resolves public names in HTTPS URLs: the certificate proves whom it reached. Other hosts
     are resolved and checked here, and then reached by address: through the proxy if `proxy_unlisted`, else directly.
 
-    Requests raise OrderRefused if the guard rejects the host, `ProxyFailed` if the proxy passed nothing on, and
+    Requests raise RequestRejected if the guard rejects the host, `ProxyFailed` if the proxy passed nothing on, and
     `httpx.TimeoutException` at the deadline.
     """
 
@@ -360,7 +360,7 @@ class DeadlineTransport(httpx.BaseTransport):
             retries=0,
         )
         self._pool = self._new_pool(network_backend=self._direct)
-        self._proxy_pools: dict[tuple[Proxy, _Route], httpcore.ConnectionPool] = {}
+        self._proxy_pools: dict[tuple[Proxy, _ProxyMode], httpcore.ConnectionPool] = {}
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         if self._guard is not None:
@@ -374,7 +374,7 @@ class DeadlineTransport(httpx.BaseTransport):
             extensions={**request.extensions, "timeout": limits},
         )
         with _as_httpx():
-            via = self._choose_route(url, limits["connect"])
+            via = self._choose_proxy_mode(url, limits["connect"])
             response = self._pool.handle_request(outgoing) if via is None else self._send_via(*via, outgoing)
         return httpx.Response(
             status_code=response.status,
@@ -383,7 +383,7 @@ class DeadlineTransport(httpx.BaseTransport):
             extensions=response.extensions,
         )
 
-    def _choose_route(self, url: httpx.URL, timeout: float | None) -> tuple[Proxy, _Route] | None:
+    def _choose_proxy_mode(self, url: httpx.URL, timeout: float | None) -> tuple[Proxy, _ProxyMode] | None:
         host, port = url.raw_host.decode("ascii"), url.port or DEFAULT_PORTS.get(url.scheme, 0)
         is_certified = self._proxy_unlisted and url.scheme == "https" and not is_local_name(host)
         by_name = self._guard is None or is_certified or self._proxies.may_resolve(host, port)
@@ -396,20 +396,20 @@ class DeadlineTransport(httpx.BaseTransport):
         if proxy is None:
             return None
         if not by_name:
-            return proxy, _Route.PINNED
+            return proxy, _ProxyMode.PINNED
         if self._guard is not None:
             # The proxy has the last word, but a name that is known here to be private never reaches it.
             left = _seconds_left(timeout, self._clock, httpcore.ConnectTimeout)
             with suppress(httpcore.ConnectError, httpcore.ConnectTimeout):
                 self._direct.addresses(host, port, min(left or OPTIONAL_LOOKUP_S, OPTIONAL_LOOKUP_S))
-        return proxy, _Route.FORWARD if url.scheme == "http" else _Route.TUNNEL
+        return proxy, _ProxyMode.FORWARD if url.scheme == "http" else _ProxyMode.TUNNEL
 
-    def _send_via(self, proxy: Proxy, route: _Route, request: httpcore.Request) -> httpcore.Response:
+    def _send_via(self, proxy: Proxy, route: _ProxyMode, request: httpcore.Request) -> httpcore.Response:
         pool = self._proxy_pools.get((proxy, route))
         if pool is None:
             pool = self._new_pool(network_backend=_ProxyBackend(self._direct, proxy, route, self._tls))
             pool = self._proxy_pools.setdefault((proxy, route), pool)
-        if route is not _Route.FORWARD:
+        if route is not _ProxyMode.FORWARD:
             return pool.handle_request(request)
         url = request.url  # not the Host header, which the guard has not checked
         url.target = f"http://{authority(url.host.decode(), url.port or 80)}".removesuffix(":80").encode() + url.target

@@ -1,1 +1,0 @@
-"""Outgoing HTTP: deadlines, redirects and protection against server-side request forgery."""
