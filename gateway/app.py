@@ -12,7 +12,7 @@ from domain.wire.signatures import EVENT_ROUTE
 from gateway.dashboard.pages import dashboard_routes
 from gateway.dashboard.session import Sessions
 from gateway.dependencies import Dependencies
-from gateway.http.auth import Authentication, Resource
+from gateway.http.auth import Authentication
 from gateway.http.bodies import ByteQuota
 from gateway.http.middleware import RequestLog
 from gateway.http.problems import add_error_handlers
@@ -25,6 +25,7 @@ from gateway.llamacloud.reader import reader_routes
 from gateway.llamacloud.versions import ParseVersions
 from gateway.openapi.pages import ApiReference, Root
 from gateway.openapi.resource import OpenApi
+from gateway.resource import Resource
 from gateway.v1.admin.audit import Audit
 from gateway.v1.admin.dead_letters import DeadLetterItem, DeadLetterList, DeadLetterReplay
 from gateway.v1.admin.deliveries import Deliveries, EndpointEnable, Endpoints, Redelivery
@@ -112,7 +113,8 @@ def create_app(dependencies: Dependencies) -> Asgi:
 
 
 def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dict[str, Resource]:
-    creation, links = JobCreator(dependencies, counting), LinkSigner(dependencies)
+    creation = JobCreator(dependencies, counting)
+    links = LinkSigner(dependencies)
     return {
         "/api/v1/beta/files": Files(dependencies),
         "/api/v1/beta/files/query": FilesQuery(dependencies),
@@ -131,8 +133,9 @@ def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dic
 
 def routes(dependencies: Dependencies) -> dict[str, Resource]:
     """Map every route template to its resource."""
-    keys, clock = dependencies.settings.secret_key_bytes, dependencies.host_clock
-    rejections, quota = RejectionLog(dependencies.pool, clock), ByteQuota(MAX_UNVERIFIED_BYTES)
+    sessions = Sessions(dependencies.settings.secret_key_bytes, dependencies.host_clock)
+    rejections = RejectionLog(dependencies.pool, dependencies.host_clock)
+    quota = ByteQuota(MAX_UNVERIFIED_BYTES)
     webhook_003 = Webhook003(dependencies, rejections, quota)
     counting = PageCounter(dependencies.pool, dependencies.settings.max_file_bytes, dependencies.parsers)
     table: dict[str, Resource] = {
@@ -170,11 +173,13 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/limits": LimitsResource(dependencies),
         "/v1/mode": ModeResource(dependencies),
         **_llamacloud_routes(dependencies, counting),
-        **dashboard_routes(dependencies, Sessions(keys, clock), rejections),
-        "/healthz": Healthz(),
+        **dashboard_routes(dependencies, sessions, rejections),
+        "/healthz": Healthz(dependencies),
         "/readyz": Readyz(dependencies),
         "/metrics": Metrics(dependencies),
     }
-    table["/openapi.json"] = openapi = OpenApi(dependencies.pool, table)
-    table["/"], table["/docs"] = Root(), ApiReference(dependencies.pool, openapi)
+    openapi = OpenApi(dependencies, table)
+    table["/openapi.json"] = openapi
+    table["/"] = Root(dependencies)
+    table["/docs"] = ApiReference(dependencies, openapi)
     return table

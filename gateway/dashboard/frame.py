@@ -12,30 +12,21 @@ from domain.wire.strict_json import check_text
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.urls import url
-from gateway.openapi.description import Operation
+from gateway.resource import Resource
 from gateway.v1.documents.filters import MAX_TEXT_LENGTH
 from models.admin.tokens import Bearer, TokenScope
 from models.money import drifts
 from models.trial.open_data import is_trial
 
-NO_OPERATIONS: Final[Mapping[str, Operation]] = {}
-"""Dashboard pages are not described in ``/openapi.json``."""
 PageLoader = Callable[[Viewer, Formatter], Mapping[str, Any]]
 
 
-class Page:
+class Page(Resource):
     """A page rendered inside the common layout."""
-
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations = NO_OPERATIONS
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies = dependencies
 
     async def _render_page(
         self,
@@ -51,11 +42,11 @@ class Page:
 
         def load_all() -> tuple[Mapping[str, Any], int, str]:
             viewer = Viewer(bearer)
-            formatter = Formatter.at(self._dependencies.clock(), self._dependencies.settings)
+            formatter = Formatter.at(self._clock(), self._settings)
             at = f"{formatter.now.astimezone(formatter.zone):%H:%M:%S %Z}"
             return load(viewer, formatter), drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id), at
 
-        content, open_drifts, at = await run_in(self._dependencies.pool, load_all)
+        content, open_drifts, at = await run_in(self._pool, load_all)
         notice = NOTICES.get(single_param(req, "done") or "")
         common = {"notice": notice, "fault": form_error, "at": at, "here": req.relative_uri}
         text = render(template, **common, **content, **layout_context(req, open_drifts))

@@ -11,7 +11,7 @@ from typing import Any, Final
 import falcon.asgi
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from gateway.dashboard.static import asset_url
+from gateway.dashboard.assets import asset_url
 from gateway.http.urls import url
 
 HEADERS: Final[Mapping[str, str]] = {

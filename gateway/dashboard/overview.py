@@ -21,7 +21,9 @@ from gateway.dashboard.money import MAX_TENANTS, Amount, Formatter, Viewer
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.money.usage import CSV, MAX_CONCURRENT_REPORTS, to_csv
+from models.admin.tokens import TokenScope
 from models.jobs.counts import count_by_state
 from models.money.usage import Calendar, GroupBy, UsageFilter, UsageRow, spending_breakdown, usage_report
 
@@ -85,11 +87,12 @@ class OverviewPage(Page):
         super().__init__(dependencies)
         self._reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         params = text_params(req, (*PARAMETERS, "csv"))
         async with self._reports:
             if params["csv"]:
-                name, resp.text = await run_in(self._dependencies.pool, self._export, params, Viewer(bearer_of(req)))
+                name, resp.text = await run_in(self._pool, self._export, params, Viewer(bearer_of(req)))
                 resp.content_type, resp.downloadable_as = CSV, name
                 return
             try:
@@ -100,11 +103,11 @@ class OverviewPage(Page):
                 )
 
     def _calendar(self) -> Calendar:
-        return Calendar.from_settings(self._dependencies.settings)
+        return Calendar.from_settings(self._settings)
 
     def _export(self, params: Mapping[str, str], viewer: Viewer) -> tuple[str, str]:
-        by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._dependencies.settings.budget_timezone
-        days = Days.parse(params, self._dependencies.clock().astimezone(zone).date())
+        by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._settings.budget_timezone
+        days = Days.parse(params, self._clock().astimezone(zone).date())
         report = usage_report(by, _usage_filter(days.windows(zone), params, viewer), self._calendar())
         return f"usage-by-{by}-{days.first}-to-{days.last}.csv", to_csv(report, by, for_excel=True)
 

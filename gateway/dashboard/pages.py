@@ -15,7 +15,7 @@ from domain.money.amounts import Unit, parse_amount
 from gateway.dashboard.admin.budgets import EditBudgetPage, NewBudgetPage
 from gateway.dashboard.admin.deliveries import DELIVERIES_PATH, DeliveriesPage
 from gateway.dashboard.admin.tokens import TOKENS_PATH, NewTokenPage, TokenPage, TokensPage
-from gateway.dashboard.frame import NO_OPERATIONS, NOTICES, Page, PageLoader, layout_context, redirect, single_param
+from gateway.dashboard.frame import NOTICES, Page, PageLoader, layout_context, redirect, single_param
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.job.routes import job_routes
 from gateway.dashboard.job_view import JOBS_PATH
@@ -27,10 +27,11 @@ from gateway.dashboard.service_pages import DeadLettersPage, ServicePage, Webhoo
 from gateway.dashboard.session import HOME, FailedLogins, Sessions, current_session, read_form, safe_next_path
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
-from gateway.http.auth import MAX_TOKEN_LENGTH, Resource, bearer_of
+from gateway.http.auth import MAX_TOKEN_LENGTH, bearer_of
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
 from gateway.http.urls import path_prefix
+from gateway.resource import Resource, requires
 from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, parse_note
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
@@ -62,19 +63,17 @@ def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections:
         "/dashboard/dead-letters": DeadLettersPage(dependencies),
         "/dashboard/webhooks": WebhooksPage(dependencies, rejections),
         "/dashboard/login": LogIn(dependencies, sessions),
-        "/dashboard/logout": LogOut(sessions),
-        "/dashboard/static/{digest}/{name}": StaticFile(),
+        "/dashboard/logout": LogOut(dependencies, sessions),
+        "/dashboard/static/{digest}/{name}": StaticFile(dependencies),
     }
 
 
-class LogIn:
+class LogIn(Resource, public=True):
     """``/dashboard/login``."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations = NO_OPERATIONS
-
     def __init__(self, dependencies: Dependencies, sessions: Sessions) -> None:
-        self._pool, self._clock, self._sessions = dependencies.pool, dependencies.clock, sessions
+        super().__init__(dependencies)
+        self._sessions = sessions
         self._failed = FailedLogins(dependencies.monotonic)
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -117,32 +116,26 @@ class LogIn:
         return await run_in(self._pool, lambda: find_bearer(token, self._clock()))
 
 
-class LogOut:
+class LogOut(Resource):
     """``POST /dashboard/logout``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.READ}
-    operations = NO_OPERATIONS
-
-    def __init__(self, sessions: Sessions) -> None:
+    def __init__(self, dependencies: Dependencies, sessions: Sessions) -> None:
+        super().__init__(dependencies)
         self._sessions = sessions
 
+    @requires(TokenScope.READ)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         await read_form(req, current_session(req))
         self._sessions.end(resp)
         redirect(resp, "/dashboard/login")
 
 
-class MoneyPage:
+class MoneyPage(Resource):
     """``GET /dashboard``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations = NO_OPERATIONS
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies = dependencies
-
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
+        overview = await run_in(self._pool, self._load, bearer_of(req))
         explained = single_param(req, "explained") or ""
         notice = NOTICES.get(single_param(req, "done") or "")
         if explained.isdecimal() and len(explained) < 20:
@@ -152,36 +145,37 @@ class MoneyPage:
         )
 
     def _load(self, bearer: Bearer) -> MoneyOverview:
-        return load_overview(bearer, self._dependencies.clock(), self._dependencies.settings)
+        return load_overview(bearer, self._clock(), self._settings)
 
 
 class MoneyFragment(MoneyPage):
     """``GET /dashboard/money``: the fragment that the money page polls."""
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        overview = await run_in(self._dependencies.pool, self._load, bearer_of(req))
+        overview = await run_in(self._pool, self._load, bearer_of(req))
         send_html(resp, render("money_part.html", today=overview, counts={"drifts": overview.open_drifts}))
 
 
 class DriftPage(Page):
     """``/dashboard/drifts/{drift_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.ADMIN}
-
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._drifts = DriftService(dependencies)
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Show a discrepancy, with the explanation form for an admin."""
         await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, {}))
 
+    @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Explain a discrepancy, like ``POST /v1/drifts/{drift_id}/explain``."""
         fields = await read_form(req, current_session(req))
         try:
             explanation = parse_note(fields.get("explanation"), _parse_credits(fields.get("billed_credits", "")))
-            await run_in(self._dependencies.pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
+            await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
         except RequestRejected as error:
             await self._render_page(
                 req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=capitalize_detail(str(error))

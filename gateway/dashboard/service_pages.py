@@ -23,6 +23,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.admin.dead_letters import REPLAY_IS_UNCHANGED, DeadLetterService
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.operations import ModeResource, check_mode
@@ -46,23 +47,24 @@ MODES: Final[Mapping[Mode, str]] = {
 class ServicePage(Page):
     """``/dashboard/service``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.ADMIN}
-
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
-        self._mode, self._limits = ModeResource(dependencies), LimitsResource(dependencies)
+        self._mode = ModeResource(dependencies)
+        self._limits = LimitsResource(dependencies)
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show the mode, provider status, rate limits and waiting jobs."""
         await self._render_page(req, resp, "service.html", self._load)
 
+    @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Switch the mode or set a limit, depending on the form that was sent."""
-        fields, pool = await read_form(req, current_session(req)), self._dependencies.pool
+        fields, pool = await read_form(req, current_session(req)), self._pool
         try:
             if "mode" in fields:
                 done, mode = "mode", parse_choice("The mode", fields["mode"], Mode)
-                check_mode(mode, self._dependencies.settings)
+                check_mode(mode, self._settings)
                 await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
             else:
                 done, body = "limits", {fields.get("limit", ""): fields.get("value", "").strip() or "default"}
@@ -83,7 +85,7 @@ class ServicePage(Page):
                 (view, formatter.time(view.breaker.opened_at) if view.breaker.opened_at is not None else None)
                 for view in list_breakers(now)
             ],
-            "limits": list_limits(configured_limits(self._dependencies.settings), now),
+            "limits": list_limits(configured_limits(self._settings), now),
             "waiting": [
                 (job, "" if job.at is None else formatter.time(job.at))
                 for job in list_waiting_jobs(MAX_WAITING, tenant=viewer.bearer.visible_tenant)
@@ -102,12 +104,11 @@ BREAKER_LABELS: Final = {
 class DeadLettersPage(Page):
     """``/dashboard/dead-letters``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
-
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._dead_letters = DeadLetterService(dependencies)
 
+    @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List dead letters with the cost of replaying each."""
 
@@ -117,11 +118,12 @@ class DeadLettersPage(Page):
                 letter["id"]: "" if letter["at"] is None else formatter.time(parse_utc(letter["at"]))
                 for letter in listing["items"]
             }
-            has_broker = self._dependencies.settings.amqp_url is not None
+            has_broker = self._settings.amqp_url is not None
             return {"letters": listing["items"], "times": times, "totals": listing["counts"], "has_broker": has_broker}
 
         await self._render_page(req, resp, "dead_letters.html", load)
 
+    @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Replay or drop a dead letter."""
         fields = await read_form(req, current_session(req))
@@ -130,19 +132,18 @@ class DeadLettersPage(Page):
             raise Problem(422, "unknown_action", "Unknown action. Use 'replay' or 'drop'.")
         if fields["do"] == "replay":
             refuse_ignored([*query_fields(req), *fields.items()], {}, REPLAY_IS_UNCHANGED)
-        await run_in(self._dependencies.pool, action, fields.get("letter", ""), bearer_of(req))
+        await run_in(self._pool, action, fields.get("letter", ""), bearer_of(req))
         redirect(resp, f"/dashboard/dead-letters?done={'replayed' if fields['do'] == 'replay' else 'dropped'}")
 
 
 class WebhooksPage(Page):
     """``GET /dashboard/webhooks``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
-
     def __init__(self, dependencies: Dependencies, rejections: RejectionLog) -> None:
         super().__init__(dependencies)
         self._rejections = rejections
 
+    @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show rejected webhooks: totals by reason, and the most recent ones."""
         await self._rejections.flush()

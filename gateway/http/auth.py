@@ -20,7 +20,6 @@ from gateway.dashboard.session import LoginSession, Sessions, check_origin, logi
 from gateway.http.middleware import ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation
 from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
 
 CACHE_S: Final = 2.0
@@ -29,15 +28,10 @@ CACHE_SIZE: Final = 1000
 MAX_TOKEN_LENGTH: Final = 200
 
 
-class Resource(Protocol):
-    """A route's resource.
-
-    `scopes` maps methods to the scope they require. An unlisted method requires `admin`; None makes the route public.
-    `operations` describes each method for ``/openapi.json``.
-    """
+class Protected(Protocol):
+    """What authentication reads of a `gateway.resource.Resource`. A method without a scope requires `admin`."""
 
     scopes: Mapping[str, TokenScope] | None
-    operations: Mapping[str, Operation]
 
 
 class TokenRateLimiter:
@@ -81,7 +75,7 @@ class Authentication:
         self._cache: OrderedDict[bytes | UUID, tuple[float, Bearer]] = OrderedDict()
 
     async def process_resource(
-        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: Resource, params: dict[str, Any]
+        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, resource: Protected, params: dict[str, Any]
     ) -> None:
         """Authenticate the request before any of its body is read.
 

@@ -16,6 +16,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
+from gateway.resource import Service
 from gateway.v1.money.local_pages import TIME_LIMIT_S, UNCLASSIFIED, LocalPageCounter
 from gateway.v1.money.page_counts import Counted, PageCounter
 from gateway.v1.money.quote import check_fits
@@ -24,13 +25,13 @@ from models.jobs.duplicates import find_duplicates
 from models.money.headroom import free_without_headroom
 
 
-class BudgetPrecheck:
+class BudgetPrecheck(Service):
     """An advisory check. The ledger makes the final decision and may still reject the job later."""
 
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
-        self._settings, self._configured = dependencies.settings, dependencies.configured_mode
-        self._pool, self._clock, self._store = dependencies.pool, dependencies.clock, dependencies.store
-        self._counting, self._local_pages = counting, LocalPageCounter(dependencies.pool, dependencies.parsers)
+        super().__init__(dependencies)
+        self._counting = counting
+        self._local_pages = LocalPageCounter(dependencies.pool, dependencies.parsers)
 
     async def check(self, submission: Submission, upload: Upload | None, token: str) -> None:
         """Reject a submission that does not fit. A duplicate of an existing result is free and always fits.
@@ -64,7 +65,7 @@ class BudgetPrecheck:
             raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
 
     def _is_free(self, submission: Submission, upload: Upload | None) -> bool:
-        if (submission.mode or effective_mode(self._configured).mode) is Mode.MOCK:
+        if (submission.mode or effective_mode(self._dependencies.configured_mode).mode) is Mode.MOCK:
             return True
         if upload is None:
             return False

@@ -29,6 +29,7 @@ from gateway.llamacloud.budget import BudgetPrecheck
 from gateway.llamacloud.parameters import UNSUPPORTED_FIELDS, Metadata, parse_create_request
 from gateway.llamacloud.views import parse_id
 from gateway.llamacloud.webhooks import MAX_WEBHOOKS, WebhookParser, WebhookRequest
+from gateway.resource import Service
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload
 from gateway.v1.documents.submission import HttpUrl, SubmissionValidator
 from gateway.v1.money.page_counts import PageCounter
@@ -81,12 +82,11 @@ class ParseUrlRequest(_CreateRequestBase):
     file_id: NotRequired[None]
 
 
-class JobCreator:
+class JobCreator(Service):
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
-        self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._enqueue, self._monotonic = dependencies.enqueue_job, dependencies.monotonic
-        self._read_bounded, self._quotas = dependencies.read, dependencies.settings.storage_quotas
-        self._submissions, self._webhooks = SubmissionValidator(dependencies.settings), WebhookParser(dependencies)
+        super().__init__(dependencies)
+        self._submissions = SubmissionValidator(dependencies.settings)
+        self._webhooks = WebhookParser(dependencies)
         self._budget = BudgetPrecheck(dependencies, counting)
 
     async def from_reference(self, req: falcon.asgi.Request, body: bytes) -> Job:
@@ -97,7 +97,7 @@ class JobCreator:
             NotFound: the file does not exist.
             RequestRejected: the request is invalid.
         """
-        request, fields, extras = await self._read_bounded(
+        request, fields, extras = await self._dependencies.read(
             req, len(body), lambda: self._parse_request(parse_json_body(body))
         )
         file_id, url = request.get("file_id"), request.get("source_url")
@@ -171,7 +171,7 @@ class JobCreator:
         text = json.dumps([str(bearer.token_id), req.path, request, content], sort_keys=True)
         is_retry = retry_count.isascii() and retry_count.isdigit() and int(retry_count[:9]) > 0
         # Date the call from its headers, because the body may have taken hours to arrive.
-        elapsed = timedelta(seconds=self._monotonic() - req.context.started)
+        elapsed = timedelta(seconds=self._dependencies.monotonic() - req.context.started)
         arrived_at = await run_in(self._pool, self._clock) - elapsed
         call = _Call(sha256(text.encode()).hexdigest(), bearer.name, is_retry, arrived_at)
         # A job that failed long ago belongs to an earlier, identical call.
@@ -198,7 +198,7 @@ class JobCreator:
 
     async def _create_with_file(self, call: _Call, submission: Submission, upload: Upload, extras: Extras) -> Job:
         def create_job() -> tuple[Job, bool]:
-            with upload.placing(self._store, submission, self._quotas):
+            with upload.placing(self._store, submission, self._settings.storage_quotas):
                 return self._create_once(call, lambda: self._accept_upload(submission, upload, extras, call.who))
 
         return await self._create_and_enqueue(create_job, "check_budget")
@@ -206,7 +206,7 @@ class JobCreator:
     async def _create_and_enqueue(self, create_job: Callable[[], tuple[Job, bool]], actor: str) -> Job:
         job, created = await run_in(self._pool, create_job)
         if created:
-            await self._enqueue(actor, job)
+            await self._dependencies.enqueue_job(actor, job)
         return job
 
     def _create_once(self, call: _Call, create: Callable[[], UUID]) -> tuple[Job, bool]:
@@ -225,14 +225,20 @@ class JobCreator:
             due_at=now + FIRST_CHECK_DELAY,
             user_metadata=extras.metadata,
             token=who,
-            quotas=self._quotas,
+            quotas=self._settings.storage_quotas,
         )
         return self._save_extras(accepted, extras)
 
     def _accept_upload(self, submission: Submission, upload: Upload, extras: Extras, who: str) -> UUID:
         now = self._clock()
         accepted = accept_upload(
-            submission, upload, self._store, self._quotas, who=who, now=now, user_metadata=extras.metadata
+            submission,
+            upload,
+            self._store,
+            self._settings.storage_quotas,
+            who=who,
+            now=now,
+            user_metadata=extras.metadata,
         )
         return self._save_extras(accepted, extras)
 

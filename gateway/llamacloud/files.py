@@ -33,7 +33,8 @@ from gateway.llamacloud.parameters import (
     text_param,
 )
 from gateway.llamacloud.views import FileResponse, file_view, parse_id
-from gateway.openapi.description import FORM, JSON, NO_CONTENT, Operation, Parameter, json_response
+from gateway.openapi.description import FORM, JSON, NO_CONTENT, Parameter, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.files import SORT_KEYS, FileFilter, add_file, delete_file, get_file, list_files
@@ -92,33 +93,15 @@ class DownloadUrlResponse(TypedDict):
     form_fields: None
 
 
-class Files:
+class Files(Resource):
     """``POST``, ``GET /api/v1/beta/files``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT, "GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "uploadFile", {200: json_response(FileResponse)}, errors=(413, 415, 422), body={FORM: FileForm}
-        ),
-        "GET": Operation(
-            "listFiles",
-            {200: json_response(FileListResponse)},
-            errors=(422,),
-            parameters=[
-                Parameter("order_by", Literal[SORT_KEYS], "The sort key. Default: `created_at`."),
-                Parameter("external_file_id", str, "Return only files with this external id."),
-                Parameter("file_name", str, "Return only files with this name."),
-                Parameter("file_ids", list[str], "Return only files with these ids."),
-                *PAGINATION_PARAMETERS,
-            ],
-        ),
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock, self._store = dependencies.pool, dependencies.clock, dependencies.store
-        self._quotas = dependencies.settings.storage_quotas
+        super().__init__(dependencies)
         self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes, FIELDS)
 
+    @requires(TokenScope.SUBMIT)
+    @operation("uploadFile", {200: json_response(FileResponse)}, errors=(413, 415, 422), body={FORM: FileForm})
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Upload a file.
 
@@ -154,11 +137,27 @@ class Files:
             created_at=self._clock(),
         )
         with placing(
-            self._store, file_id, {upload.path: file.path}, lambda: has_room(self._quotas, file.tenant, file.bytes)
+            self._store,
+            file_id,
+            {upload.path: file.path},
+            lambda: has_room(self._settings.storage_quotas, file.tenant, file.bytes),
         ):
-            add_file(file, lambda: upload.move(self._store, file.path), self._quotas)
+            add_file(file, lambda: upload.move(self._store, file.path), self._settings.storage_quotas)
         return file_view(file)
 
+    @requires(TokenScope.READ)
+    @operation(
+        "listFiles",
+        {200: json_response(FileListResponse)},
+        errors=(422,),
+        parameters=[
+            Parameter("order_by", Literal[SORT_KEYS], "The sort key. Default: `created_at`."),
+            Parameter("external_file_id", str, "Return only files with this external id."),
+            Parameter("file_name", str, "Return only files with this name."),
+            Parameter("file_ids", list[str], "Return only files with these ids."),
+            *PAGINATION_PARAMETERS,
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the tenant's files.
 
@@ -179,30 +178,24 @@ class Files:
         resp.media = await run_in(self._pool, _list_page, file_filter, order_by, size, token)
 
 
-class FilesQuery:
+class FilesQuery(Resource):
     """``POST /api/v1/beta/files/query``: deprecated by LlamaCloud in favour of the list; older clients call it."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "queryFiles",
-            {200: json_response(FileListResponse)},
-            errors=(415, 422),
-            parameters=PAGINATION_PARAMETERS[:1],
-            body={JSON: FileQueryRequest},
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._read_json = dependencies.pool, dependencies.read_json
-
+    @requires(TokenScope.READ)
+    @operation(
+        "queryFiles",
+        {200: json_response(FileListResponse)},
+        errors=(415, 422),
+        parameters=PAGINATION_PARAMETERS[:1],
+        body={JSON: FileQueryRequest},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Query the tenant's files.
 
         Raises:
             Problem: 400, 415, 422.
         """
-        body = await self._read_json(req, MAX_QUERY, 'Send a JSON body, such as {"filter": {...}}.')
+        body = await self._dependencies.read_json(req, MAX_QUERY, 'Send a JSON body, such as {"filter": {...}}.')
         filters = body.get("filter") if isinstance(body, dict) else body
         filters = {} if isinstance(body, dict) and filters is None else filters
         if not isinstance(body, dict) or not isinstance(filters, dict):
@@ -220,18 +213,11 @@ class FilesQuery:
         resp.media = await run_in(self._pool, _list_page, file_filter, "created_at", min(size, MAX_PAGE_SIZE), token)
 
 
-class FileItem:
+class FileItem(Resource):
     """``GET``, ``DELETE /api/v1/beta/files/{file_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "DELETE": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getFile", {200: json_response(FileResponse)}, errors=(404,)),
-        "DELETE": Operation("deleteFile", {204: NO_CONTENT}, errors=(403, 404)),
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._store = dependencies.pool, dependencies.store
-
+    @requires(TokenScope.READ)
+    @operation("getFile", {200: json_response(FileResponse)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
         """Get a file's metadata.
 
@@ -240,6 +226,8 @@ class FileItem:
         """
         resp.media = file_view(await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant))
 
+    @requires(TokenScope.SUBMIT)
+    @operation("deleteFile", {204: NO_CONTENT}, errors=(403, 404))
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
         """Delete a file.
 
@@ -266,19 +254,15 @@ _EXPIRES: Final = Parameter(
 )
 
 
-class FileContent:
+class FileContent(Resource):
     """``GET /api/v1/beta/files/{file_id}/content``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "getFileContent", {200: json_response(DownloadUrlResponse)}, errors=(404, 422), parameters=[_EXPIRES]
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
-        self._pool, self._host_clock, self._links = dependencies.pool, dependencies.host_clock, links
+        super().__init__(dependencies)
+        self._links = links
 
+    @requires(TokenScope.READ)
+    @operation("getFileContent", {200: json_response(DownloadUrlResponse)}, errors=(404, 422), parameters=[_EXPIRES])
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
         """Get a temporary download URL for a file.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime
@@ -22,10 +22,10 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.llamacloud.expansions import REBUILT_FILES, ResultLinks
 from gateway.llamacloud.views import parse_id
-from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
+from gateway.openapi.description import JSON, Parameter, ResponseSpec
+from gateway.resource import Resource, operation
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.parts import open_parts
-from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.jobs.redo import job_with_result
 from models.storage.files import get_file_of_any_tenant
@@ -94,27 +94,23 @@ class LinkSigner:
         return parsed
 
 
-class Downloads:
+class Downloads(Resource, public=True):
     """``GET /downloads/{kind}/{about}``."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "download",
-            {200: ResponseSpec({BYTES: str, JSON: dict[str, Any]})},
-            errors=(403, 404),
-            parameters=[
-                Parameter("kind", Literal[(FILE, *REBUILT_FILES)], "The type of content to download.", "path"),
-                Parameter("about", UUID, "The file id or job id.", "path"),
-                *_SIGNATURE_PARAMETERS,
-            ],
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
-        self._pool, self._store, self._links = dependencies.pool, dependencies.store, links
-        self._host_clock = dependencies.host_clock
+        super().__init__(dependencies)
+        self._links = links
 
+    @operation(
+        "download",
+        {200: ResponseSpec({BYTES: str, JSON: dict[str, Any]})},
+        errors=(403, 404),
+        parameters=[
+            Parameter("kind", Literal[(FILE, *REBUILT_FILES)], "The type of content to download.", "path"),
+            Parameter("about", UUID, "The file id or job id.", "path"),
+            *_SIGNATURE_PARAMETERS,
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, kind: str, about: str) -> None:
         """Download a file or part of a result through a signed link.
 
@@ -133,26 +129,23 @@ class Downloads:
             resp.data = await run_in(self._pool, _read_part, verified_id, kind, self._store)
 
 
-class ArtifactDownloads:
+class ArtifactDownloads(Resource, public=True):
     """``GET /downloads/artifacts/{job_id}/{name}``."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "downloadArtifact",
-            {200: ResponseSpec(dict.fromkeys(SAFE_MEDIA_TYPES))},
-            errors=(403, 404),
-            parameters=[
-                Parameter("job_id", UUID, "The job id.", "path"),
-                Parameter("name", str, "The artifact's name.", "path"),
-                *_SIGNATURE_PARAMETERS,
-            ],
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
-        self._dependencies, self._links = dependencies, links
+        super().__init__(dependencies)
+        self._links = links
 
+    @operation(
+        "downloadArtifact",
+        {200: ResponseSpec(dict.fromkeys(SAFE_MEDIA_TYPES))},
+        errors=(403, 404),
+        parameters=[
+            Parameter("job_id", UUID, "The job id.", "path"),
+            Parameter("name", str, "The artifact's name.", "path"),
+            *_SIGNATURE_PARAMETERS,
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str, name: str) -> None:
         """Download an artifact through its `presigned_url`.
 
@@ -160,8 +153,8 @@ class ArtifactDownloads:
             Problem: 403.
             NotFound: 404, it is gone.
         """
-        verified_id = self._links.verify(req, ARTIFACT, job_id, self._dependencies.host_clock().astimezone(UTC), name)
-        job = await run_in(self._dependencies.pool, _linked_job, verified_id)
+        verified_id = self._links.verify(req, ARTIFACT, job_id, self._host_clock().astimezone(UTC), name)
+        job = await run_in(self._pool, _linked_job, verified_id)
         await send_artifact(resp, self._dependencies, job, lambda artifact: artifact.name == name)
         # Like the provider's links, it may be the source of an image on the user's own site.
         resp.set_header("Cross-Origin-Resource-Policy", "cross-origin")

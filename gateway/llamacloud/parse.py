@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -47,7 +47,8 @@ from gateway.llamacloud.views import (
     with_parsegate_metadata,
     with_warnings,
 )
-from gateway.openapi.description import FORM, JSON, Operation, Parameter, json_response
+from gateway.openapi.description import FORM, JSON, Parameter, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.erasure import Eraser
 from gateway.v1.documents.filters import decode_cursor, encode_cursor
 from gateway.v1.documents.submission import FILE
@@ -111,34 +112,20 @@ class ExpandedJob(TypedDict):
     result_content_metadata: NotRequired[dict[str, Any] | None]
 
 
-class ParseJobs:
+class ParseJobs(Resource):
     """``POST``, ``GET /api/v2/parse``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT, "GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "createParseJob",
-            {200: json_response(ParseJobResponse, **_STATE_HEADER)},
-            errors=(402, 404, 415, 422),
-            body={JSON: ParseFileRequest | ParseUrlRequest},
-        ),
-        "GET": Operation(
-            "listParseJobs",
-            {200: json_response(ParseJobListResponse)},
-            errors=(422,),
-            parameters=[
-                Parameter("status", Status, "Return only jobs with this status."),
-                Parameter("job_ids", list[str], "Return only jobs with these ids."),
-                Parameter("created_at_on_or_after", Time, "Return only jobs created at or after this time."),
-                Parameter("created_at_on_or_before", Time, "Return only jobs created at or before this time."),
-                *PAGINATION_PARAMETERS,
-            ],
-        ),
-    }
-
     def __init__(self, dependencies: Dependencies, creator: JobCreator) -> None:
-        self._pool, self._creator = dependencies.pool, creator
+        super().__init__(dependencies)
+        self._creator = creator
 
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "createParseJob",
+        {200: json_response(ParseJobResponse, **_STATE_HEADER)},
+        errors=(402, 404, 415, 422),
+        body={JSON: ParseFileRequest | ParseUrlRequest},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Create a parse job (billable).
 
@@ -151,6 +138,19 @@ class ParseJobs:
         """
         _send_job(resp, await self._creator.from_reference(req, await read_json_body(req, MAX_JSON, USAGE)))
 
+    @requires(TokenScope.READ)
+    @operation(
+        "listParseJobs",
+        {200: json_response(ParseJobListResponse)},
+        errors=(422,),
+        parameters=[
+            Parameter("status", Status, "Return only jobs with this status."),
+            Parameter("job_ids", list[str], "Return only jobs with these ids."),
+            Parameter("created_at_on_or_after", Time, "Return only jobs created at or after this time."),
+            Parameter("created_at_on_or_before", Time, "Return only jobs created at or before this time."),
+            *PAGINATION_PARAMETERS,
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the tenant's parse jobs, newest first.
 
@@ -184,24 +184,23 @@ class ParseJobs:
         resp.media = response
 
 
-class ParseUpload:
+class ParseUpload(Resource):
     """``POST /api/v2/parse/upload``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "createParseJobOfUpload",
-            {200: json_response(ParseJobResponse, **_STATE_HEADER)},
-            errors=(402, 415, 422),
-            body={FORM: UploadForm},
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, creator: JobCreator) -> None:
-        fields, max_bytes = frozenset({"configuration"}), dependencies.settings.max_file_bytes
+        super().__init__(dependencies)
+        fields = frozenset({"configuration"})
+        max_bytes = dependencies.settings.max_file_bytes
         self._uploads = UploadReceiver(dependencies.store, dependencies.pool, max_bytes, fields)
-        self._creator, self._read = creator, dependencies.read
+        self._creator = creator
 
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "createParseJobOfUpload",
+        {200: json_response(ParseJobResponse, **_STATE_HEADER)},
+        errors=(402, 415, 422),
+        body={FORM: UploadForm},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Upload a file and create a parse job (billable).
 
@@ -216,7 +215,9 @@ class ParseUpload:
                     "The 'configuration' field is required. Send the parse options in it as a JSON string."
                 )
             try:
-                request = await self._read(req, len(configuration[0]), lambda: parse_json(configuration[0]))
+                request = await self._dependencies.read(
+                    req, len(configuration[0]), lambda: parse_json(configuration[0])
+                )
             except ValueError as error:
                 raise RequestRejected(f"Invalid configuration: {error}") from None
             _send_job(resp, await self._creator.from_upload(req, upload, request))
@@ -229,28 +230,24 @@ class DeletedJobResponse(TypedDict):
     project_id: Id
 
 
-class ParseJob:
+class ParseJob(Resource):
     """``GET``, ``DELETE /api/v2/parse/{job_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "DELETE": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "getParseJob",
-            {200: replace(json_response(ExpandedJob, **_STATE_HEADER), optional_headers=HEADERS)},
-            errors=(400, 404, 422),
-            parameters=[
-                Parameter("expand", list[Expansion], "The parts of the result to include."),
-                Parameter("image_filenames", str, "Comma-separated. List only these in `images_content_metadata`."),
-            ],
-        ),
-        "DELETE": Operation("deleteParseJob", {200: json_response(DeletedJobResponse)}, errors=(400, 404)),
-    }
-
     def __init__(self, dependencies: Dependencies, links: LinkSigner) -> None:
+        super().__init__(dependencies)
         self._eraser = Eraser(dependencies)
-        self._pool, self._store, self._links = dependencies.pool, dependencies.store, links
-        self._host_clock = dependencies.host_clock
+        self._links = links
 
+    @requires(TokenScope.READ)
+    @operation(
+        "getParseJob",
+        {200: replace(json_response(ExpandedJob, **_STATE_HEADER), optional_headers=HEADERS)},
+        errors=(400, 404, 422),
+        parameters=[
+            Parameter("expand", list[Expansion], "The parts of the result to include."),
+            Parameter("image_filenames", str, "Comma-separated. List only these in `images_content_metadata`."),
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Get a parse job and the result parts named in `expand`.
 
@@ -263,6 +260,8 @@ class ParseJob:
         resp.content_type = falcon.MEDIA_JSON
         resp.set_headers(headers)
 
+    @requires(TokenScope.SUBMIT)
+    @operation("deleteParseJob", {200: json_response(DeletedJobResponse)}, errors=(400, 404))
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Delete a parse job and its result, in Parsegate and at the provider.
 
@@ -301,18 +300,11 @@ class ParseJob:
         return _state_headers(job) | completeness_headers(completeness), body
 
 
-class ParseCancel:
+class ParseCancel(Resource):
     """``POST /api/v2/parse/{job_id}/cancel``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation("cancelParseJob", {200: json_response(ParseJobResponse, **_STATE_HEADER)}, errors=(400, 404))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._has_exchange = dependencies.settings.amqp_url is not None
-
+    @requires(TokenScope.SUBMIT)
+    @operation("cancelParseJob", {200: json_response(ParseJobResponse, **_STATE_HEADER)}, errors=(400, 404))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Cancel a parse job.
 

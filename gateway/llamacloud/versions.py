@@ -13,7 +13,8 @@ from domain.money.pricing import TIERS
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, operation, requires
 from models.admin.parser_versions import read_versions
 from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import TokenScope
@@ -36,18 +37,15 @@ class VersionsResponse(TypedDict):
     latest: dict[str, str]
 
 
-class ParseVersions:
+class ParseVersions(Resource):
     """``GET /api/v2/parse/versions``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("listParseVersions", {200: json_response(VersionsResponse)})
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies = dependencies
+        super().__init__(dependencies)
         self._enqueued_at = float("-inf")
 
+    @requires(TokenScope.READ)
+    @operation("listParseVersions", {200: json_response(VersionsResponse)})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the provider's parser versions by tier, newest first.
 
@@ -66,6 +64,6 @@ class ParseVersions:
 
     def _read(self) -> tuple[Mapping[str, object], bool]:
         stored = read_versions()
-        is_due = stored.is_due(self._dependencies.clock())
+        is_due = stored.is_due(self._clock())
         is_mock = effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
         return stored.versions or FALLBACK, is_due and not is_mock

@@ -1,7 +1,7 @@
 """The types with which a resource declares its parameters, request bodies and responses.
 
-A resource has one entry in `operations` per method. Descriptions come from the responders' docstrings. Authentication
-and the common errors are added by `gateway.openapi.document`.
+Each responder is decorated with `gateway.resource.operation`, and its docstring is the description. Authentication and
+the common errors are added by `gateway.openapi.document`.
 """
 
 from __future__ import annotations

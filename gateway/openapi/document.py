@@ -13,12 +13,12 @@ from uuid import UUID
 
 from pydantic import Field
 
-from gateway.http.auth import Resource
 from gateway.http.middleware import is_dashboard
 from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails, is_llamacloud
 from gateway.http.urls import path_prefix
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.openapi.schemas import REQUEST_MODE, RESPONSE_MODE, Schemas
+from gateway.resource import Resource
 from models.admin.tokens import TokenScope
 
 Json = dict[str, Any]
@@ -85,7 +85,7 @@ def is_page(template: str) -> bool:
 
 
 def iter_operations(table: Mapping[str, Resource]) -> Iterator[RouteOperation]:
-    """Yield every operation except the pages'. Raise `KeyError` if a responder has no `operations` entry."""
+    """Yield every operation except the pages'. Raise `KeyError` if a responder has no `operation`."""
     for template, resource in table.items():
         for method in METHODS:
             if not is_page(template) and hasattr(resource, f"on_{method}"):

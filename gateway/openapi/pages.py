@@ -4,38 +4,32 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 
 import falcon.asgi
 
-from gateway.dashboard.frame import NO_OPERATIONS, redirect
+from gateway.dashboard.frame import redirect
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.session import HOME
+from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from gateway.openapi.reference import reference_context
 from gateway.openapi.resource import OpenApi
-from models.admin.tokens import TokenScope
+from gateway.resource import Resource
 
 
-class Root:
+class Root(Resource, public=True):
     """Redirects to the dashboard."""
-
-    scopes: Mapping[str, TokenScope] | None = None
-    operations = NO_OPERATIONS
 
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         redirect(resp, HOME)
 
 
-class ApiReference:
+class ApiReference(Resource, public=True):
     """The OpenAPI document as a page, built once."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations = NO_OPERATIONS
-
-    def __init__(self, pool: ThreadPoolExecutor, source: OpenApi) -> None:
-        self._pool, self._source = pool, source
+    def __init__(self, dependencies: Dependencies, source: OpenApi) -> None:
+        super().__init__(dependencies)
+        self._source = source
         self._html = ""
         self._lock = asyncio.Lock()
 

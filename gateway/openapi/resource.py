@@ -5,30 +5,28 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import falcon
 import falcon.asgi
 
-from gateway.http.auth import Resource
+from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
 from gateway.openapi.document import document
-from models.admin.tokens import TokenScope
+from gateway.resource import Resource, operation
 
 
-class OpenApi:
+class OpenApi(Resource, public=True):
     """Serves the OpenAPI document. The route table may still grow until the first request."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {"GET": Operation("getOpenApi", {200: json_response(dict[str, Any])})}
-
-    def __init__(self, pool: ThreadPoolExecutor, table: Mapping[str, Resource]) -> None:
-        self._pool, self._table = pool, table
+    def __init__(self, dependencies: Dependencies, table: Mapping[str, Resource]) -> None:
+        super().__init__(dependencies)
+        self._table = table
         self._content = b""
         self._lock = asyncio.Lock()
 
+    @operation("getOpenApi", {200: json_response(dict[str, Any])})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get this OpenAPI 3.1 document."""
         resp.data, resp.content_type = await self.content(), falcon.MEDIA_JSON

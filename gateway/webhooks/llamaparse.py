@@ -6,7 +6,6 @@ it (embedded: once it is committed). A worker then fetches the job's actual stat
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Annotated, Any, Final
 
 import falcon.asgi
@@ -18,10 +17,10 @@ from gateway.dependencies import Dependencies
 from gateway.http.bodies import ByteQuota, read_body
 from gateway.http.middleware import correlation_id, raw_headers
 from gateway.http.problems import Problem
-from gateway.openapi.description import JSON, NO_CONTENT, Operation, Parameter
+from gateway.openapi.description import JSON, NO_CONTENT, Parameter
+from gateway.resource import Resource, operation
 from gateway.webhooks.events import event_message, log_unknown_names, parse_event
 from gateway.webhooks.rejections import RejectionLog
-from models.admin.tokens import TokenScope
 
 MAX_EVENT_BYTES: Final = 1024 * 1024
 JOB_ID: Final = Parameter(
@@ -39,20 +38,17 @@ Event = dict[str, Any] | Annotated[str, Field(json_schema_extra=_EMBEDDED_JSON)]
 """A JSON object, or a JSON string that contains one."""
 
 
-class LlamaParseWebhook:
+class LlamaParseWebhook(Resource, public=True):
     """Receives the provider's webhooks. `quota` bounds the memory used by unverified bodies."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "takeEvent", {204: NO_CONTENT}, errors=(401, 404), parameters=[JOB_ID, _SIGNATURE], body={JSON: Event}
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, rejections: RejectionLog, quota: ByteQuota) -> None:
-        self._secret_keys, self._clock = dependencies.settings.secret_key_bytes, dependencies.host_clock
-        self._publisher, self._rejections, self._quota = dependencies.publisher, rejections, quota
+        super().__init__(dependencies)
+        self._secret_keys = dependencies.settings.secret_key_bytes
+        self._publisher = dependencies.publisher
+        self._rejections = rejections
+        self._quota = quota
 
+    @operation("takeEvent", {204: NO_CONTENT}, errors=(401, 404), parameters=[JOB_ID, _SIGNATURE], body={JSON: Event})
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Receive a webhook from the provider.
 
@@ -76,6 +72,6 @@ class LlamaParseWebhook:
             self._rejections.record(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
             raise
         request_id = correlation_id(req)
-        await self._publisher.send(event_message(job_id, event, body, request_id, self._clock()))
+        await self._publisher.send(event_message(job_id, event, body, request_id, self._host_clock()))
         log_unknown_names(event, job_id, request_id)
         resp.status = 204

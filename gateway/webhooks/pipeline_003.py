@@ -7,7 +7,6 @@ to the provider. The content of a body that names its job goes to the `ingest_00
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from hashlib import sha256
 from typing import Annotated, Any, Final, Literal
 from uuid import UUID, uuid4, uuid5
@@ -30,11 +29,11 @@ from gateway.http.middleware import raw_headers
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, Parameter, json_response
+from gateway.openapi.description import JSON, Parameter, json_response
 from gateway.publishing.publisher import send_deadline
+from gateway.resource import Resource, operation
 from gateway.webhooks.llamaparse import JOB_ID, Event
 from gateway.webhooks.rejections import RejectionLog
-from models.admin.tokens import TokenScope
 from models.jobs.correlation import labels_of_job
 from models.jobs.records import find_job
 from models.storage.store import Store
@@ -64,27 +63,25 @@ class Webhook003Response(TypedDict):
     processed_at: Time
 
 
-class Webhook003:
+class Webhook003(Resource, public=True):
     """Receives "003" webhooks, with or without a job id in the route."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "takeEvent003",
-            {200: json_response(Webhook003Response)},
-            errors=(401, 404, 422),
-            parameters=[JOB_ID, _SIGNATURE],
-            body={JSON: Event},
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, rejections: RejectionLog, quota: ByteQuota) -> None:
+        super().__init__(dependencies)
         self._secrets = [secret.get_secret_value() for secret in dependencies.settings.webhook_secrets_003]
-        self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.host_clock
-        self._publisher, self._rejections, self._quota = dependencies.publisher, rejections, quota
+        self._publisher = dependencies.publisher
+        self._rejections = rejections
+        self._quota = quota
         # Parsing a large result occupies a thread and much memory.
         self._parsing = asyncio.Semaphore(MAX_CONCURRENT_PARSES)
 
+    @operation(
+        "takeEvent003",
+        {200: json_response(Webhook003Response)},
+        errors=(401, 404, 422),
+        parameters=[JOB_ID, _SIGNATURE],
+        body={JSON: Event},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str | None = None) -> None:
         """Receive a "003" webhook.
 
@@ -111,7 +108,7 @@ class Webhook003:
                         self._pool, _prepare, body, None if job_id is None else UUID(job_id), self._store
                     )
                 status, job, actor, payload = prepared
-                now_ms = int(self._clock().timestamp() * 1000)
+                now_ms = int(self._host_clock().timestamp() * 1000)
                 await self._publisher.send(Message(actor, payload, str(uuid4()), now_ms, labels_of_job(job)))
         except (BadSignature, Problem) as error:
             self._rejections.record(req, getattr(error, "fault", error.reason), job_id=job_id, body=body)
@@ -125,7 +122,7 @@ class Webhook003:
             "message": f"event {status} received",
             "job_id": str(job.job_id),
             "document_id": str(job.document_id),  # Not the caller's id: this response goes to the parser.
-            "processed_at": format_utc(self._clock()),
+            "processed_at": format_utc(self._host_clock()),
         }
         resp.media = response
 

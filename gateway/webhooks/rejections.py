@@ -23,7 +23,8 @@ from gateway.http.middleware import correlation_id
 from gateway.http.parameters import IntParameter
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, operation, requires
 from models.admin.rejected_webhooks import MAX_KEPT, Rejection, count_rejections, latest_rejections, record_rejections
 from models.admin.tokens import TokenScope
 from models.service_tables import RejectedWebhook
@@ -118,22 +119,20 @@ class RejectionListResponse(TypedDict):
     items: list[RejectionResponse]
 
 
-class RejectedWebhooks:
+class RejectedWebhooks(Resource):
     """``GET /v1/webhooks/rejected``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "listRejectedWebhooks",
-            {200: json_response(RejectionListResponse)},
-            errors=(400,),
-            parameters=[LIMIT.openapi],
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, rejections: RejectionLog) -> None:
-        self._pool, self._rejections = dependencies.pool, rejections
+        super().__init__(dependencies)
+        self._rejections = rejections
 
+    @requires(TokenScope.ADMIN)
+    @operation(
+        "listRejectedWebhooks",
+        {200: json_response(RejectionListResponse)},
+        errors=(400,),
+        parameters=[LIMIT.openapi],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List rejected webhooks.
 

@@ -22,6 +22,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.problems import capitalize_detail
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.money.budget import BudgetResource
 from models.admin.tokens import TokenScope
 from models.money.budgets import Balance, find_balances, get_balance, is_known_subject
@@ -31,23 +32,24 @@ FIELDS: Final = ("scope", "subject", "tenant", "period", "limit", "extra", "unti
 
 
 class _BudgetForm(Page, ABC):
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
     template: str
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
-        self._budgets, self._zone = BudgetResource(dependencies), dependencies.settings.budget_timezone
+        self._budgets = BudgetResource(dependencies)
 
+    @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show the form. Query parameters fill it in."""
         fields = {name: text for name, text in text_params(req, FIELDS).items() if text}
         await self._render_page(req, resp, self.template, self._loader(req, fields))
 
+    @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Apply the change, or show the form again with the error and the values entered."""
-        fields, pool = await read_form(req, current_session(req)), self._dependencies.pool
+        fields, pool = await read_form(req, current_session(req)), self._pool
         try:
-            body = await run_in(pool, lambda: self._request_body(req, fields, self._dependencies.clock()))
+            body = await run_in(pool, lambda: self._request_body(req, fields, self._clock()))
             key = await self._budgets.apply(body, bearer_of(req))
         except RequestRejected as error:
             load = self._loader(req, fields)
@@ -74,11 +76,11 @@ class NewBudgetPage(_BudgetForm):
 
     def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
         key, limit = _parse_key(fields), parse_money("Limit", fields.get("limit", ""))
-        wanted = (
-            None if limit is None else limit.millicredits(self._dependencies.settings.prices_at(now).usd_per_credit)
-        )
+        wanted = None if limit is None else limit.millicredits(self._settings.prices_at(now).usd_per_credit)
         # The same limit is accepted, so that a form sent twice is no error.
-        if any(found.amount not in {None, wanted} for found in find_balances([key], now, self._zone)):
+        if any(
+            found.amount not in {None, wanted} for found in find_balances([key], now, self._settings.budget_timezone)
+        ):
             raise RequestRejected(f"{key.description} already has a limit. Edit it on the Money page.")
         return _amount_body(key, "limit", limit)
 
@@ -90,10 +92,10 @@ class EditBudgetPage(_BudgetForm):
 
     def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            balance = get_balance(_key_of(req), formatter.now, self._zone)
-            forecast = forecast_budgets([balance], formatter.now, self._zone)[balance.key]
+            balance = get_balance(_key_of(req), formatter.now, self._settings.budget_timezone)
+            forecast = forecast_budgets([balance], formatter.now, self._settings.budget_timezone)[balance.key]
             return {
-                "budget": budget_view(balance, forecast, self._dependencies.settings.thresholds, formatter),
+                "budget": budget_view(balance, forecast, self._settings.thresholds, formatter),
                 "fields": {"limit": _limit_text(balance), **fields},
                 "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
                 "is_required": balance.key == GLOBAL_DAY,
@@ -111,7 +113,7 @@ class EditBudgetPage(_BudgetForm):
                 return _amount_body(key, "limit", None)
             case "increase":
                 extra = parse_money("Amount", fields.get("extra", ""), allow_unlimited=False)
-                until = parse_end("Until", fields.get("until", ""), now, self._zone)
+                until = parse_end("Until", fields.get("until", ""), now, self._settings.budget_timezone)
                 return _amount_body(key, "extra", extra) | {"until": format_utc(until)}
             case "remove_increase":
                 return {"budget": str(key), "extra_usd": "0"}

@@ -20,6 +20,7 @@ from gateway.http.authorization import visible_or_deleted_job
 from gateway.http.parameters import UuidParameter
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.admin.deliveries import JOB, STATE, Redelivery
 from models.admin.tokens import TokenScope
 from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, state_of
@@ -56,24 +57,24 @@ class DeliveryView:
 class DeliveriesPage(Page):
     """``/dashboard/deliveries``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.SUBMIT}
-
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._redelivery = Redelivery(dependencies)
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         await self._list(req, resp)
 
+    @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Resend a delivery, or enable a receiver again."""
         fields, viewer = await read_form(req, current_session(req)), Viewer(bearer_of(req))
         if "endpoint" in fields:
-            await run_in(self._dependencies.pool, self._enable, _parse_id(fields["endpoint"]), viewer)
+            await run_in(self._pool, self._enable, _parse_id(fields["endpoint"]), viewer)
             redirect(resp, f"{DELIVERIES_PATH}?done=enabled")
             return
         delivery_id = _parse_id(fields.get("delivery", ""))
-        await run_in(self._dependencies.pool, _check_own, delivery_id, viewer)
+        await run_in(self._pool, _check_own, delivery_id, viewer)
         try:
             await self._redelivery.redeliver(delivery_id, viewer.bearer)
         except RequestConflict as error:
@@ -86,7 +87,7 @@ class DeliveriesPage(Page):
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot change its tenant's receivers."
             )
-        enable(endpoint_id, viewer.bearer.visible_tenant, who=viewer.bearer.name, now=self._dependencies.clock())
+        enable(endpoint_id, viewer.bearer.visible_tenant, who=viewer.bearer.name, now=self._clock())
 
     async def _list(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: str | None = None) -> None:
         state, job_id, after = STATE.parse(req), JOB.parse(req), AFTER.parse(req)

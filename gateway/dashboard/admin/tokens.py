@@ -21,6 +21,7 @@ from gateway.dashboard.session import HOME, current_session, read_form
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from models.admin.tokens import (
     IMPLIED_SCOPES,
     Bearer,
@@ -77,8 +78,7 @@ class TokenView:
 class TokensPage(Page):
     """``GET /dashboard/tokens``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
-
+    @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the tokens, active ones first, then newest first."""
 
@@ -92,16 +92,16 @@ class TokensPage(Page):
 class NewTokenPage(Page):
     """``/dashboard/tokens/new``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
-
+    @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         await self._render_page(req, resp, "admin/new_token.html", _form_loader({}))
 
+    @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Create a token and show it in this response only. A redirect would put it in a URL or in storage."""
         fields = await read_form(req, current_session(req))
         try:
-            name, secret = await run_in(self._dependencies.pool, self._create, fields, bearer_of(req))
+            name, secret = await run_in(self._pool, self._create, fields, bearer_of(req))
         except RequestRejected as error:
             message = capitalize_detail(str(error))
             await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=message)
@@ -109,7 +109,7 @@ class NewTokenPage(Page):
         await self._render_page(req, resp, "admin/token_created.html", lambda *_: {"name": name, "secret": secret})
 
     def _create(self, fields: Mapping[str, str], bearer: Bearer) -> tuple[str, str]:
-        now, settings = self._dependencies.clock(), self._dependencies.settings
+        now, settings = self._clock(), self._settings
         _check_still_admin(bearer, now)
         zone, given = settings.budget_timezone, {name: text for name, text in fields.items() if text.strip()}
         name, scope = (
@@ -135,16 +135,16 @@ class NewTokenPage(Page):
 class TokenPage(Page):
     """``/dashboard/tokens/{token_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "POST": TokenScope.ADMIN}
-
+    @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, token_id: UUID) -> None:
         await self._render_page(req, resp, "admin/token.html", _token_loader(token_id, {}))
 
+    @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, token_id: UUID) -> None:
         """Change the token's scope and expiry, or revoke it."""
         fields = await read_form(req, current_session(req))
         try:
-            done = await run_in(self._dependencies.pool, self._change, token_id, fields, bearer_of(req))
+            done = await run_in(self._pool, self._change, token_id, fields, bearer_of(req))
         except RequestRejected as error:
             load = _token_loader(token_id, fields)
             await self._render_page(req, resp, "admin/token.html", load, form_error=capitalize_detail(str(error)))
@@ -153,7 +153,7 @@ class TokenPage(Page):
         redirect(resp, f"{TOKENS_PATH if keeps_access else HOME}?done={done}")
 
     def _change(self, token_id: UUID, fields: Mapping[str, str], bearer: Bearer) -> str:
-        token, formatter = get_token(token_id), Formatter.at(self._dependencies.clock(), self._dependencies.settings)
+        token, formatter = get_token(token_id), Formatter.at(self._clock(), self._settings)
         _check_still_admin(bearer, formatter.now)
         if fields.get("do") == "revoke":
             if token.revoked_at is None:

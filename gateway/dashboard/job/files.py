@@ -10,44 +10,32 @@ import falcon.asgi
 
 from domain.errors import DocumentRefused, NotFound
 from domain.result.artifacts import BINARY
-from gateway.dashboard.frame import NO_OPERATIONS, Page
+from gateway.dashboard.frame import Page
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.results.artifact_stream import send_attachment
-from gateway.v1.results.artifacts import ArtifactContent
-from gateway.v1.results.resource import Result
-from models.admin.tokens import Bearer
+from models.admin.tokens import Bearer, TokenScope
 from models.storage.store import CHUNK_BYTES
 from models.tables import Document
 from parsegate_local.file_kind import HEAD_BYTES, preview_kind
 
 
-class JobResult(Result):
-    """``GET /dashboard/jobs/{job_id}/result``."""
-
-    operations = NO_OPERATIONS
-
-
-class JobArtifact(ArtifactContent):
-    """``GET /dashboard/jobs/{job_id}/artifacts/{name}``."""
-
-    operations = NO_OPERATIONS
-
-
 class JobOriginal(Page):
     """``GET /dashboard/jobs/{job_id}/original``: always an opaque attachment, since it may be HTML or SVG."""
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        document = await run_in(self._dependencies.pool, _stored_document, job_id, bearer_of(req))
+        document = await run_in(self._pool, _stored_document, job_id, bearer_of(req))
         chunks = self._read(document)
         await send_attachment(resp, self._dependencies, chunks, document.filename, BINARY, document.raw_bytes)
 
     def _read(self, document: Document) -> Generator[bytes]:
-        with self._dependencies.store.open_lazily(document.raw_path) as content:
+        with self._store.open_lazily(document.raw_path) as content:
             while chunk := content.read(CHUNK_BYTES):
                 yield chunk
 
@@ -59,9 +47,10 @@ class JobPreview(Page):
         super().__init__(dependencies)
         self._renderer = renderer
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID, number: int) -> None:
         bearer = bearer_of(req)
-        document = await run_in(self._dependencies.pool, _stored_document, job_id, bearer)
+        document = await run_in(self._pool, _stored_document, job_id, bearer)
         etag = f"{document.raw_sha256}-{number}"
         if etag in (req.if_none_match or ()):
             resp.status = falcon.HTTP_304
@@ -72,7 +61,7 @@ class JobPreview(Page):
         resp.set_header("Cache-Control", "private, no-cache")  # every use is authorized again
 
     def _draw(self, document: Document, number: int) -> bytes:
-        with self._dependencies.store.open(document.raw_path) as content:
+        with self._store.open(document.raw_path) as content:
             if preview_kind(content.read(HEAD_BYTES)) is None:
                 raise Problem(404, "no_preview", "Only PDFs and images are previewed.")
             try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import datetime
 from functools import partial
 from pathlib import PurePosixPath
@@ -32,6 +31,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_or_deleted_job
 from gateway.http.loose_fields import query_fields
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.documents.actions import JobCancel, JobRetry
 from models.admin.tokens import TokenScope
 from models.jobs.queue_position import estimate_start
@@ -54,6 +54,7 @@ class JobPage(Page):
         super().__init__(dependencies)
         self._renderer = renderer
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Show a job's document beside its result from `page` on, with its details and timeline."""
         dependencies, bearer = self._dependencies, bearer_of(req)
@@ -89,7 +90,7 @@ class JobPage(Page):
 
     def _context(self, job: Job, source: Job, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         """`source` is the job that holds the result: `job` itself, or a later one for the same document."""
-        position = estimate_start(job, configured_limits(self._dependencies.settings), formatter.now)
+        position = estimate_start(job, configured_limits(self._settings), formatter.now)
         state, may_change = JobState(job.state), viewer.bearer.has_scope(TokenScope.SUBMIT)
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
@@ -126,19 +127,17 @@ def _deleted_context(job_id: UUID, deleted_at: datetime, viewer: Viewer, formatt
 class CancelJobAction(Page):
     """``POST /dashboard/jobs/{job_id}/cancel``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-
+    @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         await read_form(req, current_session(req))
-        await run_in(self._dependencies.pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
+        await run_in(self._pool, JobCancel(self._dependencies).cancel, job_id, bearer_of(req))
         redirect(resp, f"{JOBS_PATH}/{job_id}?done=cancelled")
 
 
 class RetryJobAction(Page):
     """``POST /dashboard/jobs/{job_id}/retry``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-
+    @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         form = await read_form(req, current_session(req))
         fields = [*query_fields(req), *form.items()]

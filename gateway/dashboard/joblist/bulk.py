@@ -30,6 +30,7 @@ from gateway.http.authorization import changeable_job
 from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
+from gateway.resource import requires
 from gateway.v1.documents.actions import JobCancel, JobRetry
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.listing import list_jobs
@@ -68,12 +69,13 @@ class Candidate:
 class BulkAction(Page):
     """``POST /dashboard/jobs/bulk``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-
     def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
         super().__init__(dependencies)
-        self._cancel, self._retry, self._searches = JobCancel(dependencies), JobRetry(dependencies), searches
+        self._cancel = JobCancel(dependencies)
+        self._retry = JobRetry(dependencies)
+        self._searches = searches
 
+    @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show the review. Once it is confirmed, act on exactly the jobs that it listed."""
         fields = await read_form(req, current_session(req), max_fields=MAX_JOBS + MAX_OTHER_FIELDS)
@@ -98,7 +100,7 @@ class BulkAction(Page):
             await self._render_page(req, resp, "joblist/review.html", load)
 
     def _review(self, action: Action, job_ids: Sequence[UUID], bearer: Bearer, formatter: Formatter) -> dict[str, Any]:
-        prices = self._dependencies.settings.prices_at(formatter.now)
+        prices = self._settings.prices_at(formatter.now)
         candidates, skipped, total = [], [], 0
         is_upper_bound = True
         for job_id in job_ids:
@@ -124,7 +126,7 @@ class BulkAction(Page):
         }
 
     async def _act(self, action: Action, job_id: UUID, bearer: Bearer) -> ActionResult:
-        job, pool = None, self._dependencies.pool
+        job, pool = None, self._pool
         try:
             job = await run_in(pool, changeable_job, job_id, bearer)
             if action is Action.RETRY:

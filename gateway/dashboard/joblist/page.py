@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import Any, Final
 from uuid import uuid4
@@ -22,6 +22,7 @@ from gateway.dashboard.money import Formatter, Viewer
 from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
 from gateway.http.problems import capitalize_detail
+from gateway.resource import requires
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
 from models.admin.tokens import TokenScope
 from models.jobs.listing import list_jobs
@@ -33,16 +34,17 @@ PAGE_SIZE: Final = 50
 class JobsPage(Page):
     """``/dashboard/jobs``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "POST": TokenScope.SUBMIT}
-
     def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
         super().__init__(dependencies)
-        self._files, self._searches = FileSubmitter(dependencies), searches
+        self._files = FileSubmitter(dependencies)
+        self._searches = searches
 
+    @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the jobs that match the search, newest first."""
         await self._list(req, resp)
 
+    @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Submit the uploaded files. One file leads to its job, and several to a list of their outcomes."""
         try:
@@ -82,7 +84,7 @@ class JobsPage(Page):
                 "states": list(JobState),
                 "tiers": list(TIERS),
                 "tier": chosen.get("tier", [DEFAULT_TIER])[0],
-                "routing": chosen.get("routing", [self._dependencies.settings.routing])[0],
+                "routing": chosen.get("routing", [self._settings.routing])[0],
                 "max_files": MAX_FILES,
                 "whose": viewer.description,
                 "is_admin": viewer.is_admin,

@@ -15,6 +15,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.forms import Fields
 from gateway.http.threads import run_in
 from gateway.http.uploads import RefusedFile, Upload, UploadReceiver
+from gateway.resource import Service
 from gateway.v1.documents.resource import accept_upload, first_step, uploaded_fields
 from gateway.v1.documents.submission import FIELDS, SubmissionValidator, text_size
 from models.jobs.records import Accepted
@@ -23,12 +24,14 @@ MAX_FILES: Final = 500
 UNNAMED: Final = "(no name)"
 
 
-class FileSubmitter:
+class FileSubmitter(Service):
     """Streams a form's files to the store and submits them like ``POST /v1/documents``."""
 
     def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies, self._validator = dependencies, SubmissionValidator(dependencies.settings)
-        limit, fields = dependencies.settings.max_file_bytes, FIELDS | {FORM_KEY}
+        super().__init__(dependencies)
+        self._validator = SubmissionValidator(dependencies.settings)
+        limit = dependencies.settings.max_file_bytes
+        fields = FIELDS | {FORM_KEY}
         self._uploads = UploadReceiver(dependencies.store, dependencies.pool, limit, fields)
 
     async def submit(self, req: falcon.asgi.Request) -> tuple[Fields, list[ActionResult]]:
@@ -48,15 +51,15 @@ class FileSubmitter:
             submission = await self._dependencies.read(
                 req, text_size(file.fields), lambda: self._validator.validate(req, _fields_of(file, is_alone=is_alone))
             )
-            accepted = await run_in(self._dependencies.pool, self._accept, submission, file, bearer_of(req).name)
+            accepted = await run_in(self._pool, self._accept, submission, file, bearer_of(req).name)
         except ITEM_ERRORS as error:
             return ActionResult.from_error(name, error)
         await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
         return ActionResult(name, accepted.job.job_id)
 
     def _accept(self, submission: Submission, upload: Upload, who: str) -> Accepted:
-        store, quotas = self._dependencies.store, self._dependencies.settings.storage_quotas
-        return accept_upload(submission, upload, store, quotas, who=who, now=self._dependencies.clock())
+        store, quotas = self._store, self._settings.storage_quotas
+        return accept_upload(submission, upload, store, quotas, who=who, now=self._clock())
 
 
 def _fields_of(upload: Upload, *, is_alone: bool) -> dict[str, Any]:

@@ -10,11 +10,11 @@ from dataclasses import replace
 from typing import Final
 
 from gateway.dependencies import Dependencies
-from gateway.http.auth import Resource
 from gateway.http.uploads import UploadReceiver
 from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.reader.jobs import ReaderJobItem, ReaderUpload
 from gateway.llamacloud.reader.results import ReaderImage, ReaderRawResult, ReaderResult
+from gateway.resource import Resource
 
 MAX_FORM_PARTS: Final = 160
 """Older readers send every option, whether it is set or not."""

@@ -25,7 +25,8 @@ from gateway.llamacloud.parse import MAX_JSON, get_tenant_job
 from gateway.llamacloud.reader.options import OPTIONS
 from gateway.llamacloud.reader.translation import translate
 from gateway.llamacloud.views import job_view, parse_id
-from gateway.openapi.description import FORM, Operation, json_response
+from gateway.openapi.description import FORM, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE, text_size
 from models.admin.tokens import TokenScope
 from models.jobs.reader_jobs import mark_finished
@@ -66,19 +67,16 @@ class ReaderJob(Completeness):
     error_message: str | None
 
 
-class ReaderUpload:
+class ReaderUpload(Resource):
     """``POST upload``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "readerUpload", {200: json_response(ReaderJob)}, errors=(402, 415, 422), body={FORM: ReaderForm}
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, creator: JobCreator, uploads: UploadReceiver) -> None:
-        self._pool, self._read, self._creator, self._uploads = dependencies.pool, dependencies.read, creator, uploads
+        super().__init__(dependencies)
+        self._creator = creator
+        self._uploads = uploads
 
+    @requires(TokenScope.SUBMIT)
+    @operation("readerUpload", {200: json_response(ReaderJob)}, errors=(402, 415, 422), body={FORM: ReaderForm})
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Create a parse job with the LlamaIndex reader's options (billable).
 
@@ -90,7 +88,9 @@ class ReaderUpload:
         """
         if media_type(req) == URL_ENCODED:
             body = await read_body(req, MAX_JSON)
-            job = await self._submit(req, await self._read(req, len(body), lambda: _parse_url_encoded(body)), None)
+            job = await self._submit(
+                req, await self._dependencies.read(req, len(body), lambda: _parse_url_encoded(body)), None
+            )
         else:
             async with self._uploads.receive_form(req) as (fields, upload):
                 job = await self._submit(req, fields, upload)
@@ -99,7 +99,7 @@ class ReaderUpload:
     async def _submit(
         self, req: falcon.asgi.Request, fields: Mapping[str, Sequence[str]], upload: Upload | None
     ) -> Job:
-        translation = await self._read(req, text_size(fields), lambda: translate(fields))
+        translation = await self._dependencies.read(req, text_size(fields), lambda: translate(fields))
         has_url = "source_url" in translation.request
         if upload is None and not has_url:
             raise RequestRejected(
@@ -110,17 +110,11 @@ class ReaderUpload:
         return await self._creator.from_reader(req, upload, translation.request, translation.format)
 
 
-class ReaderJobItem:
+class ReaderJobItem(Resource):
     """``GET job/{job_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("readerJob", {200: json_response(ReaderJob)}, errors=(404,))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-
+    @requires(TokenScope.READ)
+    @operation("readerJob", {200: json_response(ReaderJob)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Get a job's status.
 

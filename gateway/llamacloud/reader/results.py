@@ -11,7 +11,6 @@ import falcon.asgi
 
 from domain.job.states import JobState
 from domain.result.artifacts import IMAGE
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
@@ -19,7 +18,8 @@ from gateway.llamacloud.job_metadata import job_metadata
 from gateway.llamacloud.parse import get_tenant_job
 from gateway.llamacloud.reader.json_pages import json_pages
 from gateway.llamacloud.views import STATUS, parse_id
-from gateway.openapi.description import JSON, Operation, ResponseSpec
+from gateway.openapi.description import JSON, ResponseSpec
+from gateway.resource import Resource, operation, requires
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.resource import MEDIA_TYPES
 from models.admin.tokens import TokenScope
@@ -37,17 +37,11 @@ _DOWNLOAD: Final[Mapping[str, Any]] = dict.fromkeys(SAFE_MEDIA_TYPES)
 _RESULT: Final = {**_DOWNLOAD, JSON: dict[str, Any]}
 
 
-class ReaderResult:
+class ReaderResult(Resource):
     """``GET job/{job_id}/result/{kind}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("readerResult", {200: ResponseSpec(_RESULT)}, errors=(400, 404))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies, self._pool, self._store = dependencies, dependencies.pool, dependencies.store
-
+    @requires(TokenScope.READ)
+    @operation("readerResult", {200: ResponseSpec(_RESULT)}, errors=(400, 404))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str, kind: str) -> None:
         """Get a result in the LlamaIndex reader's format.
 
@@ -76,12 +70,10 @@ class ReaderResult:
 class ReaderRawResult(ReaderResult):
     """``GET job/{job_id}/result/raw/{kind}``."""
 
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "readerText", {200: ResponseSpec(_RESULT | {MEDIA_TYPES[kind]: str for kind in TEXTS})}, errors=(400, 404)
-        )
-    }
-
+    @requires(TokenScope.READ)
+    @operation(
+        "readerText", {200: ResponseSpec(_RESULT | {MEDIA_TYPES[kind]: str for kind in TEXTS})}, errors=(400, 404)
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str, kind: str) -> None:
         """Get a raw result.
 
@@ -100,17 +92,11 @@ class ReaderRawResult(ReaderResult):
             return result.continuous(TEXTS[kind]).encode(), MEDIA_TYPES[kind]
 
 
-class ReaderImage:
+class ReaderImage(Resource):
     """``GET job/{job_id}/result/image/{name}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("readerImage", {200: ResponseSpec(_DOWNLOAD)}, errors=(400, 404))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies, self._pool = dependencies, dependencies.pool
-
+    @requires(TokenScope.READ)
+    @operation("readerImage", {200: ResponseSpec(_DOWNLOAD)}, errors=(400, 404))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str, name: str) -> None:
         """Download an image or screenshot by its name in the `json` result.
 

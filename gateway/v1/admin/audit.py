@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any, Final
 
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from gateway.dependencies import Dependencies
 from gateway.http.parameters import EnumParameter, IntParameter
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, operation, requires
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope
 from models.service_tables import Change
@@ -44,22 +43,16 @@ class AuditLogResponse(TypedDict):
     next_before: int | None
 
 
-class Audit:
+class Audit(Resource):
     """``GET /v1/audit``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "listChanges",
-            {200: json_response(AuditLogResponse)},
-            errors=(400,),
-            parameters=[WHAT.openapi, BEFORE.openapi, LIMIT.openapi],
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-
+    @requires(TokenScope.ADMIN)
+    @operation(
+        "listChanges",
+        {200: json_response(AuditLogResponse)},
+        errors=(400,),
+        parameters=[WHAT.openapi, BEFORE.openapi, LIMIT.openapi],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List audit log entries.
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import islice
@@ -28,7 +27,8 @@ from gateway.http.loose_fields import read_loose_fields
 from gateway.http.parameters import IntParameter
 from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, Service, operation, requires
 from models.admin.audit_log import ChangeKind, record_change
 from models.admin.dead_letters import open_dead_letters
 from models.admin.tokens import Bearer, TokenScope
@@ -107,11 +107,8 @@ class ReplayEstimate:
     job_id: UUID | None = None
 
 
-class DeadLetterService:
+class DeadLetterService(Service):
     """Dead-letter operations for both the API and the dashboard. Every method blocks."""
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._settings, self._clock = dependencies.settings, dependencies.clock
 
     def list(self, limit: int) -> DeadLettersResponse:
         """List up to `limit` dead letters from the front of each queue.
@@ -252,19 +249,15 @@ def _estimate_job_replay(queue: str, job_id: UUID) -> ReplayEstimate:
     )
 
 
-class DeadLetterList:
+class DeadLetterList(Resource):
     """``GET /v1/dead-letters``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "listDeadLetters", {200: json_response(DeadLettersResponse)}, errors=(400,), parameters=[LIMIT.openapi]
-        )
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._service = dependencies.pool, DeadLetterService(dependencies)
+        super().__init__(dependencies)
+        self._service = DeadLetterService(dependencies)
 
+    @requires(TokenScope.ADMIN)
+    @operation("listDeadLetters", {200: json_response(DeadLettersResponse)}, errors=(400,), parameters=[LIMIT.openapi])
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List dead letters.
 
@@ -278,18 +271,15 @@ class DeadLetterList:
         resp.media = await run_in(self._pool, self._service.list, LIMIT.parse(req))
 
 
-class DeadLetterItem:
+class DeadLetterItem(Resource):
     """``GET``, ``DELETE /v1/dead-letters/{letter_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.ADMIN, "DELETE": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getDeadLetter", {200: json_response(DeadLetterDetailResponse)}, errors=(404,)),
-        "DELETE": Operation("dropDeadLetter", {200: json_response(DeadLetterResponse)}, errors=(404,)),
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._service = dependencies.pool, DeadLetterService(dependencies)
+        super().__init__(dependencies)
+        self._service = DeadLetterService(dependencies)
 
+    @requires(TokenScope.ADMIN)
+    @operation("getDeadLetter", {200: json_response(DeadLetterDetailResponse)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, letter_id: str) -> None:
         """Get a dead letter.
 
@@ -300,6 +290,8 @@ class DeadLetterItem:
         """
         resp.media = await run_in(self._pool, self._service.show, letter_id)
 
+    @requires(TokenScope.ADMIN)
+    @operation("dropDeadLetter", {200: json_response(DeadLetterResponse)}, errors=(404,))
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, letter_id: str) -> None:
         """Delete a dead letter.
 
@@ -311,17 +303,15 @@ class DeadLetterItem:
         resp.media = await run_in(self._pool, self._service.drop, letter_id, bearer_of(req))
 
 
-class DeadLetterReplay:
+class DeadLetterReplay(Resource):
     """``POST /v1/dead-letters/{letter_id}/replay``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(400, 404, 413, 422))
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._service = dependencies.pool, DeadLetterService(dependencies)
+        super().__init__(dependencies)
+        self._service = DeadLetterService(dependencies)
 
+    @requires(TokenScope.ADMIN)
+    @operation("replayDeadLetter", {202: json_response(DeadLetterResponse)}, errors=(400, 404, 413, 422))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, letter_id: str) -> None:
         """Replay a dead letter.
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final
 from uuid import UUID
 
@@ -11,12 +10,12 @@ from typing_extensions import TypedDict
 
 from domain.config.servers import redact_query
 from domain.errors import RequestConflict
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import EnumParameter, IntParameter, UuidParameter
 from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from models.admin.tokens import Bearer, TokenScope
 from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend, state_of
@@ -71,26 +70,20 @@ class EndpointsResponse(TypedDict):
     items: list[EndpointResponse]
 
 
-class Deliveries:
+class Deliveries(Resource):
     """``GET /v1/deliveries``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "listDeliveries",
-            {200: json_response(DeliveriesResponse)},
-            errors=(400,),
-            parameters=[
-                STATE.openapi,
-                JOB.openapi,
-                LIMIT.openapi,
-            ],
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-
+    @requires(TokenScope.READ)
+    @operation(
+        "listDeliveries",
+        {200: json_response(DeliveriesResponse)},
+        errors=(400,),
+        parameters=[
+            STATE.openapi,
+            JOB.openapi,
+            LIMIT.openapi,
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List event deliveries.
 
@@ -106,18 +99,11 @@ class Deliveries:
         resp.media = await run_in(self._pool, _list_page, filters, limit)
 
 
-class Redelivery:
+class Redelivery(Resource):
     """``POST /v1/deliveries/{delivery_id}/redeliver``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation("redeliver", {202: json_response(DeliveryResponse)}, errors=(404, 409))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._enqueue = dependencies.enqueue
-
+    @requires(TokenScope.SUBMIT)
+    @operation("redeliver", {202: json_response(DeliveryResponse)}, errors=(404, 409))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, delivery_id: UUID) -> None:
         """Redeliver an event.
 
@@ -133,7 +119,7 @@ class Redelivery:
     async def redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
         """Reopen the delivery and enqueue it."""
         response = await run_in(self._pool, self._redeliver, delivery_id, bearer)
-        await self._enqueue("notify", delivery_id=delivery_id)
+        await self._dependencies.enqueue("notify", delivery_id=delivery_id)
         return response
 
     def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
@@ -151,19 +137,11 @@ class Redelivery:
         return _serialize_delivery(delivery, urls_of([delivery.target])[delivery.target])
 
 
-class Endpoints:
+class Endpoints(Resource):
     """``GET /v1/endpoints``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "listEndpoints", {200: json_response(EndpointsResponse)}, errors=(400,), parameters=[LIMIT.openapi]
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-
+    @requires(TokenScope.READ)
+    @operation("listEndpoints", {200: json_response(EndpointsResponse)}, errors=(400,), parameters=[LIMIT.openapi])
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List failing receivers.
 
@@ -178,17 +156,11 @@ class Endpoints:
         resp.media = response
 
 
-class EndpointEnable:
+class EndpointEnable(Resource):
     """``POST /v1/endpoints/{endpoint_id}/enable``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation("enableEndpoint", {200: json_response(EndpointResponse)}, errors=(404,))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-
+    @requires(TokenScope.SUBMIT)
+    @operation("enableEndpoint", {200: json_response(EndpointResponse)}, errors=(404,))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, endpoint_id: UUID) -> None:
         """Re-enable a receiver.
 

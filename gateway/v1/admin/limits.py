@@ -17,7 +17,8 @@ from gateway.http.parameters import IntParameter
 from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import server_now
 from models.ratelimit.limiter import RateLimiter
@@ -104,23 +105,15 @@ class LimitsResponse(TypedDict):
     waiting: list[WaitingJobResponse]
 
 
-class LimitsResource:
+class LimitsResource(Resource):
     """``GET|PUT /v1/limits``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "PUT": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "getLimits", {200: json_response(LimitsResponse)}, errors=(400,), parameters=[WAITING.openapi]
-        ),
-        "PUT": Operation(
-            "setLimits", {200: json_response(LimitsResponse)}, errors=(415, 422), body={JSON: LimitsChange}
-        ),
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
+        super().__init__(dependencies)
         self._limiter = RateLimiter(configured_limits(dependencies.settings), server_now)
 
+    @requires(TokenScope.READ)
+    @operation("getLimits", {200: json_response(LimitsResponse)}, errors=(400,), parameters=[WAITING.openapi])
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get rate limits.
 
@@ -133,6 +126,8 @@ class LimitsResource:
         max_waiting = WAITING.parse(req)
         resp.media = await run_in(self._pool, self._list_limits, bearer_of(req), max_waiting)
 
+    @requires(TokenScope.ADMIN)
+    @operation("setLimits", {200: json_response(LimitsResponse)}, errors=(415, 422), body={JSON: LimitsChange})
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Set rate limits.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Final
 
 import falcon.asgi
@@ -19,26 +19,21 @@ from domain.ratelimit.breaker import BreakerState
 from domain.wire.signatures import SIGNATURE_FAULTS
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, ResponseSpec
+from gateway.openapi.description import ResponseSpec
+from gateway.resource import Resource, operation
 from models.admin.gauges import Gauges, read_gauges
-from models.admin.tokens import TokenScope
 
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
 
-class Metrics:
+class Metrics(Resource, public=True):
     """``GET /metrics``. Needs no token, and contains no tenant, user or document names."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._zone, self._times = dependencies.settings.budget_timezone, dependencies.times
+        super().__init__(dependencies)
         self._pending_scrape: asyncio.Future[bytes] | None = None
 
+    @operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get Prometheus metrics.
 
@@ -54,11 +49,11 @@ class Metrics:
         registry = CollectorRegistry()
         has_database = Gauge("parsegate_database_up", "1 if the database is reachable, else 0.", registry=registry)
         try:
-            registry.register(gauge_collector(read_gauges(self._clock(), self._zone)))
+            registry.register(gauge_collector(read_gauges(self._clock(), self._settings.budget_timezone)))
             has_database.set(1)
         except StoreUnavailable:
             has_database.set(0)
-        return generate_latest(registry) + generate_latest(self._times.registry)
+        return generate_latest(registry) + generate_latest(self._dependencies.times.registry)
 
 
 def gauge_collector(gauges: Gauges) -> Collector:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Final, Literal
@@ -24,7 +23,8 @@ from gateway.http.bodies import read_json
 from gateway.http.problems import Problem
 from gateway.http.serializers import Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
 from models.admin.runtime_settings import clear_exhausted, effective_mode, instance_id, read_exhausted, set_mode
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
@@ -82,12 +82,10 @@ class ModeResponse(TypedDict):
     out_of_credits_until: Time | None
 
 
-class Healthz:
+class Healthz(Resource, public=True):
     """``GET /healthz``. Checks no dependencies."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {"GET": Operation("getHealth", {200: json_response(Health)})}
-
+    @operation("getHealth", {200: json_response(Health)})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Check liveness.
 
@@ -97,17 +95,10 @@ class Healthz:
         resp.media = response
 
 
-class Readyz:
+class Readyz(Resource, public=True):
     """``GET /readyz``."""
 
-    scopes: Mapping[str, TokenScope] | None = None
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getReadiness", {200: json_response(Readiness), 503: json_response(Readiness)})
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies = dependencies
-
+    @operation("getReadiness", {200: json_response(Readiness), 503: json_response(Readiness)})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Check readiness.
 
@@ -153,19 +144,11 @@ async def _check_store(dependencies: Dependencies) -> str | None:
     return None
 
 
-class ModeResource:
+class ModeResource(Resource):
     """``GET|PUT /v1/mode``. A change reaches every process within a second."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "PUT": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getMode", {200: json_response(ModeResponse)}),
-        "PUT": Operation("setMode", {200: json_response(ModeResponse)}, errors=(415, 422), body={JSON: ModeChange}),
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._settings, self._configured = dependencies.settings, dependencies.configured_mode
-
+    @requires(TokenScope.READ)
+    @operation("getMode", {200: json_response(ModeResponse)})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get the mode.
 
@@ -173,6 +156,8 @@ class ModeResource:
         """
         resp.media = await run_in(self._pool, self.show)
 
+    @requires(TokenScope.ADMIN)
+    @operation("setMode", {200: json_response(ModeResponse)}, errors=(415, 422), body={JSON: ModeChange})
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Switch the mode.
 
@@ -188,7 +173,7 @@ class ModeResource:
     def switch(self, mode: Mode, who: str) -> ModeResponse:
         """Set the mode. This also resets the breakers and exhausted credits, assuming the outage is fixed."""
         now = self._clock()
-        set_mode(mode, self._configured, who=who, now=now)
+        set_mode(mode, self._dependencies.configured_mode, who=who, now=now)
         if mode is not Mode.MOCK:
             self._limiter(now).close_breakers()
             if clear_exhausted():
@@ -202,7 +187,7 @@ class ModeResource:
 
     def show(self) -> ModeResponse:
         """Return the mode and the provider's status. Blocks."""
-        mode, account = effective_mode(self._configured, self._settings.mode_source), read_exhausted()
+        mode, account = effective_mode(self._dependencies.configured_mode, self._settings.mode_source), read_exhausted()
         exhausted_until = account.until if account is not None and account.until > self._clock() else None
         return {
             "mode": mode.mode,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final
 from uuid import UUID
 
@@ -14,14 +13,14 @@ from domain.job.price_fields import Fields, field_name, price_terms, refuse_igno
 from domain.job.states import JobState
 from domain.money.pricing import TIERS
 from domain.spelling import canonical_name
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.loose_fields import read_loose_fields
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
 from gateway.http.urls import url
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.resource import (
     FIRST_CHECK_DELAY,
     LOCATION,
@@ -56,17 +55,11 @@ class RetryResponse(SubmissionResponse):
     redoes: Id
 
 
-class JobCancel:
+class JobCancel(Resource):
     """``POST /v1/documents/{job_id}/cancel``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation("cancelJob", {200: json_response(JobResponse)}, errors=(404, 409, 410))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
-
+    @requires(TokenScope.SUBMIT)
+    @operation("cancelJob", {200: json_response(JobResponse)}, errors=(404, 409, 410))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Cancel a job.
 
@@ -86,24 +79,17 @@ class JobCancel:
         return cancel_job(job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=has_exchange)
 
 
-class JobRetry:
+class JobRetry(Resource):
     """``POST /v1/documents/{job_id}/retry``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "retryJob",
-            {202: json_response(RetryResponse, Location=LOCATION)},
-            errors=(404, 409, 410, 422),
-            body={JSON: RetryRequest},
-            is_body_required=False,
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._enqueue = dependencies.enqueue_job
-
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "retryJob",
+        {202: json_response(RetryResponse, Location=LOCATION)},
+        errors=(404, 409, 410, 422),
+        body={JSON: RetryRequest},
+        is_body_required=False,
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Retry a job (billable).
 
@@ -130,7 +116,7 @@ class JobRetry:
     async def retry(self, job_id: UUID, bearer: Bearer, *, fields: Fields = (), only_once: bool = False) -> Job:
         """Create and enqueue the new job. `fields` are the request's. For `only_once`, see `create_retry`."""
         job = await run_in(self._pool, self._create_retry, job_id, bearer, fields, only_once)
-        await self._enqueue(first_step(job), job)
+        await self._dependencies.enqueue_job(first_step(job), job)
         return job
 
     def _create_retry(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> Job:

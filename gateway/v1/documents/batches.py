@@ -26,7 +26,8 @@ from gateway.http.problems import Problem
 from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
 from gateway.http.urls import url
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, Service, operation, requires
 from gateway.v1.documents.resource import SubmissionResponse
 from gateway.v1.documents.submission import FIELDS, JsonSubmission, SourceUrl, SubmissionValidator, json_fields
 from gateway.v1.money.quote import Start, check_fits, starts_at
@@ -113,26 +114,23 @@ class BatchSubmissionResponse(BatchResponse):
     items: list[SubmissionResponse]
 
 
-class Batches:
+class Batches(Resource):
     """``POST /v1/batches``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "orderBatch",
-            {202: json_response(BatchSubmissionResponse, Location="The URL of the batch.")},
-            errors=(409, 415, 422),
-            parameters=[IDEMPOTENCY_KEY],
-            body={JSON: JsonBatch},
-        )
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock = dependencies.pool, dependencies.clock
-        self._validator, self._view = SubmissionValidator(dependencies.settings), _BatchSerializer(dependencies)
-        self._quotas = dependencies.settings.storage_quotas
-        self._in_flight, self._read_json = InFlightKeys(dependencies), dependencies.read_json
+        super().__init__(dependencies)
+        self._validator = SubmissionValidator(dependencies.settings)
+        self._view = _BatchSerializer(dependencies)
+        self._in_flight = InFlightKeys(dependencies)
 
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "orderBatch",
+        {202: json_response(BatchSubmissionResponse, Location="The URL of the batch.")},
+        errors=(409, 415, 422),
+        parameters=[IDEMPOTENCY_KEY],
+        body={JSON: JsonBatch},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Submit a batch of documents (billable).
 
@@ -144,7 +142,7 @@ class Batches:
             RequestConflict: 409, the id or a document was submitted before; 422 where a key was sent.
             StoreUnavailable: 503.
         """
-        body = await self._read_json(req, MAX_JSON, USAGE)
+        body = await self._dependencies.read_json(req, MAX_JSON, USAGE)
         if not isinstance(body, dict):
             raise RequestRejected("The request body must be a JSON object.")
         async with self._in_flight.lock(req):
@@ -156,7 +154,7 @@ class Batches:
         submission = _parse_batch(req, body, self._validator)
         now = self._clock()
         with idempotent_transaction(derived_id(req), f"batch {submission.batch_id}", now):
-            batch = create_batch(submission, who=bearer_of(req).name, now=now, quotas=self._quotas)
+            batch = create_batch(submission, who=bearer_of(req).name, now=now, quotas=self._settings.storage_quotas)
         jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
         items = [_item(jobs[document.document_uuid], document) for document in submission.submissions]
         return {**self._view.serialize(batch), "items": items}
@@ -166,17 +164,15 @@ def _item(job: Job, submission: Submission) -> SubmissionResponse:
     return {"job_id": str(job.job_id), "document_id": str(submission.document_id), "state": JobState(job.state)}
 
 
-class BatchItem:
+class BatchItem(Resource):
     """``GET /v1/batches/{batch_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getBatch", {200: json_response(BatchResponse)}, errors=(404,))
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._view = dependencies.pool, _BatchSerializer(dependencies)
+        super().__init__(dependencies)
+        self._view = _BatchSerializer(dependencies)
 
+    @requires(TokenScope.READ)
+    @operation("getBatch", {200: json_response(BatchResponse)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, batch_id: UUID) -> None:
         """Get a batch.
 
@@ -188,18 +184,15 @@ class BatchItem:
         resp.media = await run_in(self._pool, lambda: self._view.serialize(visible_batch(batch_id, bearer_of(req))))
 
 
-class BatchCancel:
+class BatchCancel(Resource):
     """``POST /v1/batches/{batch_id}/cancel``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation("cancelBatch", {200: json_response(BatchResponse)}, errors=(404,))
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock, self._view = dependencies.pool, dependencies.clock, _BatchSerializer(dependencies)
-        self._has_exchange = dependencies.settings.amqp_url is not None
+        super().__init__(dependencies)
+        self._view = _BatchSerializer(dependencies)
 
+    @requires(TokenScope.SUBMIT)
+    @operation("cancelBatch", {200: json_response(BatchResponse)}, errors=(404,))
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, batch_id: UUID) -> None:
         """Cancel a batch.
 
@@ -298,10 +291,7 @@ def _parse_document(
         raise RequestRejected(f"documents[{number}]: {error}", reason=error.reason) from None
 
 
-class _BatchSerializer:
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._settings, self._clock = dependencies.settings, dependencies.clock
-
+class _BatchSerializer(Service):
     def serialize(self, batch: Batch) -> BatchResponse:
         totals, now = batch_totals(batch.batch_id), self._clock()
         return {

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from uuid import UUID
 
 import falcon.asgi
 from typing_extensions import TypedDict
 
 from domain.errors import NotFound
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user, visible_or_deleted_job
 from gateway.http.serializers import GivenId, Id, Time, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, Service, operation, requires
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.erasures import get_erasure, list_removals, open_erasure, remove_stored
@@ -44,13 +43,8 @@ class ErasureResponse(TypedDict):
     removed: list[RemovedItemResponse]
 
 
-class Eraser:
+class Eraser(Service):
     """Deletes documents: stored files immediately, and the provider's copies as soon as possible."""
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._enqueue = dependencies.enqueue
-        self._has_exchange = dependencies.settings.amqp_url is not None
 
     async def delete(self, req: falcon.asgi.Request, job_id: UUID) -> ErasureResponse:
         """Delete a job's document and return the deletion record. Idempotent.
@@ -61,7 +55,7 @@ class Eraser:
         """
         job, erasure = await run_in(self._pool, self._delete, job_id, bearer_of(req))
         if erasure.due_at is not None:
-            await self._enqueue("erase_document", document_id=job.document_id)
+            await self._dependencies.enqueue("erase_document", document_id=job.document_id)
         return await run_in(self._pool, erasure_view, job, erasure)
 
     def _delete(self, job_id: UUID, bearer: Bearer) -> tuple[Job, Erasure]:
@@ -80,17 +74,11 @@ class Eraser:
         return job, erasure
 
 
-class JobErasure:
+class JobErasure(Resource):
     """``GET /v1/documents/{job_id}/erasure``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getErasure", {200: json_response(ErasureResponse)}, errors=(404,))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-
+    @requires(TokenScope.READ)
+    @operation("getErasure", {200: json_response(ErasureResponse)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Get a document's deletion record.
 

@@ -7,7 +7,7 @@ event, `end`, carries the job. Reconnecting after it returns 204, which tells a 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import Annotated, Final, Literal, NotRequired
 from uuid import UUID
 
@@ -25,7 +25,8 @@ from gateway.http.bulkhead import Bulkhead
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
-from gateway.openapi.description import NO_CONTENT, Operation, Parameter, ResponseSpec
+from gateway.openapi.description import NO_CONTENT, Parameter, ResponseSpec
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.resource import history_view, job_view
 from models.admin.tokens import Bearer, TokenScope, find_bearer_by_id
 from models.jobs.records import get_job, history
@@ -54,34 +55,30 @@ class JobEventResponse(TypedDict):
     data: str
 
 
-class JobEvents:
+class JobEvents(Resource):
     """Streams a job's state changes."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "followJob",
-            {200: ResponseSpec({"text/event-stream": JobEventResponse}), 204: NO_CONTENT},
-            errors=(400, 404, 410),
-            parameters=[
-                Parameter(
-                    "Last-Event-ID",
-                    Annotated[str, Field(pattern="^[0-9]{1,18}$")],
-                    "The id of the last event received. The stream resumes after it.",
-                    "header",
-                )
-            ],
-        )
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._settings = dependencies.pool, dependencies.settings
-        self._monotonic, self._clock = dependencies.monotonic, dependencies.clock
+        super().__init__(dependencies)
         busy = Problem(
             503, "too_many_streams", "Too many event streams are open. Poll the job instead, or try again later."
         )
         self._streams = Bulkhead.per_caller(MAX_STREAMS, MAX_STREAMS_PER_TOKEN, busy=busy)
 
+    @requires(TokenScope.READ)
+    @operation(
+        "followJob",
+        {200: ResponseSpec({"text/event-stream": JobEventResponse}), 204: NO_CONTENT},
+        errors=(400, 404, 410),
+        parameters=[
+            Parameter(
+                "Last-Event-ID",
+                Annotated[str, Field(pattern="^[0-9]{1,18}$")],
+                "The id of the last event received. The stream resumes after it.",
+                "header",
+            )
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Stream a job's state changes.
 
@@ -104,8 +101,8 @@ class JobEvents:
 
     async def _stream(self, job_id: UUID, after: int, bearer: Bearer) -> AsyncIterator[SSEvent | None]:
         async with self._streams.permit(bearer.tenant, bearer.token_id, wait_s=MAX_DURATION_S):
-            started = last_sent = checked = self._monotonic()
-            while (now := self._monotonic()) - started < MAX_DURATION_S:
+            started = last_sent = checked = self._dependencies.monotonic()
+            while (now := self._dependencies.monotonic()) - started < MAX_DURATION_S:
                 try:
                     if now - checked >= TOKEN_CHECK_S:
                         checked = now

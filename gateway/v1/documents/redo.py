@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final, Literal, NotRequired
 from uuid import UUID
 
@@ -19,13 +19,13 @@ from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
 from domain.money.upper_bounds import covers_job
 from domain.settings import Mode
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.loose_fields import query_fields
 from gateway.http.serializers import credits_number, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
@@ -71,23 +71,16 @@ class RedoResponse(AssumedRate):
     jobs: NotRequired[list[RetryResponse]]
 
 
-class Redo:
+class Redo(Resource):
     """``POST /v1/redo``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "redoMocked",
-            {200: json_response(RedoResponse), 202: json_response(RedoResponse)},
-            errors=(415, 422),
-            body={JSON: RedoRequest},
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
-        self._enqueue = dependencies.enqueue
-
+    @requires(TokenScope.ADMIN)
+    @operation(
+        "redoMocked",
+        {200: json_response(RedoResponse), 202: json_response(RedoResponse)},
+        errors=(415, 422),
+        body={JSON: RedoRequest},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse fallback results with LlamaParse (billable).
 
@@ -103,7 +96,7 @@ class Redo:
         check_mode(Mode.REAL, self._settings)
         response, created = await run_in(self._pool, self._redo, bearer_of(req), dry_run)
         for job_id in created:
-            await self._enqueue("check_budget", job_id=job_id)
+            await self._dependencies.enqueue("check_budget", job_id=job_id)
         resp.media = response
         if created:
             resp.status = falcon.HTTP_202

@@ -30,7 +30,8 @@ from gateway.http.serializers import GivenId, Id, Time, credits_number, time_tex
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.http.urls import url
-from gateway.openapi.description import FORM, JSON, Operation, json_response
+from gateway.openapi.description import FORM, JSON, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.erasure import Eraser, ErasureResponse
 from gateway.v1.documents.filters import (
     LIST_PARAMETERS,
@@ -159,28 +160,18 @@ class JobListResponse(TypedDict):
     deleted_job_ids: NotRequired[list[Id]]
 
 
-class Documents:
+class Documents(Resource):
     """``POST /v1/documents``, ``GET /v1/documents``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.SUBMIT, "GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("listJobs", {200: json_response(JobListResponse)}, errors=(400,), parameters=LIST_PARAMETERS),
-        "POST": Operation(
-            "orderDocument",
-            {202: json_response(SubmissionResponse, Location=LOCATION)},
-            errors=(409, 415, 422),
-            parameters=[IDEMPOTENCY_KEY],
-            body={FORM: FormSubmission, JSON: JsonSubmission},
-        ),
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._store, self._clock = dependencies.pool, dependencies.store, dependencies.clock
-        self._enqueue, self._read = dependencies.enqueue_job, dependencies.read
-        self._settings, self._validator = dependencies.settings, SubmissionValidator(dependencies.settings)
+        super().__init__(dependencies)
+        self._validator = SubmissionValidator(dependencies.settings)
         self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes)
-        self._in_flight, self._searches = InFlightKeys(dependencies), asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
+        self._in_flight = InFlightKeys(dependencies)
+        self._searches = asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
 
+    @requires(TokenScope.READ)
+    @operation("listJobs", {200: json_response(JobListResponse)}, errors=(400,), parameters=LIST_PARAMETERS)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List jobs.
 
@@ -205,6 +196,14 @@ class Documents:
             response["deleted_job_ids"] = [str(job.job_id) for job in matches if job.document.deleted_at is not None]
         resp.media = response
 
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "orderDocument",
+        {202: json_response(SubmissionResponse, Location=LOCATION)},
+        errors=(409, 415, 422),
+        parameters=[IDEMPOTENCY_KEY],
+        body={FORM: FormSubmission, JSON: JsonSubmission},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Submit a document (billable).
 
@@ -226,13 +225,13 @@ class Documents:
         match media_type(req):
             case "multipart/form-data":
                 async with self._uploads.receive(req) as upload:
-                    submission = await self._read(
+                    submission = await self._dependencies.read(
                         req, text_size(upload.fields), lambda: self._validator.validate(req, uploaded_fields(upload))
                     )
                     accepted, response = await run_in(self._pool, self._store_submission, req, submission, upload)
             case "application/json":
                 body = await read_body(req, MAX_JSON)
-                submission = await self._read(
+                submission = await self._dependencies.read(
                     req, len(body), lambda: self._validator.validate(req, json_submission_fields(body))
                 )
                 accepted, response = await run_in(self._pool, self._store_submission, req, submission, None)
@@ -241,7 +240,7 @@ class Documents:
                     415, "unsupported_media_type", "Send multipart/form-data with a file, or JSON with source_url."
                 )
         if accepted.created:
-            await self._enqueue(first_step(accepted.job), accepted.job)
+            await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
         return response
 
     def _store_submission(
@@ -267,20 +266,16 @@ class Documents:
         return accepted, {"job_id": str(job_id), "document_id": str(submission.document_id), "state": state}
 
 
-class DocumentJob:
+class DocumentJob(Resource):
     """``GET``, ``DELETE /v1/documents/{job_id}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "DELETE": TokenScope.SUBMIT}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getJob", {200: json_response(JobDetailResponse)}, errors=(404, 410)),
-        "DELETE": Operation("deleteDocument", {200: json_response(ErasureResponse)}, errors=(404,)),
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
         self._eraser = Eraser(dependencies)
-        self._pool, self._settings, self._clock = dependencies.pool, dependencies.settings, dependencies.clock
         self._limits = configured_limits(dependencies.settings)
 
+    @requires(TokenScope.READ)
+    @operation("getJob", {200: json_response(JobDetailResponse)}, errors=(404, 410))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Get a job.
 
@@ -292,6 +287,8 @@ class DocumentJob:
         """
         resp.media = await run_in(self._pool, self._view, job_id, bearer_of(req))
 
+    @requires(TokenScope.SUBMIT)
+    @operation("deleteDocument", {200: json_response(ErasureResponse)}, errors=(404,))
     async def on_delete(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Delete a job's document.
 

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 import falcon.asgi
 from typing_extensions import TypedDict
 
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
-from gateway.openapi.description import Operation, json_response
+from gateway.openapi.description import json_response
+from gateway.resource import Resource, operation, requires
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.usage import used_bytes, used_bytes_by_tenant
 
@@ -30,15 +28,11 @@ class StorageResponse(TypedDict):
     items: list[TenantStorage]
 
 
-class StorageResource:
+class StorageResource(Resource):
     """``GET /v1/storage``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {"GET": Operation("getStorage", {200: json_response(StorageResponse)})}
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._quotas = dependencies.pool, dependencies.settings.storage_quotas
-
+    @requires(TokenScope.READ)
+    @operation("getStorage", {200: json_response(StorageResponse)})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get storage usage and quotas.
 
@@ -48,13 +42,13 @@ class StorageResource:
 
     def _report(self, bearer: Bearer) -> StorageResponse:
         if bearer.visible_tenant is None:
-            usage = dict.fromkeys([bearer.tenant, *self._quotas.by_tenant], 0) | used_bytes_by_tenant()
+            usage = dict.fromkeys([bearer.tenant, *self._settings.storage_quotas.by_tenant], 0) | used_bytes_by_tenant()
         else:
             usage = {bearer.tenant: used_bytes(bearer.tenant)}
         tenants = sorted(usage, key=lambda tenant: (-usage[tenant], tenant))
         return {"items": [self._item(tenant, usage[tenant]) for tenant in tenants]}
 
     def _item(self, tenant: str, used: int) -> TenantStorage:
-        quota = self._quotas.of(tenant)
+        quota = self._settings.storage_quotas.of(tenant)
         remaining = None if quota is None else max(quota - used, 0)
         return {"tenant": tenant, "used_bytes": used, "quota_bytes": quota, "remaining_bytes": remaining}

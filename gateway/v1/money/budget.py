@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from decimal import Decimal
@@ -16,13 +16,13 @@ from domain.errors import NotFound
 from domain.money.amounts import ZERO, format_credits_with_unit, format_usd, from_usd, to_usd
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Window, window_at
 from domain.money.forecast import Forecast
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import NotFinite, media_type, parse_json, read_body
 from gateway.http.problems import Problem
 from gateway.http.serializers import Time, credits_number, json_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
@@ -91,22 +91,11 @@ class BudgetsResponse(BudgetSummary):
     budgets: list[BudgetResponse]
 
 
-class BudgetResource:
+class BudgetResource(Resource):
     """``GET|PUT /v1/budget``. A change takes effect in every process as soon as it commits."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ, "PUT": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("getBudget", {200: json_response(BudgetsResponse)}),
-        "PUT": Operation(
-            "setBudget", {200: json_response(BudgetsResponse)}, errors=(404, 415, 422), body={JSON: BudgetChangeBody}
-        ),
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
-        self._zone = dependencies.settings.budget_timezone
-        self._enqueue = dependencies.enqueue
-
+    @requires(TokenScope.READ)
+    @operation("getBudget", {200: json_response(BudgetsResponse)})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get budgets.
 
@@ -114,6 +103,10 @@ class BudgetResource:
         """
         resp.media = await run_in(self._pool, self._list_budgets, bearer_of(req))
 
+    @requires(TokenScope.ADMIN)
+    @operation(
+        "setBudget", {200: json_response(BudgetsResponse)}, errors=(404, 415, 422), body={JSON: BudgetChangeBody}
+    )
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Set a budget's limit or grant a temporary increase.
 
@@ -132,20 +125,22 @@ class BudgetResource:
         """Apply the change that a request body describes, and resume the jobs that it makes room for."""
         key, next_job_id = await run_in(self._pool, self._change, body, bearer.name)
         if next_job_id is not None:
-            await self._enqueue("check_budget", job_id=next_job_id)
+            await self._dependencies.enqueue("check_budget", job_id=next_job_id)
         return key
 
     def _list_budgets(self, bearer: Bearer, changed: BudgetKey | None = None) -> BudgetsResponse:
         now = self._clock()
-        visible = [entry for entry in list_balances(now, self._zone) if can_see_budget(bearer, entry)]
-        expected = forecast_budgets(visible, now, self._zone)
+        visible = [
+            entry for entry in list_balances(now, self._settings.budget_timezone) if can_see_budget(bearer, entry)
+        ]
+        expected = forecast_budgets(visible, now, self._settings.budget_timezone)
         serializer = _BudgetSerializer(now, self._settings.prices_at(now).usd_per_credit)
         budgets = [serializer.budget(entry, expected[entry.key]) for entry in visible]
         if changed is not None and not is_known_subject(changed):
             _warn_unknown_subject(changed, budgets)
         daily = next((budget for budget in budgets if budget["budget"] == str(GLOBAL_DAY)), None)
         if daily is None:
-            window = serializer.window(window_at(GLOBAL_DAY.period, now, self._zone))
+            window = serializer.window(window_at(GLOBAL_DAY.period, now, self._settings.budget_timezone))
             return {"daily_limit_usd": None, **_empty_summary(window), "budgets": budgets}
         return {"daily_limit_usd": daily["limit_usd"], **_summary(daily), "budgets": budgets}
 
@@ -156,7 +151,7 @@ class BudgetResource:
         with transaction():
             before = self._find_balance(change, now)
             self._apply(change, who, now)
-            after = get_balance(change.key, now, self._zone)
+            after = get_balance(change.key, now, self._settings.budget_timezone)
         if not _was_raised(before, after):
             return change.key, None
         # Outside the transaction above, because the lock order is job first, then budget window.
@@ -166,16 +161,24 @@ class BudgetResource:
 
     def _find_balance(self, change: BudgetChange, now: datetime) -> Balance | None:
         try:
-            return get_balance(change.key, now, self._zone)
+            return get_balance(change.key, now, self._settings.budget_timezone)
         except NotFound:
             return None
 
     def _apply(self, change: BudgetChange, who: str, now: datetime) -> None:
         if not change.is_extra:
-            set_budget(change.key, change.amount, who=who, now=now, zone=self._zone, usd=change.usd)
+            set_budget(change.key, change.amount, who=who, now=now, zone=self._settings.budget_timezone, usd=change.usd)
         else:
             until = change.until or now + _EXPIRE_IMMEDIATELY
-            grant_extra(change.key, change.amount or ZERO, until, who=who, now=now, zone=self._zone, usd=change.usd)
+            grant_extra(
+                change.key,
+                change.amount or ZERO,
+                until,
+                who=who,
+                now=now,
+                zone=self._settings.budget_timezone,
+                usd=change.usd,
+            )
 
 
 def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> None:

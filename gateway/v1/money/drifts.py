@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Annotated, Any, Final, NotRequired
@@ -21,7 +20,8 @@ from gateway.http.bodies import read_json
 from gateway.http.parameters import BoolParameter, IntParameter
 from gateway.http.serializers import Id, Time, credits_number, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, json_response
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, Service, operation, requires
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.snapshot import locked
@@ -75,22 +75,16 @@ class DriftsResponse(TypedDict):
     items: list[DriftResponse]
 
 
-class Drifts:
+class Drifts(Resource):
     """``GET /v1/drifts``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "listDrifts",
-            {200: json_response(DriftsResponse)},
-            errors=(400,),
-            parameters=[ALL.openapi, LIMIT.openapi],
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-
+    @requires(TokenScope.READ)
+    @operation(
+        "listDrifts",
+        {200: json_response(DriftsResponse)},
+        errors=(400,),
+        parameters=[ALL.openapi, LIMIT.openapi],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List billing discrepancies.
 
@@ -109,19 +103,17 @@ class Drifts:
         resp.media = response
 
 
-class DriftExplanation:
+class DriftExplanation(Resource):
     """``POST /v1/drifts/{drift_id}/explain``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.ADMIN}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "explainDrift", {200: json_response(DriftResponse)}, errors=(404, 409, 415, 422), body={JSON: Explanation}
-        )
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._service = dependencies.pool, DriftService(dependencies)
+        super().__init__(dependencies)
+        self._service = DriftService(dependencies)
 
+    @requires(TokenScope.ADMIN)
+    @operation(
+        "explainDrift", {200: json_response(DriftResponse)}, errors=(404, 409, 415, 422), body={JSON: Explanation}
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, drift_id: int) -> None:
         """Explain a billing discrepancy.
 
@@ -148,11 +140,8 @@ class OperatorNote:
     billed: Millicredits | None
 
 
-class DriftService:
+class DriftService(Service):
     """Records explanations for both the API and the dashboard."""
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._clock, self._has_exchange = dependencies.clock, dependencies.settings.amqp_url is not None
 
     def explain(self, drift_id: int, note: OperatorNote, bearer: Bearer) -> Drift:
         """Record an explanation. If it gives the amount billed, correct the assumed cost in the ledger.

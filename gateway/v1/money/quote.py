@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import datetime
@@ -27,7 +27,8 @@ from gateway.http.bodies import media_type, parse_json_body, read_body
 from gateway.http.problems import Problem
 from gateway.http.serializers import Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
-from gateway.openapi.description import FORM, JSON, Operation, json_response
+from gateway.openapi.description import FORM, JSON, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import SubmissionValidator, form_values, text_size
 from gateway.v1.money.local_pages import LocalPageCounter, check_declared
 from gateway.v1.money.page_counts import (
@@ -111,25 +112,22 @@ class QuoteResponse(RoutedPages, AssumedRate):
     on_budget_exhausted: OnExhausted
 
 
-class Quotes:
+class Quotes(Resource):
     """``POST /v1/quote``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"POST": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "POST": Operation(
-            "quote",
-            {200: json_response(QuoteResponse)},
-            errors=(415, 422),
-            body={FORM: FormFiles, JSON: CountedPages | CountedDocuments},
-        )
-    }
-
     def __init__(self, dependencies: Dependencies, counting: PageCounter) -> None:
-        self._pool, self._clock, self._settings = dependencies.pool, dependencies.clock, dependencies.settings
-        self._configured_mode, self._read = dependencies.configured_mode, dependencies.read
-        self._validator, self._counting = SubmissionValidator(dependencies.settings), counting
+        super().__init__(dependencies)
+        self._validator = SubmissionValidator(dependencies.settings)
+        self._counting = counting
         self._local_pages = LocalPageCounter(dependencies.pool, dependencies.parsers)
 
+    @requires(TokenScope.READ)
+    @operation(
+        "quote",
+        {200: json_response(QuoteResponse)},
+        errors=(415, 422),
+        body={FORM: FormFiles, JSON: CountedPages | CountedDocuments},
+    )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a price quote.
 
@@ -144,7 +142,9 @@ class Quotes:
                 submission, documents = await self._read_form(req)
             case "application/json":
                 body = await read_body(req, MAX_JSON)
-                submission, documents = await self._read(req, len(body), lambda: self._parse_json_request(req, body))
+                submission, documents = await self._dependencies.read(
+                    req, len(body), lambda: self._parse_json_request(req, body)
+                )
             case _:
                 raise Problem(
                     415, "unsupported_media_type", 'Send multipart/form-data with files, or JSON with "pages".'
@@ -154,7 +154,7 @@ class Quotes:
     async def _read_form(self, req: falcon.asgi.Request) -> tuple[Submission, Sequence[Counted | Unpriced]]:
         async with AsyncExitStack() as files:
             counts = await self._counting.count(req, files)
-            submission = await self._read(
+            submission = await self._dependencies.read(
                 req, text_size(counts.fields), lambda: self._validator.validate(req, form_values(counts.fields))
             )
             if submission.effective_routing is Routing.AUTO:
@@ -226,7 +226,7 @@ class Quotes:
             "fits": bool(fits) and all(fit.fits for fit in fits),
             "starts_at": starts_at(fits) if fits else NEVER,
             "waiting": count_waiting(),
-            "mode": submission.mode or effective_mode(self._configured_mode).mode,
+            "mode": submission.mode or effective_mode(self._dependencies.configured_mode).mode,
             "on_budget_exhausted": self._settings.on_budget_exhausted,
         }
         if is_routed:

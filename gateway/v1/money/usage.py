@@ -21,7 +21,8 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.serializers import Time, TimeBound, credits_number, json_number, time_text
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
+from gateway.openapi.description import JSON, Parameter, ResponseSpec
+from gateway.resource import Resource, operation, requires
 from models.admin.tokens import Bearer, TokenScope
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
@@ -69,31 +70,26 @@ class UsageResponse(UsageSums):
     routing_saved_credits: NotRequired[float]
 
 
-class UsageResource:
+class UsageResource(Resource):
     """``GET /v1/usage?by=&since=&until=&tenant=&format=``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "getUsage",
-            {200: ResponseSpec({JSON: UsageResponse, CSV: str})},
-            errors=(422,),
-            parameters=[
-                Parameter("by", GroupBy, "How to group the rows. Default: `day`."),
-                Parameter(
-                    "since", TimeBound, "The start of the period: a time, the beginning of a day, or an age (`7d`)."
-                ),
-                Parameter("until", TimeBound, "The end of the period: a time, the end of a day, or an age."),
-                Parameter("tenant", str, "Report only this tenant. Other tenants require the admin scope."),
-                Parameter("format", Literal["json", "csv"], "The response format. Default: `json`."),
-            ],
-        )
-    }
-
     def __init__(self, dependencies: Dependencies) -> None:
-        self._settings, self._clock = dependencies.settings, dependencies.clock
-        self._pool, self._report_limit = dependencies.pool, asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
+        super().__init__(dependencies)
+        self._report_limit = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
 
+    @requires(TokenScope.READ)
+    @operation(
+        "getUsage",
+        {200: ResponseSpec({JSON: UsageResponse, CSV: str})},
+        errors=(422,),
+        parameters=[
+            Parameter("by", GroupBy, "How to group the rows. Default: `day`."),
+            Parameter("since", TimeBound, "The start of the period: a time, the beginning of a day, or an age (`7d`)."),
+            Parameter("until", TimeBound, "The end of the period: a time, the end of a day, or an age."),
+            Parameter("tenant", str, "Report only this tenant. Other tenants require the admin scope."),
+            Parameter("format", Literal["json", "csv"], "The response format. Default: `json`."),
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a usage report.
 

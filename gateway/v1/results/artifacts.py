@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
@@ -12,12 +11,12 @@ from typing_extensions import TypedDict
 
 from domain.result.artifacts import Artifact
 from domain.result.completeness import Completeness
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.serializers import Id
 from gateway.http.threads import run_in
 from gateway.http.urls import url
-from gateway.openapi.description import Operation, Parameter, ResponseSpec, json_response
+from gateway.openapi.description import Parameter, ResponseSpec, json_response
+from gateway.resource import Resource, operation, requires
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, safe_media_type, send_artifact
 from gateway.v1.results.resource import get_completed_job
 from models.admin.tokens import Bearer, TokenScope
@@ -50,17 +49,11 @@ class ArtifactList(Completeness):
     artifacts: list[ArtifactEntry]
 
 
-class Artifacts:
+class Artifacts(Resource):
     """``GET /v1/documents/{job_id}/artifacts``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation("listArtifacts", {200: json_response(ArtifactList)}, errors=(404, 409, 410, 422))
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool, self._store = dependencies.pool, dependencies.store
-
+    @requires(TokenScope.READ)
+    @operation("listArtifacts", {200: json_response(ArtifactList)}, errors=(404, 409, 410, 422))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """List a result's artifacts.
 
@@ -86,26 +79,20 @@ class Artifacts:
         return json.dumps(response).encode()
 
 
-class ArtifactContent:
+class ArtifactContent(Resource):
     """``GET /v1/documents/{job_id}/artifacts/{name}``."""
 
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "getArtifact",
-            {
-                200: ResponseSpec(
-                    dict.fromkeys(SAFE_MEDIA_TYPES), {"Content-Disposition": "`attachment`, with the file name."}
-                )
-            },
-            errors=(404, 409, 410, 422),
-            parameters=[Parameter("name", str, "The artifact's `name`, as listed.", "path")],
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._dependencies = dependencies
-
+    @requires(TokenScope.READ)
+    @operation(
+        "getArtifact",
+        {
+            200: ResponseSpec(
+                dict.fromkeys(SAFE_MEDIA_TYPES), {"Content-Disposition": "`attachment`, with the file name."}
+            )
+        },
+        errors=(404, 409, 410, 422),
+        parameters=[Parameter("name", str, "The artifact's `name`, as listed.", "path")],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID, name: str) -> None:
         """Download an artifact.
 
@@ -116,7 +103,7 @@ class ArtifactContent:
             NotFound: there is no such job or artifact, or it is lost.
             Problem: 409 not finished, 410 deleted, 422 ended without a result.
         """
-        job = await run_in(self._dependencies.pool, get_completed_job, job_id, bearer_of(req))
+        job = await run_in(self._pool, get_completed_job, job_id, bearer_of(req))
         await send_artifact(resp, self._dependencies, job, lambda artifact: artifact.name == name)
 
 

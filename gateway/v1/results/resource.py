@@ -17,7 +17,6 @@ from domain.job.states import FINAL, Provenance
 from domain.result.completeness import Completeness
 from domain.result.stored import pages_of
 from domain.spelling import canonical_name
-from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.middleware import header_text
@@ -25,7 +24,8 @@ from gateway.http.problems import Problem
 from gateway.http.ranges import parse_range
 from gateway.http.serializers import GivenId, Id
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
+from gateway.openapi.description import JSON, Parameter, ResponseSpec
+from gateway.resource import Resource, operation, requires
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import ResultParts, open_parts
 from models.admin.tokens import Bearer, TokenScope
@@ -107,32 +107,25 @@ _CONTENT: Final[Mapping[str, object]] = {
 }
 
 
-class Result:
-    scopes: Mapping[str, TokenScope] | None = {"GET": TokenScope.READ}
-    operations: Mapping[str, Operation] = {
-        "GET": Operation(
-            "getResult",
-            {
-                200: ResponseSpec(_CONTENT, _RANGE_HEADERS, HEADERS),
-                206: ResponseSpec(
-                    dict.fromkeys(MEDIA_TYPES.values()),
-                    {**_RANGE_HEADERS, "Content-Range": "The byte range returned and the total size."},
-                    HEADERS,
-                ),
-                304: ResponseSpec(headers=_RESULT_HEADERS, optional_headers=HEADERS),
-            },
-            errors=(404, 409, 410, 416, 422),
-            parameters=[
-                Parameter("format", Literal[tuple(MEDIA_TYPES)], _FORMAT_HELP),
-                *_REQUEST_HEADERS,
-            ],
-        )
-    }
-
-    def __init__(self, dependencies: Dependencies) -> None:
-        self._pool = dependencies.pool
-        self._store = dependencies.store
-
+class Result(Resource):
+    @requires(TokenScope.READ)
+    @operation(
+        "getResult",
+        {
+            200: ResponseSpec(_CONTENT, _RANGE_HEADERS, HEADERS),
+            206: ResponseSpec(
+                dict.fromkeys(MEDIA_TYPES.values()),
+                {**_RANGE_HEADERS, "Content-Range": "The byte range returned and the total size."},
+                HEADERS,
+            ),
+            304: ResponseSpec(headers=_RESULT_HEADERS, optional_headers=HEADERS),
+        },
+        errors=(404, 409, 410, 416, 422),
+        parameters=[
+            Parameter("format", Literal[tuple(MEDIA_TYPES)], _FORMAT_HELP),
+            *_REQUEST_HEADERS,
+        ],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
         """Get a job's result.
 

@@ -15,8 +15,8 @@ from domain.settings import Mode, Settings
 from domain.wire import signatures
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
-from gateway.http.auth import Resource
 from gateway.http.problems import STATUS_BY_REASON, status_of
+from gateway.resource import Resource
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
 
@@ -72,6 +72,7 @@ STATUSES = {
     "DocumentRefused": 422,
     "ProviderRejected": 422,
     "NotFound": 404,
+    "FileArchived": 404,
     "ResultLost": 404,
     "Misconfigured": 500,
     "BadSetting": 500,

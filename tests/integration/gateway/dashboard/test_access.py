@@ -20,11 +20,12 @@ from structlog.testing import capture_logs
 from domain.errors import StoreUnavailable
 from domain.money.budgets import GLOBAL_DAY
 from gateway.app import routes
+from gateway.dashboard.assets import ASSETS
 from gateway.dashboard.session import COOKIE, FailedLogins
-from gateway.dashboard.static import ASSETS
 from gateway.dependencies import Dependencies, host_now
-from gateway.http.auth import CACHE_S, Resource
+from gateway.http.auth import CACHE_S
 from gateway.http.middleware import is_dashboard
+from gateway.resource import Resource
 from models.admin import audit_log
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.money import drifts, ledger_check
