@@ -117,12 +117,15 @@ def _scope(snapshot: Snapshot, change: Change, *, abort: bool) -> AbstractContex
     if may_be_refused and not abort and database.transaction_depth():
         return savepoint()
     effects = (change.postings, change.drifts, change.publishes, change.wakes_queue, change.wakes_duplicates)
-    return transaction() if any(effects) or change.follow_ups or snapshot.job.has_webhooks else nullcontext()
+    if any(effects) or change.follow_ups or snapshot.job.has_webhooks:
+        return transaction()
+    return nullcontext()
 
 
 def _write(before: Snapshot, change: Change, environment: Environment) -> Snapshot | None:
     """Write a change, or return None if the job has changed since `before`."""
-    job, now = before.job, environment.now
+    job = before.job
+    now = environment.now
     change.job["version"] = job.version + 1
     if change.queue is not None:
         change.job["turn"] = queue.front_turn(job) if change.queue == "front" else queue.take_turn(job)
@@ -155,7 +158,8 @@ def _changed(before: Snapshot, change: Change) -> Snapshot:
 
 def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write]:
     """One write per row. The job comes first: it is the compare-and-set, and its lock guards the other rows."""
-    job, known = before.job, {attempt.attempt_id for attempt in before.attempts}
+    job = before.job
+    known = {attempt.attempt_id for attempt in before.attempts}
     # The state is compared too, in case it was changed by hand without a new version.
     writes = [update(Job, change.job, job_id=job.job_id, version=job.version, state=job.state)]
     if change.document:
@@ -182,11 +186,15 @@ def _with_defaults(model: type[Base], columns: Mapping[str, Any]) -> dict[str, A
 
 
 def _publish(after: Snapshot, change: Change, environment: Environment) -> None:
-    instance, exchange, now = environment.instance, environment.exchange, environment.now
-    due_at, deliveries = environment.deliveries_due_at, list[UUID]()
+    instance = environment.instance
+    exchange = environment.exchange
+    now = environment.now
+    due_at = environment.deliveries_due_at
+    deliveries: list[UUID] = []
     for drift in change.drifts:
         assert instance is not None
-        attempt, reporter = after.get(drift.attempt_id), ServiceEvents(instance, exchange=exchange)
+        attempt = after.get(drift.attempt_id)
+        reporter = ServiceEvents(instance, exchange=exchange)
         reporter.report_drift(attempt, drift.kind, drift.billed, now=now, explanation=drift.explanation)
     if change.publishes is not None:
         assert instance is not None
@@ -201,7 +209,8 @@ def _publish(after: Snapshot, change: Change, environment: Environment) -> None:
 
 
 def _post(job: Job, posting: Posting, environment: Environment) -> None:
-    (kind, attempt_id, why, amount), now = posting, environment.now
+    kind, attempt_id, why, amount = posting
+    now = environment.now
     if kind == "settle":
         ledger.settle(attempt_id, amount, now=now, why=why)
     elif kind == "release":
@@ -210,7 +219,8 @@ def _post(job: Job, posting: Posting, environment: Environment) -> None:
         ledger.adjust(attempt_id, amount, now=now, why=why)
     else:
         assert environment.settings is not None
-        zone, price = environment.settings.budget_timezone, environment.settings.prices_at(now).usd_per_credit
+        zone = environment.settings.budget_timezone
+        price = environment.settings.prices_at(now).usd_per_credit
         if kind == "renew":
             refusal = ledger.move(attempt_id, amount, now=now, zone=zone, usd_per_credit=price)
         else:

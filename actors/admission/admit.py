@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import timedelta
-from functools import partial
 from typing import Final
 from uuid import UUID
 
@@ -93,7 +92,11 @@ def admit_job(
     abort: bool = False,
 ) -> Outcome:
     """Give a waiting job its attempt, with a reservation if it goes to the provider. For `abort`, see `apply`."""
-    job, event_for = snapshot.job, partial(events.Admitted, provenance, reused_from=reused_from, pricing=pricing)
+    job = snapshot.job
+
+    def event_for(reservation: events.Reservation) -> events.Admitted:
+        return events.Admitted(provenance=provenance, reservation=reservation, reused_from=reused_from, pricing=pricing)
+
     if provenance is Provenance.REAL:
         # The price may have changed while the job waited, and a pass skips blocked jobs by their estimate.
         queue.set_estimate(job, min_reservation(context, job))
@@ -215,8 +218,8 @@ def handle_shortage(context: Context, snapshot: Snapshot, shortage: Shortage) ->
     if is_new and may_fall_back(context, snapshot.job):
         admit_job(context, snapshot, Provenance.MOCK)
     elif is_new and context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        error = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
-        apply(context, snapshot, events.Rejected(error))
+        error = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
+        apply(context, snapshot, events.Rejected(error=error))
     else:
         defer(context, snapshot, shortage)
         return True
@@ -230,7 +233,7 @@ def refuse_oversized(context: Context, snapshot: Snapshot, refusal: Refusal) -> 
     """
     job, plan = snapshot.job, plan_of(context, snapshot.job)
     if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
-        apply(context, snapshot, events.Rejected(over_a_whole_window(context, plan, refusal.key, refusal.limit)))
+        apply(context, snapshot, events.Rejected(error=over_a_whole_window(context, plan, refusal.key, refusal.limit)))
     else:
         handle_shortage(context, snapshot, Shortage.from_refusal(job, refusal))
 

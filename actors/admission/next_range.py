@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from actors.admission.admission_pass import Shortage
 from actors.admission.page_plans import min_reservation
 from actors.admission.reservations import defer, reserve_with_headroom
@@ -26,12 +24,18 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     why = f"pages {needed_pages(job).describe()} remain"
     if job.split:
         context.enqueue("check_budget", job_id=job.job_id)
-        return apply(context, snapshot, events.Paused(why, min_reservation(context, job)))
-    outcome = reserve_with_headroom(context, snapshot, partial(events.Retried, why))
+        return apply(context, snapshot, events.Paused(why=why, estimate=min_reservation(context, job)))
+    outcome = reserve_with_headroom(
+        context, snapshot, lambda reservation: events.Retried(why=why, reservation=reservation)
+    )
     if outcome.refusal is not None:
         if not job.pages_guessed:
             return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))
         nothing = events.Reservation(job.pages, target_pages="")
-        outcome = apply(context, snapshot, events.Retried("no budget for more pages", nothing, Provenance.MOCK))
+        outcome = apply(
+            context,
+            snapshot,
+            events.Retried(why="no budget for more pages", reservation=nothing, provenance=Provenance.MOCK),
+        )
     context.enqueue("upload_file", job_id=job.job_id)
     return outcome

@@ -49,12 +49,19 @@ def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key
         return Outcome(snapshot)
     reserved = ledger.open_reservations(attempt_id)
     if not reserved:
-        return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id)).snapshot)
+        return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id=attempt_id)).snapshot)
     pages = attempt.page_limit if attempt.target_pages else job.pages
     needed = reservation_for(job, plan_of(context, job), pages or 1)
     now, zone = context.clock(), context.settings.budget_timezone
     renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
-    event = events.Submitting(attempt_id, attempt.base_url, attempt.file_id, key_id, due_at, renewal)
+    event = events.Submitting(
+        attempt_id=attempt_id,
+        base_url=attempt.base_url,
+        file_id=attempt.file_id,
+        key_id=key_id,
+        due_at=due_at,
+        renewal=renewal,
+    )
     outcome = apply(context, snapshot, event)
     if outcome.refusal is None:
         return outcome
@@ -70,7 +77,13 @@ def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: 
         message = f"Pages {needed_pages(job).describe()} remain. {message}"
     # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
     estimate = None if job.page_count is None and not runs_in_ranges(job) else min_reservation(context, job)
-    return apply(context, snapshot, events.Deferred(message, until, shortage.waits_for, estimate, attempt_id))
+    return apply(
+        context,
+        snapshot,
+        events.Deferred(
+            message=message, until=until, waits_for=shortage.waits_for, estimate=estimate, attempt_id=attempt_id
+        ),
+    )
 
 
 def follow_duplicate(
@@ -80,4 +93,8 @@ def follow_duplicate(
     message = "Waiting for another job with the same document and options."
     if records.get_job(leader_id).tenant == snapshot.job.tenant:
         message = f"{message} To start this job instead, cancel job {leader_id}."
-    return apply(context, snapshot, events.DuplicateFound(leader_id, message, due_at, attempt_id))
+    return apply(
+        context,
+        snapshot,
+        events.DuplicateFound(leader_id=leader_id, message=message, due_at=due_at, attempt_id=attempt_id),
+    )

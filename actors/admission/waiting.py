@@ -39,11 +39,13 @@ def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) 
     if not backlog.has_waiting and _skip_queue(context, snapshot, pricing):
         return
     if (error := _oversized_error(context, job)) is not None:
-        apply(context, snapshot, events.PricingFailed(error))
+        apply(context, snapshot, events.PricingFailed(error=error))
         return
     if not backlog.has_waiting:
         queue.level_turns(job.priority)
-    if not (queued := apply(context, snapshot, events.Priced(pricing))) or admit_free(context, queued.snapshot.job):
+    if not (queued := apply(context, snapshot, events.Priced(pricing=pricing))) or admit_free(
+        context, queued.snapshot.job
+    ):
         return
     began_at = context.clock()
     is_full = backlog.unsent >= admit.MAX_UNSENT and context.engine_in_mode() is not Engine.LOCAL

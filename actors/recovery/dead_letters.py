@@ -96,7 +96,7 @@ def _fail(context: Context, submission: Submission, error: Permanent, placeholde
                 submission, who=WHO, now=now, due_at=now + LEASE, placeholder_id=placeholder_id, corrects=Corrects.NEVER
             )
             if accepted.created:
-                apply(context, accepted.snapshot, Failed(error, WHO))
+                apply(context, accepted.snapshot, Failed(error=error, who=WHO))
             return accepted.created
     except RequestConflict:
         return False

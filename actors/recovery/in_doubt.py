@@ -74,7 +74,14 @@ def created_event(
     attempt_id: UUID, provider_job: ProviderJob, poll_at: datetime, *, borrowed: bool = False
 ) -> events.Created:
     is_finished = provider_job.status.is_final
-    return events.Created(attempt_id, provider_job.id, provider_job.project_id, is_finished, poll_at, borrowed)
+    return events.Created(
+        attempt_id=attempt_id,
+        provider_job_id=provider_job.id,
+        project_id=provider_job.project_id,
+        is_finished=is_finished,
+        poll_at=poll_at,
+        borrowed=borrowed,
+    )
 
 
 def record_surplus(context: Context, snapshot: Snapshot, attempt_id: UUID, provider_job: ProviderJob) -> None:
@@ -82,7 +89,14 @@ def record_surplus(context: Context, snapshot: Snapshot, attempt_id: UUID, provi
     base_url = snapshot.get(attempt_id).base_url if context.provider is None else context.provider.base_url
     with transaction():
         if apply(
-            context, snapshot, events.SurplusFound(attempt_id, provider_job.id, base_url, provider_job.project_id)
+            context,
+            snapshot,
+            events.SurplusFound(
+                attempt_id=attempt_id,
+                provider_job_id=provider_job.id,
+                base_url=base_url,
+                project_id=provider_job.project_id,
+            ),
         ):
             reopen_erasure(snapshot.job.document_id, context.clock())
 
@@ -107,7 +121,7 @@ def cancel_provider_job(provider: Provider | None, provider_job_id: str) -> bool
 
 def mark_in_doubt(context: Context, target: Snapshot | UUID, attempt_id: UUID, *, why: str) -> Outcome:
     """Record that the response to a create request was lost, so a provider job may exist."""
-    outcome = apply(context, target, events.ResponseLost(attempt_id, why))
+    outcome = apply(context, target, events.ResponseLost(attempt_id=attempt_id, why=why))
     if outcome:
         log.warning("attempt in doubt", job_id=str(outcome.snapshot.job.job_id), attempt_id=str(attempt_id), error=why)
     return outcome
@@ -239,8 +253,15 @@ def _search_later(
     if message is not None and is_overdue(context, attempt, OPERATOR_WAIT.total_seconds()):
         # The doubt cannot be resolved. The job is not sent again, and its reservation is assumed to be spent.
         error = DocumentRefused(f"Gave up after {OPERATOR_WAIT.days} days. {message}", reason="no_result")
-        states = AttemptState.IN_DOUBT, AttemptState.CANCELLED
-        apply(context, job.job_id, events.AttemptEnded(attempt.attempt_id, *states, str(error), None, error=error))
+        event = events.AttemptEnded(
+            attempt_id=attempt.attempt_id,
+            before=AttemptState.IN_DOUBT,
+            ended=AttemptState.CANCELLED,
+            why=str(error),
+            cost=None,
+            error=error,
+        )
+        apply(context, job.job_id, event)
     elif job.state in FINAL:
         due_at = context.retry_at(attempt.tries, first_s=first_s, max_s=max_s)
         attempts.set_attempt(attempt, due_at=due_at, tries=attempt.tries + 1)

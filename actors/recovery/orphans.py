@@ -127,7 +127,15 @@ def _adopt(
     created = created_event(attempt_id, provider_job, context.after(1.0))
     work_key = None if reservation is None else work_key_of(context, snapshot.job)
     outcome = apply(
-        context, snapshot, events.Adopted(created, provider.base_url, provider.key_id, work_key, reservation)
+        context,
+        snapshot,
+        events.Adopted(
+            created=created,
+            base_url=provider.base_url,
+            key_id=provider.key_id,
+            work_key=work_key,
+            reservation=reservation,
+        ),
     )
     if outcome:
         log.warning("existing provider job adopted", job_id=str(snapshot.job.job_id), provider_job_id=provider_job.id)

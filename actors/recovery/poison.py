@@ -61,7 +61,7 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
         try:
             with locked(job_id) as snapshot:
                 # Only the type: the text may contain paths and values, and tenants can read the history.
-                if crashed := apply(context, snapshot, events.Crashed(type(error).__name__)):
+                if crashed := apply(context, snapshot, events.Crashed(kind=type(error).__name__)):
                     _retry_or_fail(context, crashed.snapshot, type(error).__name__)
                 else:
                     _postpone_settlement(context, snapshot)
@@ -82,7 +82,7 @@ def _retry_or_fail(context: Context, snapshot: Snapshot, kind: str) -> None:
             log.error("possibly billed job keeps failing", job_id=str(job.job_id), failures=times, error=kind)
         return
     why = f"The job failed {times} times with an internal error ({kind}). Search the worker logs for the job id."
-    apply(context, snapshot, events.Failed(Permanent(why, reason="internal_error"), "parsegate"))
+    apply(context, snapshot, events.Failed(error=Permanent(why, reason="internal_error"), who="parsegate"))
 
 
 def _postpone_settlement(context: Context, snapshot: Snapshot) -> None:

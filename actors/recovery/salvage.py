@@ -195,7 +195,7 @@ def _settle_surplus(context: Context, job_id: UUID, provider_job: ProviderJob) -
     for ended in snapshot.unsettled:
         if ended.provider_job_id == provider_job.id and not ended.estimate:
             cost = cost_of(context, ended, read_bill(provider_job))
-            apply(context, snapshot, events.CostReported(ended.attempt_id, cost))
+            apply(context, snapshot, events.CostReported(attempt_id=ended.attempt_id, cost=cost))
 
 
 def _count_failed_fetch(provider: Provider, attempt: Attempt) -> bool:
@@ -216,7 +216,14 @@ def _complete_from(salvage: _Salvage, paid: Attempt, parsed: ParsedDocument, *, 
     context, job, attempt_id = salvage.context, salvage.job, salvage.attempt.attempt_id
     pages = None if paid.target_pages or job.remaining_pages else inherited_page_limit(job, paid)
     # After a crash between these two steps, the next worker finds no source to copy from and starts the job again.
-    started = events.IngestStarted(attempt_id, Provenance.CACHED, "reconciler", why, context.clock() + LEASE, pages)
+    started = events.IngestStarted(
+        attempt_id=attempt_id,
+        provenance=Provenance.CACHED,
+        who="reconciler",
+        why=why,
+        due_at=context.clock() + LEASE,
+        pages=pages,
+    )
     if outcome := apply(context, job.job_id, started):
         attempt, bill = outcome.snapshot.get(attempt_id), Bill(ZERO, cached=True)
         complete_job(context, outcome.snapshot, attempt, parsed, provenance=Provenance.CACHED, bill=bill, made_by=paid)

@@ -39,7 +39,7 @@ def ingest_result(context: Context, event: EventMessage) -> None:
         return
     if event.provider_job_id is not None and not was_sent(snapshot, event.provider_job_id):
         # Before any provider call, which the rate limiter may postpone: the scheduler's message will not name the job.
-        snapshot = apply(context, snapshot, events.Hinted(event.provider_job_id)).snapshot
+        snapshot = apply(context, snapshot, events.Hinted(provider_job_id=event.provider_job_id)).snapshot
     job, attempt = snapshot.job, snapshot.attempt
     # An ended job's create call may have been in flight, so an event about its open attempt may be genuine.
     if attempt is None or (attempt.state == AttemptState.OPEN and job.state not in FINAL):
@@ -80,7 +80,15 @@ def _poll_provider(poll: Poll, event: EventMessage) -> None:
         if (bound := _bind(poll, provider_job, event)) is None:
             return
         poll = bound
-    confirm_origin(context, poll.attempt, provider_job)
+    _handle_response(poll, provider_job, result, event)
+
+
+def _handle_response(poll: Poll, provider_job: ProviderJob, result: ProviderResult | None, event: EventMessage) -> None:
+    attempt_id = poll.attempt.attempt_id
+    snapshot = confirm_origin(poll.context, poll.snapshot, poll.attempt, provider_job)
+    if not snapshot.is_active(attempt_id):
+        return  # Another worker has ended the attempt.
+    poll = Poll(poll.context, snapshot, snapshot.get(attempt_id))
     if result is not None and provider_job.status is JobStatus.COMPLETED and poll.job.state not in FINAL:
         _store(poll, result, event.event_id)
     else:

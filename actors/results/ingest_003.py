@@ -30,8 +30,8 @@ def ingest_003(context: Context, event: Event003Message) -> None:
 
 def _handle(context: Context, snapshot: Snapshot, event: Event003Message) -> None:
     # A hint from the provider's own webhook takes precedence.
-    if not was_sent(snapshot, event.parse_job_id) and not any(other.hinted_job_id for other in snapshot.attempts):
-        snapshot = apply(context, snapshot, events.Hinted(event.parse_job_id)).snapshot
+    if not was_sent(snapshot, event.parse_job_id) and not any(other.told_of for other in snapshot.attempts):
+        snapshot = apply(context, snapshot, events.Hinted(provider_job_id=event.parse_job_id)).snapshot
     attempt = snapshot.attempt
     if attempt is None or snapshot.job.state in FINAL:
         if was_sent(snapshot, event.parse_job_id):
@@ -46,7 +46,13 @@ def _handle(context: Context, snapshot: Snapshot, event: Event003Message) -> Non
     elif event.status is Status003.FAILED:
         # The attempt keeps its reservation until the provider reports the cost.
         error = DocumentRefused(event.error or "the parse failed", reason="failed_003")
-        apply(context, snapshot, events.GaveUp(attempt.attempt_id, error, "ingest_003", context.clock(), counts=False))
+        apply(
+            context,
+            snapshot,
+            events.GaveUp(
+                attempt_id=attempt.attempt_id, error=error, who="ingest_003", check_at=context.clock(), counts=False
+            ),
+        )
     elif event.status is Status003.PARSED and event.result_path is not None and not runs_in_ranges(snapshot.job):
         _complete(context, snapshot, attempt, event.result_path)
     else:

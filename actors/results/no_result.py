@@ -186,7 +186,17 @@ class Poll:
             ATTEMPT_STATE_FOR[provider_job.status],
             cost_of(self.context, self.attempt, read_bill(provider_job)),
         )
-        self._apply(events.AttemptEnded(self.attempt.attempt_id, AttemptState.SENT, ended, why, cost, error, WHO))
+        self._apply(
+            events.AttemptEnded(
+                attempt_id=self.attempt.attempt_id,
+                before=AttemptState.SENT,
+                ended=ended,
+                why=why,
+                cost=cost,
+                error=error,
+                who=WHO,
+            )
+        )
 
     def _do_without(self, provider_job: ProviderJob, error: ParsegateError) -> bool:
         """Keep a job from failing with one of its ranges, if it can do without that range. Returns True if it can."""
@@ -232,12 +242,22 @@ class Poll:
     def _abandon(self, error: Permanent) -> None:
         """End an attempt that the provider no longer reports on. Its cost is eventually assumed."""
         attempt_id, ended = self.attempt.attempt_id, AttemptState.CANCELLED
-        self._apply(events.AttemptEnded(attempt_id, AttemptState.SENT, ended, str(error), None, error, WHO))
+        self._apply(
+            events.AttemptEnded(
+                attempt_id=attempt_id,
+                before=AttemptState.SENT,
+                ended=ended,
+                why=str(error),
+                cost=None,
+                error=error,
+                who=WHO,
+            )
+        )
 
     def _give_up(self, error: Permanent) -> None:
         """Fail a job whose result never comes. Its attempt keeps the reservation until the provider ends it."""
         check_at = self.context.retry_at(self.attempt.tries, first_s=60.0)
-        if self._apply(events.GaveUp(self.attempt.attempt_id, error, WHO, check_at)):
+        if self._apply(events.GaveUp(attempt_id=self.attempt.attempt_id, error=error, who=WHO, check_at=check_at)):
             cancel_at_provider(self.context, self.attempt, str(self.attempt.provider_job_id))
 
     def _apply(self, event: events.Event) -> bool:

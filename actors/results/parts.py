@@ -49,7 +49,7 @@ def keep_pages(
         columns = staged.job_columns(path) | {"remaining_pages": str(remaining), "partial_bytes": staged.size}
         if saved is not None:
             columns["routing_saved"] = saved
-        return apply(context, current, events.PagesKept(columns)).snapshot
+        return apply(context, current, events.PagesKept(job_columns=columns)).snapshot
 
 
 def _takes_pages(snapshot: Snapshot) -> bool:

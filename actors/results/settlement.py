@@ -94,7 +94,9 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
             is_whole = attempt.state == AttemptState.COMPLETED and job.remaining_pages is None
             pages = job.parsed_pages if is_whole else attempt.parsed_pages
             bill = read_bill(provider_job, parsed_pages=pages, price_varies=has_mixed_prices(job.options))
-        snapshot = apply(context, snapshot, CostReported(attempt.attempt_id, cost_of(context, attempt, bill))).snapshot
+        snapshot = apply(
+            context, snapshot, CostReported(attempt_id=attempt.attempt_id, cost=cost_of(context, attempt, bill))
+        ).snapshot
 
 
 def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
@@ -110,7 +112,9 @@ def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
             cost = None  # parsed pages are not free
         with locked(snapshot) as current:
             why = "cost reported by the provider"
-            if cost is not None and apply(context, current, CostCorrected(attempt.attempt_id, cost, why)):
+            if cost is not None and apply(
+                context, current, CostCorrected(attempt_id=attempt.attempt_id, billed=cost, why=why)
+            ):
                 drifts.explain(drift, f"the provider later reported {format_credits_with_unit(cost)}", now=now)
             else:
                 answered = provider_job is not None or now >= drift.at + STOP_POLLING_AFTER

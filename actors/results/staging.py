@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
-from typing import Any
 
 from actors.results.merging import with_provenance
+from domain.job.columns import JobColumns, ResultColumns
 from domain.job.coverage import pages_from, provenance_of
 from domain.job.documents import ParsedDocument
 from domain.job.local_version import LOCAL_VERSION, local_version_of
@@ -41,7 +41,7 @@ class StagedResult:
         """The bytes of all its files."""
         return self.markdown.size + self.pages.size + (self.parsed.archive.size if self.parsed.archive else 0)
 
-    def job_columns(self, markdown_path: str) -> dict[str, Any]:
+    def job_columns(self, markdown_path: str) -> JobColumns:
         """The job's columns that describe the result."""
         parsed, pages = self.parsed, self.parsed.pages
         return {
@@ -70,7 +70,7 @@ class StagedResult:
         moves = {} if archive is None else {archive.path: paths.archive}
         return moves | {self.pages_staged: paths.pages, self.markdown_staged: markdown_path}
 
-    def move_into_place(self, markdown_path: str) -> dict[str, Any]:
+    def move_into_place(self, markdown_path: str) -> ResultColumns:
         """Move the files, and the archive if there is one, to their paths. Returns the columns of the result's row."""
         self.store.move_all(self._moves(markdown_path))
         self.in_place = True

@@ -31,7 +31,9 @@ def recheck_zero_costs(context: Context, job_id: UUID) -> None:
             provider_job = fetch_cost(context, attempt)
         if provider_job is not None and provider_job.cost:
             log.warning("provider corrected a cost of zero", job_id=str(job_id), millicredits=provider_job.cost)
-            event = CostCorrected(attempt.attempt_id, provider_job.cost, "cost reported by the provider", again=True)
+            event = CostCorrected(
+                attempt_id=attempt.attempt_id, billed=provider_job.cost, why="cost reported by the provider", again=True
+            )
             snapshot = apply(context, snapshot, event).snapshot
     now = context.clock()
     age = now - follow_up.started_at

@@ -53,7 +53,7 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
     except Waiting as error:
         records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
     except Permanent as error:
-        apply(context, snapshot, events.PricingFailed(error))
+        apply(context, snapshot, events.PricingFailed(error=error))
     else:
         admit_priced(context, snapshot, pricing)
 
@@ -86,7 +86,13 @@ def _price(context: Context, snapshot: Snapshot) -> tuple[Snapshot, events.Prici
     snapshot = route_pages(context, snapshot, count, plan)
     # A result from two tiers must not be given to a duplicate that asked for one of them.
     work_key = None if mixes_tiers(snapshot.job) else work_key_of(context, snapshot.job)
-    return snapshot, events.Pricing(plan.wanted, count.guessed, page_count, plan.amount(plan.minimum), work_key)
+    return snapshot, events.Pricing(
+        pages=plan.wanted,
+        pages_guessed=count.guessed,
+        page_count=page_count,
+        estimate=plan.amount(plan.minimum),
+        work_key=work_key,
+    )
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:

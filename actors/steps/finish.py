@@ -101,7 +101,15 @@ def complete_job(
         completes = _awaits(current, attempt)
         result = staged.move_into_place(path) if completes else {}
         event = events.ResultStored(
-            attempt.attempt_id, why, cost, columns, result, is_003, pages, progress.is_final, ended
+            attempt_id=attempt.attempt_id,
+            why=why,
+            cost=cost,
+            job_columns=columns,
+            result_columns=result,
+            is_003=is_003,
+            pages=pages,
+            is_final=progress.is_final,
+            ended=ended,
         )
         outcome = apply(context, current, event)
         if completes and not progress.is_final:

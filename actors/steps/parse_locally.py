@@ -35,7 +35,13 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
     """Release the reservation of a job that was never sent, and parse it locally."""
     # A job that has all its pages only stores them.
     lease_s = LEASE.total_seconds() if snapshot.job.remaining_pages == "" else PARSE_LEASE_S
-    event = events.IngestStarted(attempt.attempt_id, Provenance.MOCK, "parse_here", why, context.after(lease_s))
+    event = events.IngestStarted(
+        attempt_id=attempt.attempt_id,
+        provenance=Provenance.MOCK,
+        who="parse_here",
+        why=why,
+        due_at=context.after(lease_s),
+    )
     if started := apply(context, snapshot, event):
         finish_local_parse(context, started.snapshot)
 
@@ -50,8 +56,15 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     except Waiting as error:
         records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
     except Permanent as error:
-        states = AttemptState.OPEN, AttemptState.FAILED
-        event = events.AttemptEnded(attempt.attempt_id, *states, str(error), events.FREE, error, who="local parser")
+        event = events.AttemptEnded(
+            attempt_id=attempt.attempt_id,
+            before=AttemptState.OPEN,
+            ended=AttemptState.FAILED,
+            why=str(error),
+            cost=events.FREE,
+            error=error,
+            who="local parser",
+        )
         apply(context, snapshot, event)
     else:
         with with_items(context, job, parsed) as complete:

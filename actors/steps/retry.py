@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from actors.admission.admission_pass import Shortage
 from actors.admission.reservations import defer, reserve_with_headroom
 from actors.context import Context
@@ -35,7 +33,9 @@ def retry_job(
             return Outcome(snapshot)
         # Before any budget row: the same lock order as for the billable call.
         duplicates.lock_work_key(snapshot.job)
-        event = events.AttemptEnded(attempt.attempt_id, AttemptState(attempt.state), ended, why, cost)
+        event = events.AttemptEnded(
+            attempt_id=attempt.attempt_id, before=AttemptState(attempt.state), ended=ended, why=why, cost=cost
+        )
         outcome = apply(context, snapshot, event)
         if not outcome or outcome.snapshot.job.state in FINAL:
             return outcome
@@ -45,10 +45,12 @@ def retry_job(
 def _continue(context: Context, snapshot: Snapshot, why: str) -> Outcome:
     job = snapshot.job
     if (error := attempt_limit_error(context, job)) is not None:
-        return apply(context, snapshot, events.Failed(error, "parsegate"))
+        return apply(context, snapshot, events.Failed(error=error, who="parsegate"))
     if job.pages is None:
-        return apply(context, snapshot, events.Retried(why, None))
-    outcome = reserve_with_headroom(context, snapshot, partial(events.Retried, why))
+        return apply(context, snapshot, events.Retried(why=why, reservation=None))
+    outcome = reserve_with_headroom(
+        context, snapshot, lambda reservation: events.Retried(why=why, reservation=reservation)
+    )
     if outcome.refusal is not None:
         return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))
     context.enqueue("start_parse", job_id=job.job_id)

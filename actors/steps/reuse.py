@@ -95,7 +95,13 @@ def find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:
 def reuse_result(context: Context, snapshot: Snapshot, attempt: Attempt) -> None:
     """Copy the result for a job that was admitted for reuse. If that result is gone, queue the job for parsing."""
     why = f"reusing the result of job {snapshot.job.reused_from}"
-    event = events.IngestStarted(attempt.attempt_id, Provenance.CACHED, "reuse", why, context.clock() + LEASE)
+    event = events.IngestStarted(
+        attempt_id=attempt.attempt_id,
+        provenance=Provenance.CACHED,
+        who="reuse",
+        why=why,
+        due_at=context.clock() + LEASE,
+    )
     if started := apply(context, snapshot, event):
         finish_reuse(context, started.snapshot)
 
@@ -164,6 +170,6 @@ def _copy_archive(context: Context, source: Job, job: Job) -> StagedArchive:
 def _requeue_for_parsing(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
     log.warning("reuse failed, parsing instead", job_id=str(snapshot.job.job_id), error=why)
     with transaction():
-        if apply(context, snapshot, events.CopyFailed(attempt.attempt_id, why)):
+        if apply(context, snapshot, events.CopyFailed(attempt_id=attempt.attempt_id, why=why)):
             # Keep later duplicates from trying the same unusable result.
             duplicates.disable_reuse(snapshot.job.reused_from)

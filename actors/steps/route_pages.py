@@ -105,7 +105,7 @@ def _keep(
 
 def _skip(context: Context, snapshot: Snapshot, reason: Unrouted) -> Snapshot:
     note = routing_note(reason, snapshot.job.options, snapshot.job.reader_format)
-    return apply(context, snapshot, events.RoutingSkipped(reason, note)).snapshot
+    return apply(context, snapshot, events.RoutingSkipped(reason=reason, note=note)).snapshot
 
 
 def _has_provider_result(context: Context, job: Job) -> bool:

@@ -141,14 +141,20 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
     filename = _upload_name(context, snapshot.job)
     # Outlast the upload, so that the scheduler does not start a second one.
     started = apply(
-        context, snapshot, events.UploadStarted(attempt_id, provider.base_url, context.after(UPLOAD_LEASE_S))
+        context,
+        snapshot,
+        events.UploadStarted(attempt_id=attempt_id, base_url=provider.base_url, due_at=context.after(UPLOAD_LEASE_S)),
     )
     if not started:
         return
     with context.store.open(document.raw_path) as content:
         file = provider.upload(content, filename, attempt_id)
     event = events.Uploaded(
-        attempt_id, provider.base_url, file.id, file.project_id, file.server_date or context.clock()
+        attempt_id=attempt_id,
+        base_url=provider.base_url,
+        file_id=file.id,
+        project_id=file.project_id,
+        provider_date=file.server_date or context.clock(),
     )
     with transaction():
         if apply(context, started.snapshot, event).snapshot.get(attempt_id).state != AttemptState.OPEN:
@@ -218,7 +224,7 @@ def _create_job(
         elif (key_error := blame_api_key(context, error)) is not None:
             _undo_claim(context, snapshot, attempt, key_error)
         else:
-            apply(context, snapshot, events.CreateRefused(attempt.attempt_id, error))
+            apply(context, snapshot, events.CreateRefused(attempt_id=attempt.attempt_id, error=error))
     except (Transient, Misconfigured) as error:
         _undo_claim(context, snapshot, attempt, error)
     else:
@@ -243,7 +249,11 @@ def _record_created(
 
 def _undo_claim(context: Context, snapshot: Snapshot, attempt: Attempt, error: ParsegateError) -> None:
     """Reopen an attempt whose create call is known to have created nothing."""
-    undone = apply(context, snapshot, events.CreateFailed(attempt.attempt_id, error, error.reason == FILE_GONE))
+    undone = apply(
+        context,
+        snapshot,
+        events.CreateFailed(attempt_id=attempt.attempt_id, error=error, file_gone=error.reason == FILE_GONE),
+    )
     if undone and undone.snapshot.job.state == JobState.RESERVED:
         _handle_send_error(context, undone.snapshot, undone.snapshot.get(attempt.attempt_id), error)
 
@@ -257,7 +267,7 @@ def _handle_send_error(context: Context, snapshot: Snapshot, attempt: Attempt, e
             # A duplicate job may still provide a result.
             duplicate_id = lock_duplicates(context, current.job).job_id if error.reason == NEVER_ACCEPTED else None
             if duplicate_id is None:
-                apply(context, current, events.Unsendable(attempt.attempt_id, error))
+                apply(context, current, events.Unsendable(attempt_id=attempt.attempt_id, error=error))
             else:
                 _wait_for_duplicate(context, current, attempt, duplicate_id)
         admit_if_waiting(context)

@@ -119,9 +119,9 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
             check_not_full(settings.storage_quotas, job.tenant)
         chunks = _read(context, job.document)
         content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
-    except (RequestRejected, SourceUnavailable) as error:
-        if isinstance(error, RequestRejected) or job.tries + 1 >= MAX_FETCH_TRIES:
-            apply(context, snapshot, events.SourceFailed(error))
+    except (OrderRefused, SourceUnavailable) as error:
+        if isinstance(error, OrderRefused) or job.tries + 1 >= MAX_FETCH_TRIES:
+            apply(context, snapshot, events.SourceFailed(error=error))
         else:
             records.postpone(job, context.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")
         return False
@@ -131,7 +131,7 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
     try:
         _store(context, snapshot, staged, content)
     except StorageQuotaExceeded as error:
-        apply(context, snapshot, events.SourceFailed(error))
+        apply(context, snapshot, events.SourceFailed(error=error))
         return False
     finally:
         context.store.discard(staged)
@@ -171,7 +171,7 @@ def _store(context: Context, snapshot: Snapshot, staged: str, content: records.S
         # Lock the document before the job, in the same order as deletion.
         document = records.lock_document(job.document_id)
         is_missing = document.raw_sha256 is None and _lacks_file(records.get_job(job.job_id))
-        if is_missing and apply(context, snapshot, events.FileStored(content.sha256, content.size)):
+        if is_missing and apply(context, snapshot, events.FileStored(sha256=content.sha256, size=content.size)):
             clear_pending_bytes(document)
             if content.size > document.pending_bytes:
                 enforce_quota(context.settings.storage_quotas, job.tenant, content.size - document.pending_bytes)

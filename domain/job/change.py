@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Literal, NamedTuple, Protocol
+from typing import Literal, NamedTuple, Protocol, Unpack
 from uuid import UUID
 
+from domain.job.columns import AttemptColumns, DocumentColumns, JobColumns, ResultColumns
 from domain.job.follow_ups import FollowUpKind
+from domain.job.rows import AttemptRow, JobRow
 from domain.job.states import (
     ATTEMPT_FINAL,
     ATTEMPT_TRANSITIONS,
@@ -23,18 +25,16 @@ from domain.money.settlement import DriftKind
 from domain.wire.events import EventType
 
 PostingKind = Literal["reserve", "renew", "settle", "release", "adjust"]
-Row = Any
-"""An object with the columns of `models.tables.Job` or `Attempt` as attributes. It is only read."""
 
 
 class Snapshot(Protocol):
     """A job with its document, and its attempts, oldest first."""
 
     @property
-    def job(self) -> Row: ...
+    def job(self) -> JobRow: ...
 
     @property
-    def attempts(self) -> Sequence[Row]: ...
+    def attempts(self) -> Sequence[AttemptRow]: ...
 
 
 class Stale(Exception):
@@ -80,10 +80,10 @@ class Change:
 
     snapshot: Snapshot
     now: datetime
-    job: dict[str, Any] = field(default_factory=dict)
-    document: dict[str, Any] = field(default_factory=dict)
-    attempts: dict[UUID, dict[str, Any]] = field(default_factory=dict)
-    result: dict[str, Any] = field(default_factory=dict)
+    job: JobColumns = field(default_factory=JobColumns)
+    document: DocumentColumns = field(default_factory=DocumentColumns)
+    attempts: dict[UUID, AttemptColumns] = field(default_factory=dict)
+    result: ResultColumns = field(default_factory=ResultColumns)
     history: list[HistoryEntry] = field(default_factory=list)
     postings: list[Posting] = field(default_factory=list)
     drifts: list[Drift] = field(default_factory=list)
@@ -98,7 +98,7 @@ class Change:
         return JobState(self.job.get("state", self.snapshot.job.state))
 
     @property
-    def active(self) -> Row | None:
+    def active(self) -> AttemptRow | None:
         """The snapshot's attempt that has not ended."""
         return next((attempt for attempt in self.snapshot.attempts if attempt.state not in ATTEMPT_FINAL), None)
 
@@ -106,45 +106,45 @@ class Change:
     def wakes_duplicates(self) -> bool:
         """True if the job stops doing its work, so that duplicates can copy its result or take over."""
         job = self.snapshot.job
-        return (job.state not in WAITING or bool(job.paid_pages)) and self.job.get("state") in FINAL | WAITING
+        was_working = job.state not in WAITING or job.paid_pages > 0
+        return was_working and self.job.get("state") in FINAL | WAITING
 
-    def attempt(self, attempt_id: UUID, *states: AttemptState) -> Row:
+    def attempt(self, attempt_id: UUID, *states: AttemptState) -> AttemptRow:
         """The snapshot's attempt. Raises `Stale` unless it exists and is in one of `states`, if any are given."""
         for attempt in self.snapshot.attempts:
             if attempt.attempt_id == attempt_id and (not states or attempt.state in states):
                 return attempt
         raise Stale
 
-    def move_job(self, after: JobState, who: str, why: str, due_at: datetime | None, **columns: Any) -> None:
+    def move_job(self, after: JobState, who: str, why: str, due_at: datetime | None) -> None:
         """Move the job to another state. It has a `due_at` exactly if that state is not final."""
-        before, is_final = self.state, after in FINAL
+        before = self.state
+        is_final = after in FINAL
         if not can_transition(before, after) or (due_at is None) != is_final:
             raise ValueError(f"A job cannot go from {before} to {after} with due_at={due_at}.")
         self.history.append(HistoryEntry(None, before, after, who, why))
-        self.job |= {"state": after, "due_at": due_at, "updated_at": self.now, "tries": 0, **columns}
+        self.job |= {"state": after, "due_at": due_at, "updated_at": self.now, "tries": 0}
         if is_final:
             self.job["finished_at"] = self.now
         if after not in WAITING:
             self.job |= {"turn": None, "waits_for": None, "leader_job_id": None}
 
-    def add_attempt(self, attempt_id: UUID, state: AttemptState, why: str, columns: Mapping[str, Any]) -> None:
+    def add_attempt(self, attempt_id: UUID, state: AttemptState, why: str, columns: AttemptColumns) -> None:
         """Add the job's next attempt."""
         number = len(self.snapshot.attempts) + 1
         self.attempts[attempt_id] = {"number": number, "state": state, "created_at": self.now, **columns}
         self.history.append(HistoryEntry(attempt_id, None, state, "parsegate", why))
 
-    def move_attempt(
-        self, attempt_id: UUID, after: AttemptState, why: str, code: str | None = None, **columns: Any
-    ) -> None:
+    def move_attempt(self, attempt_id: UUID, after: AttemptState, why: str, code: str | None = None) -> None:
         """Move an attempt to another state. `code` is the reason code of the error that caused it."""
         before = AttemptState(self.attempts.get(attempt_id, {}).get("state") or self.attempt(attempt_id).state)
         if after not in ATTEMPT_TRANSITIONS[before]:
             raise ValueError(f"An attempt cannot go from {before} to {after}.")
         if before is AttemptState.SENT and after is not AttemptState.CANCELLED:
-            columns["ended_at"] = self.now
+            self.set_attempt(attempt_id, ended_at=self.now)
         self.history.append(HistoryEntry(attempt_id, before, after, "parsegate", why, code))
-        self.set_attempt(attempt_id, state=after, **columns)
+        self.set_attempt(attempt_id, state=after)
 
-    def set_attempt(self, attempt_id: UUID, **columns: Any) -> None:
+    def set_attempt(self, attempt_id: UUID, **columns: Unpack[AttemptColumns]) -> None:
         """Set columns of an attempt."""
         self.attempts.setdefault(attempt_id, {}).update(columns)

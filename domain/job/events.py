@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, dataclass_transform
 from uuid import UUID, uuid4
 
 from domain.errors import ParsegateError
+from domain.job.columns import JobColumns, ResultColumns
 from domain.job.states import AttemptState, Provenance
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.settlement import DriftKind
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Pricing:
     """The job's columns that result from counting its pages. `estimate` is the smallest reservation it can use."""
 
@@ -63,12 +63,12 @@ class CostPending:
 FREE: Final = Cost(ZERO, "no charge")
 
 
-@dataclass_transform(frozen_default=True, field_specifiers=(field,))
+@dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(field,))
 class Event:
-    """Base class; every subclass is a frozen dataclass. `who` and `why` go to the job's history."""
+    """Every subclass is a frozen, keyword-only dataclass. `who` and `why` go to the job's history."""
 
     def __init_subclass__(cls) -> None:
-        dataclass(frozen=True)(cls)
+        dataclass(frozen=True, kw_only=True)(cls)
 
 
 # Before admission
@@ -90,7 +90,7 @@ class SourceFailed(Event):
 class PagesKept(Event):
     """The job has pages in the store that it need not pay for. `job_columns` describe them and those that remain."""
 
-    job_columns: Mapping[str, Any]
+    job_columns: JobColumns
 
 
 class RoutingSkipped(Event):
@@ -211,6 +211,13 @@ class Created(Event):
     borrowed: bool = False
 
 
+class OriginCorrected(Event):
+    """A poll showed that the attempt's provider job is, or is not, an earlier one. A `borrowed` job is not billed."""
+
+    attempt_id: UUID
+    borrowed: bool
+
+
 class CreateFailed(Event):
     """The billable call certainly created nothing, and may be repeated."""
 
@@ -263,8 +270,8 @@ class ResultStored(Event):
     attempt_id: UUID
     why: str
     cost: Cost | CostPending
-    job_columns: Mapping[str, Any]
-    result_columns: Mapping[str, Any]
+    job_columns: JobColumns
+    result_columns: ResultColumns
     is_003: bool = False
     pages: int | None = None
     is_final: bool = True

@@ -6,7 +6,6 @@ the states that it applies to, and an event about an attempt never touches the j
 
 from __future__ import annotations
 
-from dataclasses import asdict
 from datetime import datetime, timedelta
 from functools import singledispatch
 from typing import Final
@@ -14,9 +13,11 @@ from uuid import UUID
 
 from domain.errors import ParsegateError
 from domain.job import events
-from domain.job.change import Change, Drift, HistoryEntry, Posting, PostingKind, Row, Snapshot, Stale
+from domain.job.change import Change, Drift, HistoryEntry, Posting, PostingKind, Snapshot, Stale
+from domain.job.columns import AttemptColumns
 from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
+from domain.job.rows import AttemptRow
 from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.settlement import DriftKind
@@ -96,7 +97,8 @@ def _pages_lost(event: events.PagesLost, change: Change) -> None:
 @_rule.register
 def _priced(event: events.Priced, change: Change) -> None:
     _require_waiting(change, is_queued=False)
-    change.job |= asdict(event.pricing) | {"leader_job_id": None, "due_at": change.now + RECHECK_AFTER}
+    _set_pricing(change, event.pricing)
+    change.job |= {"twin_of": None, "due_at": change.now + RECHECK_AFTER}
     change.queue = "back"
 
 
@@ -116,7 +118,7 @@ def _pricing_failed(event: events.PricingFailed, change: Change) -> None:
 def _admitted(event: events.Admitted, change: Change) -> None:
     _require_waiting(change, is_queued=event.pricing is None)
     if event.pricing is not None:
-        change.job |= asdict(event.pricing)
+        _set_pricing(change, event.pricing)
     if event.reused_from is not None:
         change.job["reused_from"] = event.reused_from
     why = _WHY_FREE.get(event.provenance) or f"{format_credits_with_unit(event.reservation.amount)} reserved"
@@ -171,7 +173,13 @@ def _upload_started(event: events.UploadStarted, change: Change) -> None:
 def _uploaded(event: events.Uploaded, change: Change) -> None:
     # A closed attempt records the file too, for an erasure to delete. A sent one keeps the file it was sent with.
     attempt = change.attempt(event.attempt_id, AttemptState.OPEN, AttemptState.NEVER_MADE)
-    change.set_attempt(**vars(event))
+    change.set_attempt(
+        event.attempt_id,
+        base_url=event.base_url,
+        file_id=event.file_id,
+        project_id=event.project_id,
+        provider_date=event.provider_date,
+    )
     if change.state is JobState.RESERVED and attempt.state == AttemptState.OPEN:
         change.job["due_at"] = change.now + RECHECK_AFTER
 
@@ -191,11 +199,14 @@ def _reservation_missing(event: events.ReservationMissing, change: Change) -> No
 
 @_rule.register
 def _submitting(event: events.Submitting, change: Change) -> None:
-    attempt, why = _unsent(change, event.attempt_id), "sending the create request (billable)"
-    change.move_job(JobState.SUBMITTING, "start_parse", why, event.due_at, message=None)
+    attempt = _unsent(change, event.attempt_id)
+    why = "sending the create request (billable)"
+    change.move_job(JobState.SUBMITTING, "start_parse", why, event.due_at)
+    change.job["message"] = None
     # The file is recorded as it is sent: another process may have uploaded it elsewhere a moment ago.
-    sent = {"base_url": event.base_url, "file_id": event.file_id, "key_id": event.key_id}
-    change.move_attempt(event.attempt_id, AttemptState.SUBMITTING, why, submitted_at=change.now, **sent)
+    change.set_attempt(event.attempt_id, base_url=event.base_url, file_id=event.file_id)
+    change.set_attempt(event.attempt_id, key_id=event.key_id, submitted_at=change.now)
+    change.move_attempt(event.attempt_id, AttemptState.SUBMITTING, why)
     if event.renewal is not None:
         change.postings.append(Posting("renew", event.attempt_id, amount=event.renewal.amount))
         if event.renewal.amount != attempt.estimate:
@@ -207,6 +218,13 @@ def _submitting(event: events.Submitting, change: Change) -> None:
 def _created(event: events.Created, change: Change) -> None:
     attempt = change.attempt(event.attempt_id, AttemptState.SUBMITTING, AttemptState.IN_DOUBT)
     _bind(change, event, attempt.hinted_job_id)
+
+
+@_rule.register
+def _origin_corrected(event: events.OriginCorrected, change: Change) -> None:
+    attempt = change.attempt(event.attempt_id, AttemptState.SENT)
+    _require(attempt.borrowed != event.borrowed)
+    change.set_attempt(event.attempt_id, borrowed=event.borrowed)
 
 
 @_rule.register
@@ -233,7 +251,8 @@ def _response_lost(event: events.ResponseLost, change: Change) -> None:
     change.move_attempt(event.attempt_id, AttemptState.IN_DOUBT, event.why)
     if change.state is JobState.SUBMITTING:
         message = "The provider's response was lost. Checking whether it created the job."
-        change.move_job(JobState.IN_DOUBT, "start_parse", event.why, change.now + _SOON, message=message)
+        change.move_job(JobState.IN_DOUBT, "start_parse", event.why, change.now + _SOON)
+        change.job["message"] = message
 
 
 # Results and costs
@@ -242,7 +261,8 @@ def _response_lost(event: events.ResponseLost, change: Change) -> None:
 @_rule.register
 def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     attempt = _unsent(change, event.attempt_id)
-    change.move_job(JobState.INGESTING, event.who, event.why, event.due_at, message=None)
+    change.move_job(JobState.INGESTING, event.who, event.why, event.due_at)
+    change.job["message"] = None
     change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
     _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
     if event.pages is not None:
@@ -253,7 +273,8 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
 def _copy_failed(event: events.CopyFailed, change: Change) -> None:
     _require(change.state is JobState.INGESTING)
     _close_unpaid(change, change.attempt(event.attempt_id, AttemptState.OPEN), event.why)
-    change.move_job(JobState.DEFERRED, "reuse", event.why, change.now, message=event.why, reused_from=None)
+    change.move_job(JobState.DEFERRED, "reuse", event.why, change.now)
+    change.job |= {"message": event.why, "reused_from": None}
     change.queue = "front"
 
 
@@ -272,7 +293,8 @@ def _result_stored(event: events.ResultStored, change: Change) -> None:
     change.set_attempt(event.attempt_id, parsed_pages=event.pages)
     change.job |= event.job_columns
     if event.is_final:
-        change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None, message=None)
+        change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None)
+        change.job["message"] = None
         change.result = {**event.result_columns, "attempt": event.attempt_id, "created_at": change.now}
         change.publishes = EventType.PARSED
 
@@ -281,8 +303,10 @@ def _result_stored(event: events.ResultStored, change: Change) -> None:
 def _paused(event: events.Paused, change: Change) -> None:
     _require(change.state is JobState.INGESTING and change.active is None)
     message = f"Waiting for budget: {event.why}."
-    change.move_job(JobState.DEFERRED, "admission", event.why, change.now, message=message, estimate=event.estimate)
-    change.queue, change.publishes = "back", EventType.DEFERRED
+    change.move_job(JobState.DEFERRED, "admission", event.why, change.now)
+    change.job |= {"message": message, "estimate": event.estimate}
+    change.queue = "back"
+    change.publishes = EventType.DEFERRED
 
 
 @_rule.register
@@ -291,7 +315,8 @@ def _attempt_ended(event: events.AttemptEnded, change: Change) -> None:
     if event.ended is AttemptState.NEVER_MADE:
         _close_unpaid(change, attempt, event.why)
     else:
-        change.move_attempt(event.attempt_id, event.ended, event.why, due_at=change.now)
+        change.move_attempt(event.attempt_id, event.ended, event.why)
+        change.set_attempt(event.attempt_id, due_at=change.now)
         if event.cost is not None:
             _settle(change, attempt, event.cost)
     if event.error is not None:
@@ -345,7 +370,8 @@ def _cost_corrected(event: events.CostCorrected, change: Change) -> None:
 def _hinted(event: events.Hinted, change: Change) -> None:
     # The provider sends a webhook only once. If the create response was lost and the job list lags, nothing else names
     # the job. So the latest attempt that may have created it keeps the id, even if that attempt was given up.
-    attempts, hint = change.snapshot.attempts, event.provider_job_id
+    attempts = change.snapshot.attempts
+    hint = event.provider_job_id
     _require(hint and hint.isprintable())
     _require(all(hint not in (attempt.provider_job_id, attempt.hinted_job_id) for attempt in attempts))
     unanswered = [attempt for attempt in attempts if attempt.submitted_at and attempt.provider_job_id is None]
@@ -355,20 +381,22 @@ def _hinted(event: events.Hinted, change: Change) -> None:
 
 @_rule.register
 def _adopted(event: events.Adopted, change: Change) -> None:
-    attempt_id, why = event.created.attempt_id, f"adopted existing provider job {event.created.provider_job_id}"
+    attempt_id = event.created.attempt_id
+    why = f"adopted existing provider job {event.created.provider_job_id}"
     if event.reservation is None:
         _require(_unsent(change, attempt_id).provenance == Provenance.REAL)
     else:
         _require(all(attempt.attempt_id != attempt_id for attempt in change.snapshot.attempts))
         if change.state in WAITING:
             # The job may not have been priced yet, and its duplicates must be able to find it.
-            change.move_job(JobState.RESERVED, "reconciler", why, change.now, work_key=event.work_key)
+            change.move_job(JobState.RESERVED, "reconciler", why, change.now)
+            change.job["work_key"] = event.work_key
         elif change.active is not None:
             _give_up_unsent(change, change.active.attempt_id, why)
         _require(change.state is JobState.RESERVED)
         _open_attempt(change, attempt_id, Provenance.REAL, event.reservation)
-    sent = {"base_url": event.base_url, "key_id": event.key_id}
-    change.move_attempt(attempt_id, AttemptState.SUBMITTING, why, submitted_at=change.now, **sent)
+    change.set_attempt(attempt_id, base_url=event.base_url, key_id=event.key_id, submitted_at=change.now)
+    change.move_attempt(attempt_id, AttemptState.SUBMITTING, why)
     change.move_job(JobState.SUBMITTING, "reconciler", why, change.now)
     _bind(change, event.created, None if event.reservation else change.attempt(attempt_id).hinted_job_id)
 
@@ -384,7 +412,7 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
     if attempt.base_url is None:
         # A restored database may not know of the upload. An erasure looks for the file at the attempt's address.
         change.set_attempt(event.attempt_id, base_url=event.base_url)
-    columns = {
+    columns: AttemptColumns = {
         "provenance": Provenance.REAL,
         "provider_job_id": event.provider_job_id,
         "file_id": attempt.file_id if attempt.base_url == event.base_url else None,
@@ -407,7 +435,8 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
 def _cancelled(event: events.Cancelled, change: Change) -> None:
     why = f"cancelled by {event.who}"
     _stop(change, why)
-    change.move_job(JobState.CANCELLED, event.who, why, None, reason="cancelled", message=why)
+    change.move_job(JobState.CANCELLED, event.who, why, None)
+    change.job |= {"reason": "cancelled", "message": why}
     change.publishes = EventType.FAILED
     change.wakes_queue = True  # The job had a reservation, or was ahead of others.
 
@@ -436,7 +465,17 @@ def _require_waiting(change: Change, *, is_queued: bool) -> None:
     _require(change.state in WAITING and (change.snapshot.job.turn is not None) == is_queued)
 
 
-def _unsent(change: Change, attempt_id: UUID) -> Row:
+def _set_pricing(change: Change, pricing: events.Pricing) -> None:
+    change.job |= {
+        "pages": pricing.pages,
+        "pages_guessed": pricing.pages_guessed,
+        "page_count": pricing.page_count,
+        "estimate": pricing.estimate,
+        "work_key": pricing.work_key,
+    }
+
+
+def _unsent(change: Change, attempt_id: UUID) -> AttemptRow:
     _require(change.state is JobState.RESERVED)
     return change.attempt(attempt_id, AttemptState.OPEN)
 
@@ -463,7 +502,8 @@ def _stop(change: Change, why: str) -> None:
 def _fail(change: Change, error: ParsegateError, who: str, state: JobState = JobState.FAILED) -> None:
     """End the job without a result, unless it has ended already."""
     if change.state not in FINAL:
-        change.move_job(state, who, str(error), None, reason=error.reason, message=str(error))
+        change.move_job(state, who, str(error), None)
+        change.job |= {"reason": error.reason, "message": str(error)}
         change.publishes = EventType.FAILED
 
 
@@ -471,7 +511,8 @@ def _reserve(
     change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation, who: str, why: str
 ) -> None:
     job = change.snapshot.job
-    change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER, message=None)
+    change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER)
+    change.job["message"] = None
     if reservation.target_pages is None:
         change.job["pages"] = reservation.pages
     elif job.pages_guessed and reservation.target_pages:
@@ -482,10 +523,17 @@ def _reserve(
 
 
 def _open_attempt(change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation) -> None:
-    # The file that the previous attempt uploaded is used again.
-    previous = change.snapshot.attempts[-1] if change.snapshot.attempts else None
-    upload = {name: getattr(previous, name, None) for name in ("file_id", "base_url", "project_id", "provider_date")}
-    change.add_attempt(attempt_id, AttemptState.OPEN, "opened", {"provenance": provenance, "estimate": ZERO, **upload})
+    change.add_attempt(attempt_id, AttemptState.OPEN, "opened", {"provenance": provenance, "estimate": ZERO})
+    if change.snapshot.attempts:
+        # The file that the previous attempt uploaded is used again.
+        previous = change.snapshot.attempts[-1]
+        change.set_attempt(
+            attempt_id,
+            file_id=previous.file_id,
+            base_url=previous.base_url,
+            project_id=previous.project_id,
+            provider_date=previous.provider_date,
+        )
     if provenance is Provenance.REAL:
         _reserve_for(change, attempt_id, reservation)
     elif reservation.target_pages == "":
@@ -507,27 +555,30 @@ def _reserve_for(change: Change, attempt_id: UUID, reservation: events.Reservati
 
 
 def _bind(change: Change, event: events.Created, hint: str | None) -> None:
-    columns = {"provider_job_id": event.provider_job_id, "project_id": event.project_id, "borrowed": event.borrowed}
-    change.move_attempt(event.attempt_id, AttemptState.SENT, event.provider_job_id, None, **columns)
+    change.move_attempt(event.attempt_id, AttemptState.SENT, event.provider_job_id)
+    change.set_attempt(
+        event.attempt_id, provider_job_id=event.provider_job_id, project_id=event.project_id, borrowed=event.borrowed
+    )
     if change.state in FINAL:
         change.set_attempt(event.attempt_id, due_at=change.now)  # To be cancelled at the provider.
         return
     # No webhook will come if it came already, or goes to the job's creator.
     no_webhook = event.borrowed or event.is_finished or hint == event.provider_job_id
     why = "served from the provider's cache" if event.borrowed else f"provider job {event.provider_job_id} created"
-    change.move_job(
-        JobState.PARSING, "provider", why, change.now + _SOON if no_webhook else event.poll_at, message=None
-    )
+    poll_at = change.now + _SOON if no_webhook else event.poll_at
+    change.move_job(JobState.PARSING, "provider", why, poll_at)
+    change.job["message"] = None
 
 
-def _close_unpaid(change: Change, attempt: Row, why: str) -> None:
+def _close_unpaid(change: Change, attempt: AttemptRow, why: str) -> None:
     """Close an attempt that certainly created no provider job, and release its reservation."""
-    change.move_attempt(attempt.attempt_id, AttemptState.NEVER_MADE, why, billed=0, settled_at=change.now, due_at=None)
+    change.move_attempt(attempt.attempt_id, AttemptState.NEVER_MADE, why)
+    change.set_attempt(attempt.attempt_id, billed=0, settled_at=change.now, due_at=None)
     _post(change, attempt, "release", "the provider created no job")
     change.wakes_queue = True
 
 
-def _settle(change: Change, attempt: Row, cost: events.Cost | events.CostPending) -> None:
+def _settle(change: Change, attempt: AttemptRow, cost: events.Cost | events.CostPending) -> None:
     if isinstance(cost, events.CostPending):
         change.set_attempt(attempt.attempt_id, due_at=cost.ask_at, tries=attempt.tries + 1)
         return
@@ -540,6 +591,6 @@ def _settle(change: Change, attempt: Row, cost: events.Cost | events.CostPending
         change.follow_ups.append(FollowUpKind.ZERO_COST)
 
 
-def _post(change: Change, attempt: Row, kind: PostingKind, why: str, amount: Millicredits = ZERO) -> None:
+def _post(change: Change, attempt: AttemptRow, kind: PostingKind, why: str, amount: Millicredits = ZERO) -> None:
     if attempt.provenance == Provenance.REAL:  # Other attempts have no reservation.
         change.postings.append(Posting(kind, attempt.attempt_id, why, amount))

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.errors import RequestRejected
-from domain.job.change import Row
+from domain.errors import OrderRefused
 from domain.job.documents import PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import PageSet
+from domain.job.rows import JobRow
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
@@ -119,7 +119,7 @@ def replan_pages(
     return plan_pages(PageCount(**page_count), terms)
 
 
-def replan_again(job: Row, pages: PageSet, prices: Prices) -> PagePlan:
+def replan_again(job: JobRow, pages: PageSet, prices: Prices) -> PagePlan:
     """The plan of a retry or redo of a stored job: for `pages`, or for the whole document if there are none."""
     whole = replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
     if not pages:

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any
 
-from domain.job.change import Row
 from domain.job.coverage import is_spreadsheet
 from domain.job.options import OPTIONS_SCHEMA
 from domain.job.page_ranges import requested_pages
 from domain.job.page_sets import PageSet
+from domain.job.rows import JobRow
 
 
 class MayCostMore(StrEnum):
@@ -36,7 +36,7 @@ def why_may_cost_more(
     return None
 
 
-def covers_job(job: Row, quoted_pages: int, needed: PageSet) -> bool:
+def covers_job(job: JobRow, quoted_pages: int, needed: PageSet) -> bool:
     """Whether the price of `quoted_pages` is an upper bound for a stored job's `needed` pages (if none: for all)."""
     if has_unknown_options(job.options) or (needed and len(needed) > quoted_pages):
         return False

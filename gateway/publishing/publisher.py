@@ -341,4 +341,4 @@ class EmbeddedPublisher:
         with transaction():
             wake(job_id, due_at)
             if (snapshot := find_snapshot(job_id)) is not None:
-                apply(snapshot, Hinted(provider_job_id), Environment(due_at))
+                apply(snapshot, Hinted(provider_job_id=provider_job_id), Environment(due_at))

@@ -97,7 +97,6 @@ class Bookkeeping(TypedDict, total=False):
     started_at: datetime
     deadline_at: datetime
     cancel_requested_at: datetime
-    borrowed: bool
 
 
 def set_attempt(attempt: Attempt, **columns: Unpack[Bookkeeping]) -> None:

@@ -18,7 +18,7 @@ def cancel_job(job_id: UUID, *, who: str, now: datetime, instance: str, exchange
     An attempt that may have been sent keeps its reservation until a worker has stopped it at the provider and settled
     its cost. For `instance` and `exchange`, see `Environment`.
     """
-    job = apply(job_id, Cancelled(who), Environment(now, instance, exchange)).snapshot.job
+    job = apply(job_id, Cancelled(who=who), Environment(now, instance, exchange)).snapshot.job
     if job.state != JobState.CANCELLED:
         raise RequestConflict(
             f"The job has already ended ({job.state}) and cannot be cancelled.", reason="job_has_ended"

@@ -34,9 +34,10 @@ def step(job_id, before, after, *, who="test", why="test", now, due_at, **column
     def build(change):
         if change.state != before:
             raise Stale
-        change.move_job(after, who, why, due_at, **columns)
+        change.move_job(after, who, why, due_at)
+        change.job |= columns
 
-    return bool(happen(job_id, Arranged(build), now))
+    return bool(happen(job_id, Arranged(build=build), now))
 
 
 def step_attempt(attempt, before, after, *, why="test", now, **columns):
@@ -44,14 +45,15 @@ def step_attempt(attempt, before, after, *, why="test", now, **columns):
 
     def build(change):
         change.attempt(attempt.attempt_id, before)
-        change.move_attempt(attempt.attempt_id, after, why, **columns)
+        change.move_attempt(attempt.attempt_id, after, why)
+        change.set_attempt(attempt.attempt_id, **columns)
 
-    return bool(happen(attempt.job_id, Arranged(build), now))
+    return bool(happen(attempt.job_id, Arranged(build=build), now))
 
 
 def set_attempt(attempt, **columns):
     """Set any columns of an attempt."""
-    build = Arranged(lambda change: change.set_attempt(attempt.attempt_id, **columns))
+    build = Arranged(build=lambda change: change.set_attempt(attempt.attempt_id, **columns))
     assert happen(attempt.job_id, build, attempt.created_at)
 
 
@@ -64,14 +66,20 @@ def open_attempt(job, *, provenance, estimate, now):
             raise Stale
         change.add_attempt(attempt_id, AttemptState.OPEN, "opened", {"provenance": provenance, "estimate": estimate})
 
-    outcome = happen(job.job_id, Arranged(build), now)
+    outcome = happen(job.job_id, Arranged(build=build), now)
     return outcome.snapshot.get(attempt_id) if outcome else None
 
 
 def never_made(attempt, before, *, why="test", now):
     """Close an attempt at no cost, and leave its job where it is."""
     return bool(
-        happen(attempt.job_id, events.AttemptEnded(attempt.attempt_id, before, AttemptState.NEVER_MADE, why, None), now)
+        happen(
+            attempt.job_id,
+            events.AttemptEnded(
+                attempt_id=attempt.attempt_id, before=before, ended=AttemptState.NEVER_MADE, why=why, cost=None
+            ),
+            now,
+        )
     )
 
 
@@ -79,25 +87,37 @@ def settle(attempt, billed, *, now, why="test", assumed=False):
     """Record an attempt's cost. One that is still active fails first."""
     state, cost = AttemptState(attempts.get_attempt(attempt.attempt_id).state), events.Cost(billed, why, assumed)
     if state in ATTEMPT_FINAL:
-        return bool(happen(attempt.job_id, events.CostReported(attempt.attempt_id, cost), now))
+        return bool(happen(attempt.job_id, events.CostReported(attempt_id=attempt.attempt_id, cost=cost), now))
     return bool(
-        happen(attempt.job_id, events.AttemptEnded(attempt.attempt_id, state, AttemptState.FAILED, why, cost), now)
+        happen(
+            attempt.job_id,
+            events.AttemptEnded(
+                attempt_id=attempt.attempt_id, before=state, ended=AttemptState.FAILED, why=why, cost=cost
+            ),
+            now,
+        )
     )
 
 
 def correct(attempt, billed, *, now, why="test"):
     """Replace an assumed cost."""
-    return bool(happen(attempt.job_id, events.CostCorrected(attempt.attempt_id, billed, why), now))
+    return bool(
+        happen(attempt.job_id, events.CostCorrected(attempt_id=attempt.attempt_id, billed=billed, why=why), now)
+    )
 
 
 def fail(job, error, *, who="test", now):
     """Fail a job. False if it has ended."""
-    return bool(happen(job.job_id, events.Failed(error, who), now))
+    return bool(happen(job.job_id, events.Failed(error=error, who=who), now))
 
 
 def enqueue(job, *, pages, pages_guessed, estimate, work_key, due_at):
     """Put a job into the admission queue, due at `due_at`."""
-    priced = events.Priced(events.Pricing(pages, pages_guessed, None, estimate, work_key))
+    priced = events.Priced(
+        pricing=events.Pricing(
+            pages=pages, pages_guessed=pages_guessed, page_count=None, estimate=estimate, work_key=work_key
+        )
+    )
     return bool(happen(job.job_id, priced, due_at - transitions.RECHECK_AFTER))
 
 
@@ -108,4 +128,4 @@ def requeue(job, *, now, **columns):
         change.job |= columns
         change.queue = "front"
 
-    assert happen(job.job_id, Arranged(build), now)
+    assert happen(job.job_id, Arranged(build=build), now)

@@ -155,8 +155,12 @@ class DriftService(Service):
         with locked(drift.attempt.job_id) as snapshot:
             if note.billed is not None:
                 why, again = f"{bearer.name}: {note.explanation}", drifts.is_manually_explained(drift)
-                if not apply(snapshot, CostCorrected(drift.attempt_id, note.billed, why, again), environment):
-                    raise RequestConflict("This cost is confirmed. Only an assumed cost can be corrected.")
+                if not apply(
+                    snapshot,
+                    CostCorrected(attempt_id=drift.attempt_id, billed=note.billed, why=why, again=again),
+                    environment,
+                ):
+                    raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
             drifts.explain(drift, note.explanation, now=now, by=bearer.name)
         return drifts.get_drift(drift_id)
 

@@ -99,7 +99,7 @@ def reserved(world: World, job: Job) -> tuple[Job, Attempt]:
 
 def readmit(world: World, attempt: Attempt) -> Attempt:
     """The job gives up its attempt, goes back to the queue, and is admitted with another one."""
-    assert apply(world.services, attempt.job_id, events.ReservationMissing(attempt.attempt_id))
+    assert apply(world.services, attempt.job_id, events.ReservationMissing(attempt_id=attempt.attempt_id))
     check_budget(world.services, get_snapshot(attempt.job_id))
     following = attempts.active_attempt(attempt.job_id)
     assert following is not None
@@ -271,10 +271,12 @@ def test_finishing_a_copy_late_leaves_the_next_attempt_alone(world: World) -> No
     """Another worker found the source missing, so the document is being parsed after all."""
     completed_once(world, submit_sample(world))
     job, attempt = reserved(world, submit_sample(world))
-    started = events.IngestStarted(attempt.attempt_id, Provenance.CACHED, "another", "a copy", world.now())
+    started = events.IngestStarted(
+        attempt_id=attempt.attempt_id, provenance=Provenance.CACHED, who="another", why="a copy", due_at=world.now()
+    )
     old = apply(world.services, job.job_id, started).snapshot
     Job.update(work_key=None).execute()
-    assert apply(world.services, old, events.CopyFailed(attempt.attempt_id, "its source was deleted"))
+    assert apply(world.services, old, events.CopyFailed(attempt_id=attempt.attempt_id, why="its source was deleted"))
     world.run_until(job, JobState.PARSING)
     finish_reuse(world.services, old)
     assert records.get_job(job.job_id).state == JobState.PARSING
@@ -287,7 +289,13 @@ def test_a_late_upload_does_not_change_a_sent_attempt(world: World) -> None:
     job, attempt = reserved(world, submit_sample(world))
     world.run_until(job, JobState.PARSING)
     before = attempts.get_attempt(attempt.attempt_id)
-    late = events.Uploaded(attempt.attempt_id, before.base_url, "dfl-late", None, world.now())
+    late = events.Uploaded(
+        attempt_id=attempt.attempt_id,
+        base_url=before.base_url,
+        file_id="dfl-late",
+        project_id=None,
+        provider_date=world.now(),
+    )
     assert not apply(world.services, Snapshot(job, (attempt,)), late)
     assert attempts.get_attempt(attempt.attempt_id).file_id == before.file_id
 
@@ -303,7 +311,7 @@ def test_a_source_that_another_message_has_fetched_does_not_fail_the_job(
     Job.update(tries=MAX_FETCH_TRIES - 1).execute()
 
     def unavailable(*source: object, **kwargs: object) -> NoReturn:
-        assert apply(world.services, job.job_id, events.FileStored(content.sha256, content.size))
+        assert apply(world.services, job.job_id, events.FileStored(sha256=content.sha256, size=content.size))
         raise SourceUnavailable("it does not answer")
 
     monkeypatch.setattr("actors.steps.submit.read_source", unavailable)
@@ -318,8 +326,14 @@ def test_a_result_that_arrives_while_the_create_response_is_recorded_completes_t
     known = attempts.active_attempt(job.job_id)
     world.settle_simulator()
     Job.update(state=JobState.SUBMITTING).where(Job.job_id == job.job_id).execute()
-    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, hinted_job_id=known.provider_job_id)
-    created = events.Created(known.attempt_id, known.provider_job_id, known.project_id, False, world.services.after(60))
+    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, told_of=known.provider_job_id)
+    created = events.Created(
+        attempt_id=known.attempt_id,
+        provider_job_id=known.provider_job_id,
+        project_id=known.project_id,
+        is_finished=False,
+        poll_at=world.services.after(60),
+    )
     meanwhile(lambda: apply(world.services, job.job_id, created))
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=known.provider_job_id))
     assert records.get_job(job.job_id).state == JobState.COMPLETED

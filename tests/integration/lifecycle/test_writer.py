@@ -22,7 +22,9 @@ from tests.support.money import ZONE, a_job
 from tests.support.races import overtaken
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
-PRICING = events.Pricing(3, True, {"pages": 2, "guessed": True}, 3000, None)
+PRICING = events.Pricing(
+    pages=3, pages_guessed=True, page_count={"pages": 2, "guessed": True}, estimate=3000, work_key=None
+)
 
 
 @pytest.fixture(params=KINDS, autouse=True)
@@ -41,11 +43,13 @@ def new_job():
 
 
 def admission(amount=3000):
-    return events.Admitted(Provenance.REAL, events.Reservation(3, amount, 1000), pricing=PRICING)
+    return events.Admitted(provenance=Provenance.REAL, reservation=events.Reservation(3, amount, 1000), pricing=PRICING)
 
 
 def submitting(snapshot):
-    return events.Submitting(snapshot.attempt.attempt_id, "url", "file", "key", NOW)
+    return events.Submitting(
+        attempt_id=snapshot.attempt.attempt_id, base_url="url", file_id="file", key_id="key", due_at=NOW
+    )
 
 
 def rows(snapshot):
@@ -60,11 +64,17 @@ def test_returned_snapshot_matches_the_database():
     snapshot = apply(new_job(), admission()).snapshot
     attempt_id = snapshot.attempt.attempt_id
     for event in (
-        events.Uploaded(attempt_id, "url", "file", "project", NOW),
+        events.Uploaded(attempt_id=attempt_id, base_url="url", file_id="file", project_id="project", provider_date=NOW),
         submitting(snapshot),
-        events.Created(attempt_id, "pjb-1", "project", False, NOW + timedelta(minutes=1)),
-        events.SurplusFound(attempt_id, "pjb-2", "url", None),
-        events.Cancelled("ann"),
+        events.Created(
+            attempt_id=attempt_id,
+            provider_job_id="pjb-1",
+            project_id="project",
+            is_finished=False,
+            poll_at=NOW + timedelta(minutes=1),
+        ),
+        events.SurplusFound(attempt_id=attempt_id, provider_job_id="pjb-2", base_url="url", project_id=None),
+        events.Cancelled(who="ann"),
     ):
         outcome = apply(snapshot, event)
         snapshot = outcome.snapshot
@@ -78,8 +88,10 @@ def test_returned_snapshot_matches_the_database():
 def test_stale_snapshot_does_not_overwrite_later_changes():
     """The job is in the same state again, with another attempt."""
     old = apply(new_job(), admission()).snapshot
-    requeued = apply(old, events.ReservationMissing(old.attempt.attempt_id))
-    assert apply(requeued.snapshot, events.Admitted(Provenance.REAL, events.Reservation(3, 3000)))
+    requeued = apply(old, events.ReservationMissing(attempt_id=old.attempt.attempt_id))
+    assert apply(
+        requeued.snapshot, events.Admitted(provenance=Provenance.REAL, reservation=events.Reservation(3, 3000))
+    )
     outcome = apply(old, submitting(old))
     assert not outcome
     assert outcome.snapshot.job.state == JobState.RESERVED
@@ -113,7 +125,7 @@ def test_with_abort_a_refusal_fails_the_whole_transaction():
 def test_a_cancellation_that_races_with_the_billable_call_keeps_the_reservation():
     snapshot = apply(new_job(), admission()).snapshot
     outcome = overtaken(
-        lambda: apply(snapshot, events.Cancelled("ann")),
+        lambda: apply(snapshot, events.Cancelled(who="ann")),
         lambda: apply(snapshot, submitting(snapshot)),
     )
     assert (outcome.snapshot.job.state, outcome.snapshot.attempt.state) == ("cancelled", "submitting")
@@ -127,14 +139,20 @@ def test_lock_waiter_sees_the_changes_of_the_previous_holder():
         with locked(snapshot) as current:
             return current.attempt.file_id
 
-    uploaded = events.Uploaded(snapshot.attempt.attempt_id, "url", "file", None, NOW)
+    uploaded = events.Uploaded(
+        attempt_id=snapshot.attempt.attempt_id, base_url="url", file_id="file", project_id=None, provider_date=NOW
+    )
     assert overtaken(read, lambda: apply(snapshot, uploaded)) == "file"
 
 
 def test_only_one_of_two_jobs_adopts_the_same_attempt():
     first, second = new_job(), new_job()
-    created = events.Created(first.job.job_id, "pjb-1", None, True, NOW)
-    adopted = events.Adopted(created, "url", "key", None, events.Reservation(3, 3000))
+    created = events.Created(
+        attempt_id=first.job.job_id, provider_job_id="pjb-1", project_id=None, is_finished=True, poll_at=NOW
+    )
+    adopted = events.Adopted(
+        created=created, base_url="url", key_id="key", work_key=None, reservation=events.Reservation(3, 3000)
+    )
     assert apply(first, adopted)
     assert not apply(second, adopted)
     assert states(second) == ["received"]

@@ -19,10 +19,11 @@ SHARED_COLUMNS = {
         *("due_at", "tries", "message", "message_code", "waits_for", "estimate"),  # scheduling
         *("has_webhooks", "reader_format", "reader_finished", "archive_bytes", "warnings", "work_key"),
         *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes"),  # erasure
+        *("replaced_by", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
     },
     "Attempt": {
-        *("due_at", "tries", "fetch_failures", "download_failures", "unreachable_since"),  # scheduling
-        *("started_at", "deadline_at", "cancel_requested_at", "borrowed"),  # observations of the provider's job
+        *("due_at", "tries", "asked_in_vain", "download_failures", "unreachable_since"),  # scheduling
+        *("started_at", "deadline_at", "cancel_requested_at"),  # observations of the provider's job
     },
     "History": {"why"},  # erasure
 }
@@ -107,6 +108,7 @@ def test_no_other_module_writes_job_or_attempt_state():
         "def f():\n columns = {'turn': None}\n Job.update(**columns).execute()",
         "_ROW = PreparedUpdate(Job, where)\ndef f():\n _ROW.run({'state': 'failed'}, 1)",
         "attempts.set_attempt(attempt, provenance='mock')",
+        "attempts.set_attempt(attempt, borrowed=True)",
         "History.insert(after='failed').execute()",
         "create_once(Attempt, number=1)",
         "job.save()",

@@ -186,7 +186,7 @@ def test_rejecting_one_job_does_not_reject_the_next(make: WorldFactory) -> None:
     submit(world, "a", pages=2)
     large, small = (world.submit_file(write_pdf(world, name, pages)) for name, pages in (("b", 2), ("c", 1)))
     _, pricing = budget_check._price(world.services, get_snapshot(large.job_id))
-    assert apply(world.services, large.job_id, Priced(pricing))
+    assert apply(world.services, large.job_id, Priced(pricing=pricing))
     check_budget(world.services, get_snapshot(small.job_id))
     world.drain()
     assert records.get_job(large.job_id).state == JobState.REJECTED

@@ -39,7 +39,7 @@ def check_paid_once(world: World, job: Job) -> None:
 
 def store_hint(event: EventMessage) -> None:
     """Record the hint that a postponed webhook leaves behind."""
-    apply(event.job_id, Hinted(event.provider_job_id), Environment(datetime.now(UTC)))
+    apply(event.job_id, Hinted(provider_job_id=event.provider_job_id), Environment(datetime.now(UTC)))
 
 
 def with_webhooks(world: World) -> None:

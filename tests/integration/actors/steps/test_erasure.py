@@ -381,7 +381,13 @@ def test_upload_recorded_during_the_last_removal_is_removed_too(world: World) ->
         if not came:
             came.append(file_id)
             attempt = Attempt.get(Attempt.job == job.job_id)
-            uploaded = Uploaded(attempt.attempt_id, provider.base_url, "dfl-late", None, world.now())
+            uploaded = Uploaded(
+                attempt_id=attempt.attempt_id,
+                base_url=provider.base_url,
+                file_id="dfl-late",
+                project_id=None,
+                provider_date=world.now(),
+            )
             assert arrange.happen(job.job_id, uploaded, world.now()).snapshot.attempt is None
             erasures.reopen_erasure(job.document_id, world.now())
 

@@ -32,7 +32,7 @@ def test_read_after_a_listing_waits_for_its_permit(simulator: RunningSimulator, 
 
         world.faults(create_500_before=1)
         (job,) = letters(world, 1)
-        apply(world.services, job.job_id, Hinted("pjb-nobodys"))
+        apply(world.services, job.job_id, Hinted(provider_job_id="pjb-nobodys"))
         world.ahead += timedelta(minutes=20)
         with working(world) as worker:
             [middleware] = [found for found in worker.broker.middleware if isinstance(found, RateLimit)]

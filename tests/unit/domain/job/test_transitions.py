@@ -27,11 +27,11 @@ from domain.wire.events import EventType
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 LATER = NOW + timedelta(minutes=5)
 A, NEW, OTHER = UUID(int=1), UUID(int=2), UUID(int=3)
-ERROR = RequestRejected("No.", reason="no")
-PRICING = e.Pricing(3, False, None, 3000, "key")
+ERROR = OrderRefused("No.", reason="no")
+PRICING = e.Pricing(pages=3, pages_guessed=False, page_count=None, estimate=3000, work_key="key")
 RESERVATION = e.Reservation(3, 3000, 1000)
 COST = e.Cost(2000, "billed")
-CREATED = e.Created(A, "pjb-1", "project", False, LATER)
+CREATED = e.Created(attempt_id=A, provider_job_id="pjb-1", project_id="project", is_finished=False, poll_at=LATER)
 S = AttemptState
 
 
@@ -46,6 +46,7 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         parsed_path=None,
         pages_guessed=False,
         paid_pages=0,
+        erased_at=None,
         document=SimpleNamespace(raw_sha256=raw_sha256),
     )
     attempt = {
@@ -101,32 +102,56 @@ def stopped(state):
 # For each event, the situations that it applies to, and what happens in them: the states that the job goes through,
 # those of its attempts (:), and the ledger postings ($). In all other situations the event must be stale.
 TABLE = [
-    (e.FileStored("sha", 1), {"new": ""}),
-    (e.SourceFailed(ERROR), {"new": "failed"}),
-    (e.PagesKept({}), {"new": ""}),
-    (e.RoutingSkipped("not_pdf", "note"), {"new": ""}),
+    (e.FileStored(sha256="sha", size=1), {"new": ""}),
+    (e.SourceFailed(error=ERROR), {"new": "failed"}),
+    (e.PagesKept(job_columns={}), {"new": ""}),
+    (e.RoutingSkipped(reason="not_pdf", note="note"), {"new": ""}),
     (e.PagesLost(), {"new": ""}),
-    (e.Priced(PRICING), {"new": ""}),
-    (e.PricingFailed(ERROR), {"new": "failed"}),
-    (e.PricingFailed(RequestRejected("No.", reason="over_a_whole_window")), {"new": "rejected"}),
-    (e.Admitted(Provenance.REAL, RESERVATION, pricing=PRICING), {"new": "reserved :open $reserve"}),
-    (e.Admitted(Provenance.REAL, RESERVATION), dict.fromkeys(("queued", "deferred"), "reserved :open $reserve")),
-    (e.Admitted(Provenance.MOCK, e.Reservation(3)), dict.fromkeys(("queued", "deferred"), "reserved :open")),
+    (e.Priced(pricing=PRICING), {"new": ""}),
+    (e.PricingFailed(error=ERROR), {"new": "failed"}),
+    (e.PricingFailed(error=OrderRefused("No.", reason="over_a_whole_window")), {"new": "rejected"}),
     (
-        e.Deferred("Wait.", LATER, "global/day"),
+        e.Admitted(provenance=Provenance.REAL, reservation=RESERVATION, pricing=PRICING),
+        {"new": "reserved :open $reserve"},
+    ),
+    (
+        e.Admitted(provenance=Provenance.REAL, reservation=RESERVATION),
+        dict.fromkeys(("queued", "deferred"), "reserved :open $reserve"),
+    ),
+    (
+        e.Admitted(provenance=Provenance.MOCK, reservation=e.Reservation(3)),
+        dict.fromkeys(("queued", "deferred"), "reserved :open"),
+    ),
+    (
+        e.Deferred(message="Wait.", until=LATER, waits_for="global/day"),
         {"new": "deferred", "queued": "deferred", "deferred": "", **dict.fromkeys(BETWEEN, "deferred")},
     ),
-    (e.Deferred("Wait.", LATER, "global/day", attempt_id=A), {"reserved": "deferred :never_made $release"}),
-    (e.Rejected(ERROR), {"new": "rejected", "queued": "rejected"}),
-    (e.Rejected(ERROR, A), {"reserved": "rejected :never_made $release"}),
-    (e.DuplicateFound(OTHER, "Wait.", LATER), {"new": "", "queued": "", "deferred": ""}),
-    (e.DuplicateFound(OTHER, "Wait.", LATER, A), {"reserved": "deferred :never_made $release"}),
-    (e.UploadStarted(A, "url", LATER), {"reserved": ""}),
-    (e.Uploaded(A, "url", "file", "project", NOW), {"reserved": "", "copying": "", "cancelled_unsent": ""}),
-    (e.Unsendable(A, ERROR), {"reserved": "failed :never_made $release"}),
-    (e.ReservationMissing(A), {"reserved": "deferred :never_made $release"}),
-    (e.Submitting(A, "url", "file", "key", LATER), {"reserved": "submitting :submitting"}),
-    (e.Submitting(A, "url", "file", "key", LATER, RESERVATION), {"reserved": "submitting :submitting $renew"}),
+    (
+        e.Deferred(message="Wait.", until=LATER, waits_for="global/day", attempt_id=A),
+        {"reserved": "deferred :never_made $release"},
+    ),
+    (e.Rejected(error=ERROR), {"new": "rejected", "queued": "rejected"}),
+    (e.Rejected(error=ERROR, attempt_id=A), {"reserved": "rejected :never_made $release"}),
+    (e.DuplicateFound(leader_id=OTHER, message="Wait.", due_at=LATER), {"new": "", "queued": "", "deferred": ""}),
+    (
+        e.DuplicateFound(leader_id=OTHER, message="Wait.", due_at=LATER, attempt_id=A),
+        {"reserved": "deferred :never_made $release"},
+    ),
+    (e.UploadStarted(attempt_id=A, base_url="url", due_at=LATER), {"reserved": ""}),
+    (
+        e.Uploaded(attempt_id=A, base_url="url", file_id="file", project_id="project", provider_date=NOW),
+        {"reserved": "", "copying": "", "cancelled_unsent": ""},
+    ),
+    (e.Unsendable(attempt_id=A, error=ERROR), {"reserved": "failed :never_made $release"}),
+    (e.ReservationMissing(attempt_id=A), {"reserved": "deferred :never_made $release"}),
+    (
+        e.Submitting(attempt_id=A, base_url="url", file_id="file", key_id="key", due_at=LATER),
+        {"reserved": "submitting :submitting"},
+    ),
+    (
+        e.Submitting(attempt_id=A, base_url="url", file_id="file", key_id="key", due_at=LATER, renewal=RESERVATION),
+        {"reserved": "submitting :submitting $renew"},
+    ),
     (
         CREATED,
         {
@@ -134,16 +159,27 @@ TABLE = [
             **dict.fromkeys(("cancelled_submitting", "cancelled_in_doubt"), ":sent"),
         },
     ),
-    (e.CreateFailed(A, ERROR), {"submitting": "reserved :open", "cancelled_submitting": ":never_made $release"}),
+    (e.OriginCorrected(attempt_id=A, borrowed=True), {"parsing": "", "cancelled_sent": ""}),
+    (e.OriginCorrected(attempt_id=A, borrowed=False), {}),
     (
-        e.CreateRefused(A, ERROR),
+        e.CreateFailed(attempt_id=A, error=ERROR),
+        {"submitting": "reserved :open", "cancelled_submitting": ":never_made $release"},
+    ),
+    (
+        e.CreateRefused(attempt_id=A, error=ERROR),
         {"submitting": "failed :never_made $release", "cancelled_submitting": ":never_made $release"},
     ),
-    (e.ResponseLost(A, "lost"), {"submitting": "in_doubt :in_doubt", "cancelled_submitting": ":in_doubt"}),
-    (e.IngestStarted(A, Provenance.MOCK, "who", "why", LATER), {"reserved": "ingesting $release"}),
-    (e.CopyFailed(A, "gone"), {"copying": "deferred :never_made"}),
     (
-        e.ResultStored(A, "why", COST, {}, {}),
+        e.ResponseLost(attempt_id=A, why="lost"),
+        {"submitting": "in_doubt :in_doubt", "cancelled_submitting": ":in_doubt"},
+    ),
+    (
+        e.IngestStarted(attempt_id=A, provenance=Provenance.MOCK, who="who", why="why", due_at=LATER),
+        {"reserved": "ingesting $release"},
+    ),
+    (e.CopyFailed(attempt_id=A, why="gone"), {"copying": "deferred :never_made"}),
+    (
+        e.ResultStored(attempt_id=A, why="why", cost=COST, job_columns={}, result_columns={}),
         {
             "parsing": "ingesting completed :completed $settle",
             "copying": "completed :completed",
@@ -151,33 +187,44 @@ TABLE = [
         },
     ),
     (
-        e.ResultStored(A, "why", COST, {}, {}, is_final=False),
+        e.ResultStored(attempt_id=A, why="why", cost=COST, job_columns={}, result_columns={}, is_final=False),
         {"parsing": "ingesting :completed $settle", "copying": ":completed", "cancelled_sent": ":completed $settle"},
     ),
     (
-        e.AttemptEnded(A, S.SENT, S.FAILED, "why", COST, ERROR),
+        e.AttemptEnded(attempt_id=A, before=S.SENT, ended=S.FAILED, why="why", cost=COST, error=ERROR),
         {"parsing": "failed :failed $settle", "cancelled_sent": ":failed $settle"},
     ),
     (
-        e.AttemptEnded(A, S.SENT, S.CANCELLED, "why", None, ERROR),
+        e.AttemptEnded(attempt_id=A, before=S.SENT, ended=S.CANCELLED, why="why", cost=None, error=ERROR),
         {"parsing": "failed :cancelled", "cancelled_sent": ":cancelled"},
     ),
     (
-        e.AttemptEnded(A, S.IN_DOUBT, S.NEVER_MADE, "why", None),
+        e.AttemptEnded(attempt_id=A, before=S.IN_DOUBT, ended=S.NEVER_MADE, why="why", cost=None),
         dict.fromkeys(("in_doubt", "cancelled_in_doubt"), ":never_made $release"),
     ),
-    (e.Retried("why", RESERVATION), dict.fromkeys(BETWEEN, "reserved :open $reserve")),
-    (e.Retried("why", None), dict.fromkeys(BETWEEN, "deferred")),
-    (e.Paused("why", 1000), {"between_ranges": "deferred"}),
-    (e.GaveUp(A, ERROR, "who", LATER), {"parsing": "failed", "cancelled_sent": ""}),
-    (e.CostReported(A, COST), {"between": "$settle", "unsettled": "$settle"}),
-    (e.CostReported(A, e.CostPending(LATER)), {"between": "", "unsettled": ""}),
-    (e.CostCorrected(A, 1000, "why"), {"assumed": "$adjust"}),
-    (e.Hinted("pjb-2"), dict.fromkeys(("submitting", "in_doubt", "cancelled_submitting", "cancelled_in_doubt"), "")),
-    (e.Hinted("pjb\n2"), {}),
-    (e.Adopted(CREATED, "url", "key"), {"reserved": "submitting parsing :submitting :sent"}),
+    (e.Retried(why="why", reservation=RESERVATION), dict.fromkeys(BETWEEN, "reserved :open $reserve")),
+    (e.Retried(why="why", reservation=None), dict.fromkeys(BETWEEN, "deferred")),
+    (e.Paused(why="why", estimate=1000), {"between_ranges": "deferred"}),
+    (e.GaveUp(attempt_id=A, error=ERROR, who="who", check_at=LATER), {"parsing": "failed", "cancelled_sent": ""}),
+    (e.CostReported(attempt_id=A, cost=COST), {"between": "$settle", "unsettled": "$settle"}),
+    (e.CostReported(attempt_id=A, cost=e.CostPending(LATER)), {"between": "", "unsettled": ""}),
+    (e.CostCorrected(attempt_id=A, billed=1000, why="why"), {"assumed": "$adjust"}),
     (
-        e.Adopted(e.Created(NEW, "pjb-2", None, True, LATER), "url", "key", "work", RESERVATION),
+        e.Hinted(provider_job_id="pjb-2"),
+        dict.fromkeys(("submitting", "in_doubt", "cancelled_submitting", "cancelled_in_doubt"), ""),
+    ),
+    (e.Hinted(provider_job_id="pjb\n2"), {}),
+    (e.Adopted(created=CREATED, base_url="url", key_id="key"), {"reserved": "submitting parsing :submitting :sent"}),
+    (
+        e.Adopted(
+            created=e.Created(
+                attempt_id=NEW, provider_job_id="pjb-2", project_id=None, is_finished=True, poll_at=LATER
+            ),
+            base_url="url",
+            key_id="key",
+            work_key="work",
+            reservation=RESERVATION,
+        ),
         {
             **dict.fromkeys(
                 ("new", "queued", "deferred"), "reserved submitting parsing :open :submitting :sent $reserve"
@@ -185,10 +232,13 @@ TABLE = [
             "reserved": "submitting parsing :never_made :open :submitting :sent $release $reserve",
         },
     ),
-    (e.SurplusFound(A, "pjb-2", "url", None), dict.fromkeys(WITH_ATTEMPT, ":cancelled $reserve")),
-    (e.Cancelled("ann"), stopped("cancelled")),
-    (e.Failed(ERROR, "who"), stopped("failed")),
-    (e.Crashed("KeyError"), {name: SITUATIONS[name].job.state for name in UNFINISHED}),
+    (
+        e.SurplusFound(attempt_id=A, provider_job_id="pjb-2", base_url="url", project_id=None),
+        dict.fromkeys(WITH_ATTEMPT, ":cancelled $reserve"),
+    ),
+    (e.Cancelled(who="ann"), stopped("cancelled")),
+    (e.Failed(error=ERROR, who="who"), stopped("failed")),
+    (e.Crashed(kind="KeyError"), {name: SITUATIONS[name].job.state for name in UNFINISHED}),
 ]
 each_event = pytest.mark.parametrize(("event", "expected"), TABLE, ids=[type(event).__name__ for event, _ in TABLE])
 
@@ -264,8 +314,18 @@ def test_an_attempt_transition_outside_the_table_is_refused(before):
         (CREATED, None, False),
         (CREATED, "pjb-other", False),
         (CREATED, "pjb-1", True),
-        (e.Created(A, "pjb-1", None, True, LATER), None, True),
-        (e.Created(A, "pjb-1", None, False, LATER, borrowed=True), None, True),
+        (
+            e.Created(attempt_id=A, provider_job_id="pjb-1", project_id=None, is_finished=True, poll_at=LATER),
+            None,
+            True,
+        ),
+        (
+            e.Created(
+                attempt_id=A, provider_job_id="pjb-1", project_id=None, is_finished=False, poll_at=LATER, borrowed=True
+            ),
+            None,
+            True,
+        ),
     ],
 )
 def test_a_provider_job_is_polled_at_once_if_no_webhook_will_come(created, hint, is_soon):
@@ -274,11 +334,18 @@ def test_a_provider_job_is_polled_at_once_if_no_webhook_will_come(created, hint,
 
 
 def test_a_surplus_job_is_recorded_once():
-    assert decide(SITUATIONS["parsing"], e.SurplusFound(A, "pjb-1", "url", None), NOW) is None
+    assert (
+        decide(
+            SITUATIONS["parsing"],
+            e.SurplusFound(attempt_id=A, provider_job_id="pjb-1", base_url="url", project_id=None),
+            NOW,
+        )
+        is None
+    )
 
 
 def test_a_correction_above_the_reservation_is_reported_and_adds_the_difference():
-    change = decide(SITUATIONS["assumed"], e.CostCorrected(A, 5000, "why"), NOW)
+    change = decide(SITUATIONS["assumed"], e.CostCorrected(attempt_id=A, billed=5000, why="why"), NOW)
     assert [drift.kind for drift in change.drifts] == [DriftKind.OVER_RESERVATION]
     assert (change.job["cost"], change.postings[0].amount) == (2000, 2000)
 

@@ -1,0 +1,50 @@
+"""The type checker rejects mistakes in the lifecycle's rules."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[3]
+CORRECT_RULE = """\
+from domain.job import events
+from domain.job.change import Change
+from models.jobs.snapshot import Snapshot
+
+
+def rule(change: Change, stored: Snapshot) -> None:
+    snapshot = change.snapshot
+    job = snapshot.job
+    attempt = snapshot.attempts[0]
+    change.job["cost"] = job.cost
+"""
+# The misspelt names are no columns, so they stay mistakes when a column is renamed.
+MISTAKES = {
+    "print(job.remaning_pages)": "attr-defined",
+    'change.job["remaning_pages"] = None': "typeddict-unknown-key",
+    "print(snapshot.job.cots)": "attr-defined",
+    "print(stored.job.cots)": "attr-defined",
+    "print(attempt.biled)": "attr-defined",
+    'change.job |= {"cots": 0}': "typeddict-unknown-key",
+    'change.job["cost"] = "free"': "typeddict-item",
+    "change.set_attempt(attempt.attempt_id, biled=0)": "call-arg",
+    'events.Cancelled("ann")': "call-arg",
+}
+
+
+@pytest.mark.tier("full")
+def test_mypy_rejects_each_planted_mistake_and_nothing_else(tmp_path):
+    module = tmp_path / "planted.py"
+    source = CORRECT_RULE + "".join(f"    {line}\n" for line in MISTAKES)
+    module.write_text(source)
+
+    command = [sys.executable, "-m", "mypy", "--follow-imports=silent", f"--cache-dir={tmp_path / 'cache'}", module]
+    checked = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+
+    lines = source.splitlines()
+    errors = re.findall(r"planted\.py:(\d+): error: .*\[([a-z-]+)\]$", checked.stdout, re.MULTILINE)
+    assert {lines[int(number) - 1].strip(): code for number, code in errors} == MISTAKES, checked.stdout
