@@ -31,8 +31,8 @@ from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed
 TEARDOWN_S = 60.0
 BROWSER = "chromium"
 OCR_DATA = "tesseract-ocr-eng"
-TOOLS = {"default": ["patch"], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
-"""By tier: patch applies the mutants, npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
+TOOLS = {"default": [], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
+"""By tier: npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
 """Playwright's bundled Node.js links to this library, which minimal systems lack."""
 MEMORY, ENOUGH_BYTES = Path("/dev/shm"), 4 * 1024**3

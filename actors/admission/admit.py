@@ -218,7 +218,7 @@ def handle_shortage(context: Context, snapshot: Snapshot, shortage: Shortage) ->
     if is_new and may_fall_back(context, snapshot.job):
         admit_job(context, snapshot, Provenance.MOCK)
     elif is_new and context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        error = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
+        error = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="budget_exhausted")
         apply(context, snapshot, events.Rejected(error=error))
     else:
         defer(context, snapshot, shortage)

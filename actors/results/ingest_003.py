@@ -30,7 +30,7 @@ def ingest_003(context: Context, event: Event003Message) -> None:
 
 def _handle(context: Context, snapshot: Snapshot, event: Event003Message) -> None:
     # A hint from the provider's own webhook takes precedence.
-    if not was_sent(snapshot, event.parse_job_id) and not any(other.told_of for other in snapshot.attempts):
+    if not was_sent(snapshot, event.parse_job_id) and not any(other.hinted_job_id for other in snapshot.attempts):
         snapshot = apply(context, snapshot, events.Hinted(provider_job_id=event.parse_job_id)).snapshot
     attempt = snapshot.attempt
     if attempt is None or snapshot.job.state in FINAL:

@@ -25,7 +25,7 @@ def handle_exhausted_credits(context: Context, snapshot: Snapshot, attempt: Atte
     if may_fall_back(context, snapshot.job):
         parse_locally(context, snapshot, attempt, why=str(error))
     elif context.settings.on_budget_exhausted is OnExhausted.REJECT:
-        refusal = OrderRefused(f"{shortage.message} {REJECTED_BY_POLICY}", reason="credits_exhausted")
+        refusal = RequestRejected(f"{shortage.message} {REJECTED_BY_POLICY}", reason="credits_exhausted")
         apply(context, snapshot, events.Rejected(error=refusal, attempt_id=attempt.attempt_id))
     else:
         defer(context, snapshot, shortage, attempt.attempt_id)

@@ -119,8 +119,8 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
             check_not_full(settings.storage_quotas, job.tenant)
         chunks = _read(context, job.document)
         content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
-    except (OrderRefused, SourceUnavailable) as error:
-        if isinstance(error, OrderRefused) or job.tries + 1 >= MAX_FETCH_TRIES:
+    except (RequestRejected, SourceUnavailable) as error:
+        if isinstance(error, RequestRejected) or job.tries + 1 >= MAX_FETCH_TRIES:
             apply(context, snapshot, events.SourceFailed(error=error))
         else:
             records.postpone(job, context.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")

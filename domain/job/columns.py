@@ -36,7 +36,7 @@ class JobColumns(TypedDict, total=False):
     turn: int | None
     waits_for: str | None
     work_key: str | None
-    twin_of: UUID | None
+    leader_job_id: UUID | None
     reused_from: UUID | None
     version: int
     unrouted_reason: str | None
@@ -82,8 +82,8 @@ class AttemptColumns(TypedDict, total=False):
     page_price: int | None
     page_limit: int | None
     key_id: str | None
-    told_of: str | None
-    asked_in_vain: int
+    hinted_job_id: str | None
+    fetch_failures: int
     download_failures: int
     borrowed: bool
     started_at: datetime | None

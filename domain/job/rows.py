@@ -46,7 +46,7 @@ class JobRow(Protocol):
     parsed_pages: int | None
     mode: str | None
     work_key: str | None
-    twin_of: UUID | None
+    leader_job_id: UUID | None
     reused_from: UUID | None
     redoes: UUID | None
     erased_at: datetime | None
@@ -94,8 +94,8 @@ class AttemptRow(Protocol):
     page_price: int | None
     page_limit: int | None
     key_id: str | None
-    told_of: str | None
-    asked_in_vain: int
+    hinted_job_id: str | None
+    fetch_failures: int
     download_failures: int
     borrowed: bool
     started_at: datetime | None

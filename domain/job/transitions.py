@@ -98,7 +98,7 @@ def _pages_lost(event: events.PagesLost, change: Change) -> None:
 def _priced(event: events.Priced, change: Change) -> None:
     _require_waiting(change, is_queued=False)
     _set_pricing(change, event.pricing)
-    change.job |= {"twin_of": None, "due_at": change.now + RECHECK_AFTER}
+    change.job |= {"leader_job_id": None, "due_at": change.now + RECHECK_AFTER}
     change.queue = "back"
 
 

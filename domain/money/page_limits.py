@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.errors import OrderRefused
+from domain.errors import RequestRejected
 from domain.job.documents import PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import PageSet

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import subprocess
@@ -10,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.mutants import PACKAGES, patches, plant
+from tests.simulation.mutants import DoesNotApply, Mutant, load_mutants, production_sources
 
 ROOT = Path(__file__).parents[2]
 MIN_MUTANTS = 10
@@ -55,15 +56,28 @@ def test_replay_logs_kills_and_provider_jobs() -> None:
 
 @pytest.mark.timeout(1200)
 def test_every_mutant_is_detected() -> None:
-    assert len(patches()) >= MIN_MUTANTS
+    assert len(load_mutants()) >= MIN_MUTANTS
     done = simulate("--mutants")
     print(done.stdout)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("patch", patches(), ids=lambda patch: patch.stem)
-def test_mutant_patches_only_production_files(patch: Path, tmp_path: Path) -> None:
-    changed = re.findall(r"^\+\+\+ b/(\S+)", patch.read_text(), re.M)
+@pytest.mark.parametrize("mutant", load_mutants(), ids=lambda mutant: mutant.name)
+def test_mutant_applies_to_the_current_code(mutant: Mutant) -> None:
+    sources = production_sources()
+    changed = mutant.changed_files(sources)
     assert changed
-    assert all(path.split("/")[0] in set(PACKAGES) - {"tests"} for path in changed)
-    plant(patch, tmp_path)
+    for path, text in changed.items():
+        assert ast.dump(ast.parse(text)) != ast.dump(ast.parse(sources[path]))
+
+
+def test_mutant_applies_to_moved_and_reformatted_code() -> None:
+    mutant = Mutant("example", 0, [["pay(job, pages)", "log(job)\npay(job, 0)"]])
+    sources = {Path("a.py"): "repay(job, pages)\n", Path("b.py"): "if due:\n  pay(\n    job,\n    pages,\n  )\n"}
+    assert mutant.changed_files(sources) == {Path("b.py"): "if due:\n  log(job)\n  pay(job, 0)\n"}
+
+
+@pytest.mark.parametrize("source", ["", "pay(job)\npay(job)\n"])
+def test_mutant_is_refused_unless_its_code_occurs_once(source: str) -> None:
+    with pytest.raises(DoesNotApply):
+        Mutant("example", 0, [["pay(job)", "pass"]]).changed_files({Path("a.py"): source})

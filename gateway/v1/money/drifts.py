@@ -160,7 +160,7 @@ class DriftService(Service):
                     CostCorrected(attempt_id=drift.attempt_id, billed=note.billed, why=why, again=again),
                     environment,
                 ):
-                    raise OrderConflict("This cost is confirmed. Only an assumed cost can be corrected.")
+                    raise RequestConflict("This cost is confirmed. Only an assumed cost can be corrected.")
             drifts.explain(drift, note.explanation, now=now, by=bearer.name)
         return drifts.get_drift(drift_id)
 

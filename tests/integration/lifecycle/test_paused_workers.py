@@ -326,7 +326,7 @@ def test_a_result_that_arrives_while_the_create_response_is_recorded_completes_t
     known = attempts.active_attempt(job.job_id)
     world.settle_simulator()
     Job.update(state=JobState.SUBMITTING).where(Job.job_id == job.job_id).execute()
-    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, told_of=known.provider_job_id)
+    arrange.set_attempt(known, state=AttemptState.SUBMITTING, provider_job_id=None, hinted_job_id=known.provider_job_id)
     created = events.Created(
         attempt_id=known.attempt_id,
         provider_job_id=known.provider_job_id,

@@ -22,7 +22,7 @@ SHARED_COLUMNS = {
         *("replaced_by", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
     },
     "Attempt": {
-        *("due_at", "tries", "asked_in_vain", "download_failures", "unreachable_since"),  # scheduling
+        *("due_at", "tries", "fetch_failures", "download_failures", "unreachable_since"),  # scheduling
         *("started_at", "deadline_at", "cancel_requested_at"),  # observations of the provider's job
     },
     "History": {"why"},  # erasure

@@ -27,7 +27,7 @@ from domain.wire.events import EventType
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 LATER = NOW + timedelta(minutes=5)
 A, NEW, OTHER = UUID(int=1), UUID(int=2), UUID(int=3)
-ERROR = OrderRefused("No.", reason="no")
+ERROR = RequestRejected("No.", reason="no")
 PRICING = e.Pricing(pages=3, pages_guessed=False, page_count=None, estimate=3000, work_key="key")
 RESERVATION = e.Reservation(3, 3000, 1000)
 COST = e.Cost(2000, "billed")
@@ -109,7 +109,7 @@ TABLE = [
     (e.PagesLost(), {"new": ""}),
     (e.Priced(pricing=PRICING), {"new": ""}),
     (e.PricingFailed(error=ERROR), {"new": "failed"}),
-    (e.PricingFailed(error=OrderRefused("No.", reason="over_a_whole_window")), {"new": "rejected"}),
+    (e.PricingFailed(error=RequestRejected("No.", reason="over_a_whole_window")), {"new": "rejected"}),
     (
         e.Admitted(provenance=Provenance.REAL, reservation=RESERVATION, pricing=PRICING),
         {"new": "reserved :open $reserve"},
