@@ -74,7 +74,7 @@ def merged(
     try:
         with ExitStack() as stack:
             old_archive, new_archive = (_open(stack, store, job_id, parsed) for parsed in (stored, new))
-            renamed = rename_clashes(old_archive, new_archive)
+            renamed = rename_clashes([Side(old_archive, ())], new_archive)
             relinked = [
                 replace(
                     page,
@@ -88,7 +88,7 @@ def merged(
                 old_side = Side(old_archive, [page for page in pages if page.page_number not in taken])
                 new_side = Side(new_archive, [page for page in pages if page.page_number in taken], renamed, numbering)
                 with store.writing(path) as writer, write_archive(writer) as archive_writer:
-                    merge_archives(archive_writer, old_side, new_side)
+                    merge_archives(archive_writer, [old_side, new_side])
                 archive = StagedArchive(path, writer.content.size)
                 warnings = with_missing_files(warnings, archive_writer.artifacts)
         yield ParsedDocument(pages, archive, warnings)

@@ -55,6 +55,7 @@ class Artifact:
         size: in bytes; None if the file could not be downloaded.
         error: why it could not be downloaded.
         origin: for a file that is still to be downloaded, the provider's job and the file's name in that job's result.
+        pages: the pages that an image may be from, such as ``3`` or ``3-4``. Set where its name could mislead.
     """
 
     name: str
@@ -66,6 +67,7 @@ class Artifact:
     sha256: str | None = None
     error: str | None = None
     origin: tuple[str, str] | None = None
+    pages: str | None = None
 
     @property
     def is_stored(self) -> bool:

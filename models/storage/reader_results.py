@@ -9,8 +9,10 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final, Literal
 
+from domain.job.page_sets import PageSet
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.completeness import Completeness
+from domain.result.image_pages import INDEX_IN_NAME, PAGE_IN_NAME
 from domain.result.reader_format import with_notice
 from domain.result.stored import pages_of
 from models.jobs.reader_jobs import format_of
@@ -25,8 +27,6 @@ Json = dict[str, Any]
 Content = Literal["md", "text"]
 
 _NUMBERING: Final = "LlamaIndex's reader calls these options max_pages and target_pages, and counts pages from 0."
-_PAGE_IN_NAME: Final = re.compile(r"page[-_]?([0-9]{1,7})")
-_INDEX_IN_NAME: Final = re.compile(r"_p([0-9]{1,7})_")
 _IMAGE_LINK: Final = re.compile(r'(?:\]\(|src=")([^\s()"\[\]]{1,300})[)"]')
 
 
@@ -165,19 +165,21 @@ def by_page(part: object) -> Mapping[int, Json]:
 
 def _page_hints(image: Artifact, linked: Mapping[str, int], offset: int) -> Iterator[int]:
     """Candidates for an image's page, best first. v2 lists images without their pages."""
+    if len(recorded := PageSet.parse(image.pages)) == 1:
+        yield recorded.last
     if isinstance(number := image.attributes.get("page_number"), int):
         yield number
-    if match := _PAGE_IN_NAME.search(image.name):
+    if match := PAGE_IN_NAME.search(image.name):
         yield int(match[1])
     if (name := str(image.attributes.get("filename"))) in linked:
         yield linked[name]
-    if match := _INDEX_IN_NAME.search(image.name):
+    if match := INDEX_IN_NAME.search(image.name):
         yield int(match[1]) + offset
 
 
 def _index_offset(images: Sequence[Artifact], page_numbers: Collection[int]) -> int:
     """Names such as ``img_p0_1.png`` count pages from 0 in v1. v2 does not document it, so check that they fit."""
-    indexes = [int(match[1]) for image in images if (match := _INDEX_IN_NAME.search(image.name))]
+    indexes = [int(match[1]) for image in images if (match := INDEX_IN_NAME.search(image.name))]
     return max((1, 0), key=lambda offset: sum(index + offset in page_numbers for index in indexes))
 
 

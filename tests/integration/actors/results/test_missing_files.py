@@ -17,7 +17,7 @@ from models.db.database import database
 from models.jobs.records import get_job
 from models.migrations import steps
 from models.money.budgets import set_budget
-from models.storage import result_archive
+from models.storage import archive_format
 from models.storage.result_archive import open_archive
 from models.tables import FollowUp, Result
 from tests.support.database import KINDS, state_of
@@ -194,9 +194,9 @@ def test_duplicates_get_the_file_from_the_original(files):
 
 @pytest.mark.parametrize("files", KINDS, indirect=True)
 def test_the_migration_schedules_the_missing_files_of_earlier_releases(files, monkeypatch):
-    encode = result_archive._encode_artifact
+    encode = archive_format._encode_artifact
     with monkeypatch.context() as patch:
-        patch.setattr(result_archive, "_encode_artifact", lambda artifact: encode(replace(artifact, origin=None)))
+        patch.setattr(archive_format, "_encode_artifact", lambda artifact: encode(replace(artifact, origin=None)))
         job = incomplete(files)
     FollowUp.delete().execute()
     (migration,) = (text for _, name, text in steps() if name.endswith("follow_ups"))
