@@ -112,7 +112,7 @@ class Context:
         return any(
             view.blocks_calls(now) and view.breaker.refused_key is None
             for view in self.endpoints()
-            if view.route in {EndpointGroup.UPLOAD, EndpointGroup.CREATE}
+            if view.group in {EndpointGroup.UPLOAD, EndpointGroup.CREATE}
         )
 
     def enqueue(self, actor_name: str, **kwargs: UUID) -> None:

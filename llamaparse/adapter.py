@@ -56,7 +56,7 @@ _NOT_SUPPORTED: Final = {HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED, HT
 _MAY_CONCERN_ONE_PART: Final = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY}
 
 
-def _no_gate(route: EndpointGroup, is_listing: bool) -> AbstractContextManager[None]:
+def _no_gate(group: EndpointGroup, is_listing: bool) -> AbstractContextManager[None]:
     return nullcontext()
 
 
@@ -200,10 +200,10 @@ class LlamaParseProvider:
         return True
 
     @contextmanager
-    def _request(self, route: EndpointGroup = EndpointGroup.READ) -> Iterator[None]:
+    def _request(self, group: EndpointGroup = EndpointGroup.READ) -> Iterator[None]:
         """Wrap one request about a job or file."""
         try:
-            with self._gate(route, False):
+            with self._gate(group, False):
                 try:
                     yield
                 except (ProviderRejected, CredentialRefused) as error:

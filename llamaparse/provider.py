@@ -186,7 +186,7 @@ class ProviderResult(Protocol):
 
 
 Gate = Callable[[EndpointGroup, bool], AbstractContextManager[None]]
-"""Wraps each API request for the rate limiter. The arguments are its route, and whether it reads the job list."""
+"""Wraps each API request for the rate limiter. The arguments are its group, and whether it reads the job list."""
 
 
 class Provider(Protocol):

@@ -15,7 +15,7 @@ class Permit(Base):
     """
 
     permit_id = BigAutoField(column_name="slot_id")
-    route = TextField()
+    group = TextField(column_name="route")
     holder = UUIDField()
     job_id = UUIDField(null=True)
     at = UtcField()
@@ -33,7 +33,7 @@ class PastCall(Base):
 
     job_id = UUIDField()
     permit_id = BigIntegerField(column_name="slot_id")
-    route = TextField()
+    group = TextField(column_name="route")
     used_at = UtcField()
     done_at = UtcField()
     outcome = TextField()
@@ -57,7 +57,7 @@ class PastMessage(Base):
 
 
 class RateLimitState(Base):
-    """Rate-limit and circuit-breaker state for one route, for the hourly limit, or for the in-flight limit.
+    """Rate-limit and circuit-breaker state for one endpoint group, for the hourly limit, or for the in-flight limit.
 
     `override` is a limit set at run time. `ceiling`, `cut_at`, `proven` and `window_s` are the limit learned from 429
     responses. The columns from `broken_at` on are the circuit breaker; `probe` is the permit of its last probe.

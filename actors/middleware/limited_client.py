@@ -39,7 +39,7 @@ class NoPermit(ProviderBusy):
 class MessagePermits:
     """The permits of the message that this thread is handling.
 
-    The first permit on the actor's route belongs to the message: if it is not available soon, the message is skipped
+    The first permit on the actor's group belongs to the message: if it is not available soon, the message is skipped
     and its job rescheduled. Further calls wait in the thread, because the actor is then in the middle of its work.
 
     Args:
@@ -47,7 +47,7 @@ class MessagePermits:
     """
 
     limiter: RateLimiter
-    route: EndpointGroup
+    group: EndpointGroup
     sleep: Callable[[float], None]
     holder: UUID | None = None
     job_id: UUID | None = None
@@ -64,7 +64,7 @@ class MessagePermits:
             patience_s = SHORT_WAIT_S if waits_left else 0.0
             try:
                 answer = self.limiter.acquire(
-                    self.route, holder, job_id, min_interval_s=min_interval_s, patience_s=patience_s
+                    self.group, holder, job_id, min_interval_s=min_interval_s, patience_s=patience_s
                 )
             except StoreUnavailable:
                 raise
@@ -77,21 +77,21 @@ class MessagePermits:
                 return
             wait_s = self.limiter.seconds_until(answer.at)
             if not waits_left or wait_s > SHORT_WAIT_S:
-                raise SkipMessage(f"waiting for a {self.route} permit at {answer.at:%H:%M:%S.%f} UTC: {answer.why}")
+                raise SkipMessage(f"waiting for a {self.group} permit at {answer.at:%H:%M:%S.%f} UTC: {answer.why}")
             self.sleep(max(wait_s, MIN_PAUSE_S))
 
-    def begin_call(self, route: EndpointGroup, is_listing: bool) -> int:
+    def begin_call(self, group: EndpointGroup, is_listing: bool) -> int:
         """Return the permit for a call that starts now."""
-        if route is not EndpointGroup.READ and not (route is self.route and self._has_taken):
-            raise _missing_permit(route)
+        if group is not EndpointGroup.READ and not (group is self.group and self._has_taken):
+            raise _missing_permit(group)
         self._has_listed |= is_listing
         permit_id = None
-        if route is self.route:
+        if group is self.group:
             if self.holder is not None:
                 self.take(self.holder, self.job_id, 0.0 if self.job_id is None else MIN_POLL_INTERVAL_S)
             permit_id, self._unused = self._unused, None
         if permit_id is None:
-            permit_id = self._wait_for_extra(route, LIST_WAIT_S if self._has_listed else EXTRA_WAIT_S)
+            permit_id = self._wait_for_extra(group, LIST_WAIT_S if self._has_listed else EXTRA_WAIT_S)
         self._unfinished.add(permit_id)
         return permit_id
 
@@ -116,12 +116,12 @@ class MessagePermits:
             except StoreUnavailable as error:
                 log.warning("could not return permit, its lease will expire", error=str(error))
 
-    def _wait_for_extra(self, route: EndpointGroup, remaining_s: float) -> int:
+    def _wait_for_extra(self, group: EndpointGroup, remaining_s: float) -> int:
         holder = uuid4()
-        while not isinstance(answer := self.limiter.acquire(route, holder), Granted):
+        while not isinstance(answer := self.limiter.acquire(group, holder), Granted):
             wait_s = max(MIN_PAUSE_S, self.limiter.seconds_until(answer.at))
             if wait_s > remaining_s:
-                message = f"No {route} permit is available until {answer.at:%H:%M:%S} UTC: {answer.why}"
+                message = f"No {group} permit is available until {answer.at:%H:%M:%S} UTC: {answer.why}"
                 raise NoPermit(message, retry_after_s=wait_s)
             self.sleep(wait_s)
             remaining_s -= wait_s
@@ -139,7 +139,7 @@ def take_permit(holder: UUID, job_id: UUID | None = None, *, min_interval_s: flo
     Call it outside any transaction. Outside the `RateLimit` middleware it does nothing.
 
     Args:
-        holder: what the call is for. A holder makes one call at a time on a route.
+        holder: what the call is for. A holder makes one call at a time on a group.
         job_id: the job to reschedule if the call must wait.
         min_interval_s: the time that must have passed since the holder's last call ended.
 
@@ -152,17 +152,17 @@ def take_permit(holder: UUID, job_id: UUID | None = None, *, min_interval_s: flo
 
 
 @contextmanager
-def limited_call(route: EndpointGroup, is_listing: bool, *, key_id: str) -> Iterator[None]:
+def limited_call(group: EndpointGroup, is_listing: bool, *, key_id: str) -> Iterator[None]:
     """Surround one request to the provider: no request is sent without a permit.
 
     Raises:
         SkipMessage: as for `take_permit`.
-        NoPermit: the actor is not entitled to this route, or a further call would have to wait too long.
+        NoPermit: the actor is not entitled to this group, or a further call would have to wait too long.
     """
     permits = current_permits.get()
     if permits is None:
-        raise _missing_permit(route)
-    permit_id = permits.begin_call(route, is_listing)
+        raise _missing_permit(group)
+    permit_id = permits.begin_call(group, is_listing)
     try:
         yield
     except ParsegateError as error:
@@ -186,5 +186,5 @@ def classify_error(error: ParsegateError | None) -> CallOutcome:
             return CallOutcome.OK
 
 
-def _missing_permit(route: EndpointGroup) -> NoPermit:
-    return NoPermit(f"The {route} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)
+def _missing_permit(group: EndpointGroup) -> NoPermit:
+    return NoPermit(f"The {group} request was not sent because it has no rate-limit permit.", retry_after_s=1.0)

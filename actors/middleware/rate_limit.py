@@ -45,13 +45,13 @@ class RateLimit(Middleware):
 
     def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
         _close_permits()
-        route = broker.get_actor(message.actor_name).options.get("rate_limit")
-        if route is not None:
+        group = broker.get_actor(message.actor_name).options.get("rate_limit")
+        if group is not None:
             subject = message.kwargs.get("job_id") or message.kwargs.get("document_id")
             holder = None if subject is None else UUID(str(subject))
             job_id = holder if "job_id" in message.kwargs else None
             current_permits.set(
-                MessagePermits(self._context().limiter, EndpointGroup(route), self._sleep, holder, job_id)
+                MessagePermits(self._context().limiter, EndpointGroup(group), self._sleep, holder, job_id)
             )
 
     def after_process_message(

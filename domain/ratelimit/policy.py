@@ -65,7 +65,7 @@ _FIELDS: Final = {
     EndpointGroup.READ: "read_limit",
 }
 PUBLISHED: Final[dict[EndpointGroup, Rate]] = {
-    route: Settings.model_fields[field].default[0] for route, field in _FIELDS.items()
+    group: Settings.model_fields[field].default[0] for group, field in _FIELDS.items()
 }
 """The provider's published limits, which are also the default settings. The read limit is unpublished and a guess."""
 
@@ -86,26 +86,26 @@ class Limits:
     """The rate limits. Each may have several windows.
 
     Args:
-        hourly: applies to all routes together.
+        hourly: applies to all groups together.
         in_flight: the maximum number of attempts at the provider at once, or None for no limit.
-        explicit: the routes whose limit was set by an operator instead of by default.
+        explicit: the groups whose limit was set by an operator instead of by default.
     """
 
-    routes: dict[EndpointGroup, tuple[Rate, ...]]
+    groups: dict[EndpointGroup, tuple[Rate, ...]]
     hourly: tuple[Rate, ...] = ()
     in_flight: int | None = None
     explicit: frozenset[EndpointGroup] = frozenset()
 
     @property
     def longest_window(self) -> timedelta:
-        rates = [*self.hourly, *(rate for windows in self.routes.values() for rate in windows)]
+        rates = [*self.hourly, *(rate for windows in self.groups.values() for rate in windows)]
         return timedelta(seconds=max(rate.seconds for rate in rates))
 
 
 def configured_limits(settings: Settings) -> Limits:
-    routes = {route: getattr(settings, field) for route, field in _FIELDS.items()}
-    explicit = {route for route, field in _FIELDS.items() if field in settings.model_fields_set}
-    return Limits(routes, settings.hourly_limit or (), settings.max_in_flight, frozenset(explicit))
+    groups = {group: getattr(settings, field) for group, field in _FIELDS.items()}
+    explicit = {group for group, field in _FIELDS.items() if field in settings.model_fields_set}
+    return Limits(groups, settings.hourly_limit or (), settings.max_in_flight, frozenset(explicit))
 
 
 class Calls(Protocol):
@@ -150,14 +150,14 @@ class Opening:
 
 @dataclass(frozen=True)
 class Gate:
-    """Everything that constrains the next call on a route.
+    """Everything that constrains the next call on a group.
 
     Args:
         windows: each rate with its description.
         safe_rate: above this rate only a few calls may run at once. None if the configured limit is trusted.
         paused_until: the end of a pause that the provider requested.
         breaker_opening: the next probe, if the circuit breaker is open.
-        all_calls: the calls of all routes, for `hourly`.
+        all_calls: the calls of all groups, for `hourly`.
         in_flight_remaining: how many more attempts may be at the provider, or None for no limit.
     """
 
@@ -238,17 +238,17 @@ def describe_rate(rate: Rate) -> str:
 
 
 def learning_window_s(windows: Sequence[Rate]) -> int:
-    """The window length for which a route's limit is learned."""
+    """The window length for which a group's limit is learned."""
     return min(MAX_LEARNING_WINDOW_S, *(rate.seconds for rate in windows)) if windows else MAX_LEARNING_WINDOW_S
 
 
-def is_trusted(route: EndpointGroup, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
+def is_trusted(group: EndpointGroup, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
     """True if the limit needs no probing, because it does not exceed the published one.
 
     The create limit must also have been set explicitly, or reached once. Some accounts, such as those on the free plan,
     get less than the published limit, and a full burst would draw as many 429s.
     """
-    if route is EndpointGroup.CREATE and not explicit and proven < min(rate.count for rate in windows):
+    if group is EndpointGroup.CREATE and not explicit and proven < min(rate.count for rate in windows):
         return False
     return any(
         rate.count <= published.count and rate.count * published.seconds <= published.count * rate.seconds
@@ -258,7 +258,7 @@ def is_trusted(route: EndpointGroup, windows: Sequence[Rate], published: Rate, p
 
 @dataclass(frozen=True)
 class Learned:
-    """What the provider's responses have shown about a route's real limit.
+    """What the provider's responses have shown about a group's real limit.
 
     Args:
         ceiling: the calls per window that succeeded before the last 429, or None if there was no 429.
@@ -310,7 +310,7 @@ class Learned:
 
 
 def pause_s(retry_after_s: float | None) -> float:
-    """How long to pause a route after a 429, in seconds."""
+    """How long to pause a group after a 429, in seconds."""
     if retry_after_s is None:
         return DEFAULT_PAUSE_S
     return min(max(retry_after_s, 0.0), MAX_PAUSE_S)

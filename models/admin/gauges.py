@@ -54,7 +54,7 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
                 .group_by(Drift.kind)
             ),
             list(find_balances([BudgetKey(BudgetScope.GLOBAL, period) for period in Period], now, zone)),
-            {view.route.value: view.state for view in list_breakers(now)},
+            {view.group.value: view.state for view in list_breakers(now)},
             overdue_s(now),
             _calls(now),
             count_rejections(),
@@ -70,12 +70,12 @@ def overdue_s(now: datetime) -> float:
 
 
 def _calls(now: datetime) -> dict[tuple[str, str], int]:
-    ended: Any = Permit.select(Permit.route, Permit.outcome, fn.COUNT(Permit.permit_id)).where(
+    ended: Any = Permit.select(Permit.group, Permit.outcome, fn.COUNT(Permit.permit_id)).where(
         Permit.done_at > now - CALLS_WINDOW
     )
     return {
-        (str(route), str(outcome)): int(count)
-        for route, outcome, count in ended.group_by(Permit.route, Permit.outcome).tuples()
+        (str(group), str(outcome)): int(count)
+        for group, outcome, count in ended.group_by(Permit.group, Permit.outcome).tuples()
     }
 
 

@@ -40,7 +40,7 @@ def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
         if job.turn is None:
             return QueueEstimate()
         jobs_ahead = queue_position(job)
-        windows = effective_limits(limits, {row.name: row for row in RateLimitState.select()}).routes[
+        windows = effective_limits(limits, {row.name: row for row in RateLimitState.select()}).groups[
             EndpointGroup.CREATE
         ]
     seconds = max((rate.seconds / rate.count for rate in windows), default=0.0)

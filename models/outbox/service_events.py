@@ -24,7 +24,7 @@ from models.tables import Attempt
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
-ROUTE_LABELS: Final = {
+GROUP_LABELS: Final = {
     EndpointGroup.UPLOAD: "uploads",
     EndpointGroup.CREATE: "parse requests",
     EndpointGroup.READ: "status requests",
@@ -95,21 +95,21 @@ class ServiceEvents:
         before, after = change.before, change.after
         if before.is_open == after.is_open and before.refused_key == after.refused_key:
             return
-        fields = {"endpoint": change.route.value, "why": after.why or before.why}
+        fields = {"endpoint": change.group.value, "why": after.why or before.why}
         if after.is_open:
             data = {
                 **fields,
                 "cause": "unavailable" if after.refused_key is None else "credential_refused",
                 "next_try_at": format_utc(after.probe_at) if after.probe_at is not None else None,
             }
-            self.publish(EventType.DEGRADED, change.route.value, data, change.at)
-            message = f"{ROUTE_LABELS[change.route]} paused"
+            self.publish(EventType.DEGRADED, change.group.value, data, change.at)
+            message = f"{GROUP_LABELS[change.group]} paused"
             after_commit(_log_later(log.error, message, fields))
         else:
             lasted_s = (change.at - before.opened_at).total_seconds() if before.opened_at is not None else 0.0
-            self.publish(EventType.RECOVERED, change.route.value, {**fields, "seconds": round(lasted_s, 3)}, change.at)
+            self.publish(EventType.RECOVERED, change.group.value, {**fields, "seconds": round(lasted_s, 3)}, change.at)
             after_commit(
-                _log_later(log.info, f"{ROUTE_LABELS[change.route]} resumed", {**fields, "seconds": round(lasted_s, 1)})
+                _log_later(log.info, f"{GROUP_LABELS[change.group]} resumed", {**fields, "seconds": round(lasted_s, 1)})
             )
 
 

@@ -37,7 +37,7 @@ _COLUMNS = {
 class BreakerChange:
     """A breaker opened or closed."""
 
-    route: EndpointGroup
+    group: EndpointGroup
     before: Breaker
     after: Breaker
     at: datetime
@@ -45,9 +45,9 @@ class BreakerChange:
 
 @dataclass(frozen=True)
 class EndpointStatus:
-    """The circuit breaker of one route."""
+    """The circuit breaker of one group."""
 
-    route: EndpointGroup
+    group: EndpointGroup
     state: BreakerState
     breaker: Breaker
 
@@ -64,15 +64,15 @@ def load_breaker(row: RateLimitState) -> Breaker:
 
 
 def list_breakers(now: datetime) -> list[EndpointStatus]:
-    """Return the breaker of every route."""
+    """Return the breaker of every group."""
     with reading():
         rows = read_rows()
-        return [_status(route, rows[route], now) for route in EndpointGroup]
+        return [_status(group, rows[group], now) for group in EndpointGroup]
 
 
-def _status(route: EndpointGroup, row: RateLimitState, now: datetime) -> EndpointStatus:
+def _status(group: EndpointGroup, row: RateLimitState, now: datetime) -> EndpointStatus:
     breaker = load_breaker(row)
-    return EndpointStatus(route, breaker.state(is_probed=breaker.is_open and _is_probed(row, now)), breaker)
+    return EndpointStatus(group, breaker.state(is_probed=breaker.is_open and _is_probed(row, now)), breaker)
 
 
 def next_probe(row: RateLimitState, now: datetime) -> Opening | None:
@@ -92,7 +92,7 @@ def begin_probe(row: RateLimitState, permit_id: int) -> None:
 
 def record_outcome(
     rows: Mapping[str, RateLimitState],
-    slot: Permit,
+    permit: Permit,
     outcome: CallOutcome,
     *,
     error: str,
@@ -107,46 +107,46 @@ def record_outcome(
         key_id: identifies the API key that the call used.
         slow: the duration above which a call counts as slow.
     """
-    route = EndpointGroup(slot.route)
-    before = load_breaker(rows[route])
+    group = EndpointGroup(permit.group)
+    before = load_breaker(rows[group])
     if outcome is CallOutcome.REFUSED:
         return list(_update(rows, EndpointGroup, lambda breaker: breaker.opened(error, now, refused_key=key_id), now))
-    assert slot.used_at is not None
-    assert slot.done_at is not None
-    is_bad = outcome is CallOutcome.FAILED or slot.done_at - slot.used_at > slow
+    assert permit.used_at is not None
+    assert permit.done_at is not None
+    is_bad = outcome is CallOutcome.FAILED or permit.done_at - permit.used_at > slow
     if not before.is_open:
-        return trip(rows, route, slow, now) if is_bad else []
-    if outcome is CallOutcome.UNKNOWN or (before.opened_at is not None and slot.used_at < before.opened_at):
+        return trip(rows, group, slow, now) if is_bad else []
+    if outcome is CallOutcome.UNKNOWN or (before.opened_at is not None and permit.used_at < before.opened_at):
         return []
     if outcome is CallOutcome.FAILED:
-        was_probe = slot.permit_id == rows[route].probe
-        return list(_update(rows, [route], lambda breaker: breaker.opened(before.why, now), now)) if was_probe else []
+        was_probe = permit.permit_id == rows[group].probe
+        return list(_update(rows, [group], lambda breaker: breaker.opened(before.why, now), now)) if was_probe else []
     # A rejected key opens every breaker, so one good response closes them all.
-    routes = [name for name in EndpointGroup if name is route or rows[name].refused_key is not None]
-    return close(rows, routes, now)
+    groups = [name for name in EndpointGroup if name is group or rows[name].refused_key is not None]
+    return close(rows, groups, now)
 
 
 def trip(
-    rows: Mapping[str, RateLimitState], route: EndpointGroup, slow: timedelta, now: datetime
+    rows: Mapping[str, RateLimitState], group: EndpointGroup, slow: timedelta, now: datetime
 ) -> list[BreakerChange]:
     """Open a closed breaker if too many recent calls failed or were slow."""
-    why = trip_reason(_recent_calls(route, rows[route], slow, now))
-    return [] if why is None else list(_update(rows, [route], lambda breaker: breaker.opened(why, now), now))
+    why = trip_reason(_recent_calls(group, rows[group], slow, now))
+    return [] if why is None else list(_update(rows, [group], lambda breaker: breaker.opened(why, now), now))
 
 
-def close(rows: Mapping[str, RateLimitState], routes: Sequence[EndpointGroup], now: datetime) -> list[BreakerChange]:
-    """Close the open breakers of these routes."""
-    still_open = [route for route in routes if rows[route].broken_at is not None]
+def close(rows: Mapping[str, RateLimitState], groups: Sequence[EndpointGroup], now: datetime) -> list[BreakerChange]:
+    """Close the open breakers of these groups."""
+    still_open = [group for group in groups if rows[group].broken_at is not None]
     return list(_update(rows, still_open, lambda breaker: breaker.closed(now), now))
 
 
-def _update(rows: Mapping[str, RateLimitState], routes: Any, change: Any, now: datetime) -> Iterator[BreakerChange]:
-    for route in routes:
-        before = load_breaker(rows[route])
+def _update(rows: Mapping[str, RateLimitState], groups: Any, change: Any, now: datetime) -> Iterator[BreakerChange]:
+    for group in groups:
+        before = load_breaker(rows[group])
         after: Breaker = change(before)
         values = {_COLUMNS[field]: value for field, value in asdict(after).items()}
-        RateLimitState.update(probe=None, **values).where(RateLimitState.name == route).execute()
-        yield BreakerChange(route, before, after, now)
+        RateLimitState.update(probe=None, **values).where(RateLimitState.name == group).execute()
+        yield BreakerChange(group, before, after, now)
 
 
 def _is_probed(row: RateLimitState, now: datetime) -> bool:
@@ -158,32 +158,32 @@ def _is_probed(row: RateLimitState, now: datetime) -> bool:
     )
 
 
-def _recent_calls(route: EndpointGroup, row: RateLimitState, slow: timedelta, now: datetime) -> list[CallSample]:
+def _recent_calls(group: EndpointGroup, row: RateLimitState, slow: timedelta, now: datetime) -> list[CallSample]:
     """The latest finished calls, plus unfinished calls that are already slow."""
     since = row.recovered_at or _EPOCH
-    latest = _ENDED.rows(route, since, now - WINDOW)
+    latest = _ENDED.rows(group, since, now - WINDOW)
     calls = [
         CallSample(outcome == CallOutcome.FAILED, done_at - used_at > slow) for outcome, used_at, done_at in latest
     ]
-    return [CallSample(False, True)] * len(_HANGING.rows(route, since, now - slow)) + calls
+    return [CallSample(False, True)] * len(_HANGING.rows(group, since, now - slow)) + calls
 
 
-def _begun(route: Any, since: Any) -> Any:
+def _begun(group: Any, since: Any) -> Any:
     return (
         Permit.select(Permit.outcome, Permit.used_at, Permit.done_at)
-        .where(Permit.route == route, Permit.used_at > since)
+        .where(Permit.group == group, Permit.used_at > since)
         .tuples()
     )
 
 
-def _ended(route: Any, since: Any, after: Any) -> Any:
+def _ended(group: Any, since: Any, after: Any) -> Any:
     counted = Permit.outcome.in_([CallOutcome.OK, CallOutcome.BUSY, CallOutcome.FAILED])
-    return _begun(route, since).where(Permit.done_at > after, counted).order_by(Permit.done_at.desc()).limit(MAX_SAMPLE)
+    return _begun(group, since).where(Permit.done_at > after, counted).order_by(Permit.done_at.desc()).limit(MAX_SAMPLE)
 
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_ENDED: Final[Prepared[tuple[str, datetime, datetime]]] = Prepared(_ended, Permit.route, Permit.used_at, Permit.done_at)
+_ENDED: Final[Prepared[tuple[str, datetime, datetime]]] = Prepared(_ended, Permit.group, Permit.used_at, Permit.done_at)
 _HANGING: Final[Prepared[Any]] = Prepared(
-    lambda route, since, before: _begun(route, since).where(Permit.done_at.is_null(), Permit.used_at < before),
-    *(Permit.route, Permit.used_at, Permit.used_at),
+    lambda group, since, before: _begun(group, since).where(Permit.done_at.is_null(), Permit.used_at < before),
+    *(Permit.group, Permit.used_at, Permit.used_at),
 )

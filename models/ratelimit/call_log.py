@@ -10,7 +10,7 @@ from models.db.database import reading, transaction
 from models.service_tables import PastCall, Permit
 
 LATE_WEBHOOK: Final = "webhook"
-"""The route under which a late webhook from the provider is logged."""
+"""The group under which a late webhook from the provider is logged."""
 MAX_LATE_WEBHOOKS_PER_JOB: Final = 100
 
 
@@ -18,7 +18,7 @@ def list_calls(job_id: UUID) -> list[Permit]:
     """Return a job's provider calls and late webhooks, oldest first."""
 
     def select_calls(table: Any) -> Any:
-        used = table.select(table.route, table.used_at, table.done_at, table.outcome)
+        used = table.select(table.group, table.used_at, table.done_at, table.outcome)
         return used.where(table.job_id == job_id, table.used_at.is_null(False))
 
     with reading():
@@ -28,7 +28,7 @@ def list_calls(job_id: UUID) -> list[Permit]:
 
 def record_late_webhook(job_id: UUID, event_type: str, body_sha256: str, now: datetime) -> None:
     """Log a webhook that brought no news. Redeliveries of the same body are logged once."""
-    call = {"job_id": job_id, "route": LATE_WEBHOOK, "used_at": now, "done_at": now, "outcome": event_type}
+    call = {"job_id": job_id, "group": LATE_WEBHOOK, "used_at": now, "done_at": now, "outcome": event_type}
     with transaction():
         # Negative ids cannot collide with permits, and the modulus bounds the rows per job.
         number = -1 - int(body_sha256, 16) % MAX_LATE_WEBHOOKS_PER_JOB

@@ -3,7 +3,7 @@
 Each statement does its work only where the limiter's full rules would certainly do the same. Otherwise it changes no
 permit, and the caller takes the limiter's lock. On PostgreSQL no lock is held across a round trip.
 
-A statement that waits for the route's row lock still counts permits in the snapshot from before the wait (READ
+A statement that waits for the group's row lock still counts permits in the snapshot from before the wait (READ
 COMMITTED); only the locked row is read again. Every request for a permit therefore increments `acquisitions` in that
 row, and the difference from the snapshot's value is counted as calls in progress. That keeps the limit exact.
 """
@@ -58,14 +58,14 @@ RETURNING slot_id
 
 @dataclass(frozen=True)
 class Quota:
-    """A process's copy of a route's limits. Until `revision` changes they can only become looser, so it stays safe.
+    """A process's copy of a group's limits. Until `revision` changes they can only become looser, so it stays safe.
 
     Args:
         safe_rate: as in `Gate`.
         is_complete: False if the hourly or the in-flight limit applies. Those need the limiter's lock.
     """
 
-    route: EndpointGroup
+    group: EndpointGroup
     revision: str
     windows: tuple[Rate, ...]
     safe_rate: Rate | None
@@ -83,7 +83,7 @@ def try_grant(
         now: None for PostgreSQL's own time.
     """
     values: dict[str, Any] = {
-        "route": quota.route.value,
+        "route": quota.group.value,
         "revision": quota.revision,
         "holder": holder.hex,
         "job_id": None if job_id is None else job_id.hex,

@@ -104,7 +104,7 @@ class RateLimiter:
         self.limits = limits
         self._clock, self._on_change = clock, on_change
         self._published = PUBLISHED if published is None else published
-        self._slow = {route: timedelta(seconds=slow_s) for route in EndpointGroup}
+        self._slow = {group: timedelta(seconds=slow_s) for group in EndpointGroup}
         self._slow[EndpointGroup.UPLOAD] *= SLOW_UPLOAD_FACTOR
         self._held = set[int]()
         self._quotas: dict[EndpointGroup, Quota] = {}
@@ -112,7 +112,7 @@ class RateLimiter:
 
     def acquire(
         self,
-        route: EndpointGroup,
+        group: EndpointGroup,
         holder: UUID,
         job_id: UUID | None = None,
         *,
@@ -122,7 +122,7 @@ class RateLimiter:
         """Grant a permit, or schedule one and make the job due at its time. Asking again keeps the place in the queue.
 
         Args:
-            holder: what the call is for. A holder makes one call at a time on a route.
+            holder: what the call is for. A holder makes one call at a time on a group.
             min_interval_s: the time that must have passed since the holder's last call ended.
             patience_s: the caller sleeps through a wait of up to this long, so the job is not rescheduled for it.
         """
@@ -130,12 +130,12 @@ class RateLimiter:
             with reading():
                 rows, now = read_rows(), self._clock()
             self._quotas = {name: self._quota(name, rows, now) for name in EndpointGroup}
-        quota, interval, permit_id = self._quotas[route], timedelta(seconds=min_interval_s), None
+        quota, interval, permit_id = self._quotas[group], timedelta(seconds=min_interval_s), None
         if quota.is_complete:
-            slow, at = self._slow[route], self._statement_time()
+            slow, at = self._slow[group], self._statement_time()
             permit_id = fast_path.try_grant(quota, holder, job_id, slow=slow, min_interval=interval, now=at)
         if permit_id is None:
-            answer = self._throttle(route, holder, job_id, interval) or self._decide(route, holder, job_id, patience_s)
+            answer = self._throttle(group, holder, job_id, interval) or self._decide(group, holder, job_id, patience_s)
             if isinstance(answer, Scheduled):
                 return answer
             permit_id = answer.permit_id
@@ -166,16 +166,16 @@ class RateLimiter:
             permit = Permit.get_or_none(Permit.permit_id == permit_id)
             if permit is None or permit.used_at is None:
                 return
-            route = EndpointGroup(permit.route)
+            group = EndpointGroup(permit.group)
             permit.outcome = outcome if outcome in {CallOutcome.OK, CallOutcome.BUSY, CallOutcome.FAILED} else LOST
             permit.done_at = max(now, permit.used_at)
             UPDATE_PERMIT.run({"outcome": permit.outcome, "done_at": permit.done_at}, permit_id)
-            slow = self._slow[route]
+            slow = self._slow[group]
             changes = breakers.record_outcome(rows, permit, outcome, error=error, key_id=key_id, slow=slow, now=now)
             if outcome is CallOutcome.BUSY:
-                self._learn_from_429(route, rows, permit.used_at, retry_after_s, now)
+                self._learn_from_429(group, rows, permit.used_at, retry_after_s, now)
             self._announce(changes, rows)
-            self._replan([route] if outcome is CallOutcome.BUSY else [change.route for change in changes], rows, now)
+            self._replan([group] if outcome is CallOutcome.BUSY else [change.group for change in changes], rows, now)
 
     def release(self, permit_id: int) -> None:
         """Return a permit whose call was never made."""
@@ -199,25 +199,25 @@ class RateLimiter:
         """
         with reading():
             rows, now = read_rows(), self._clock()
-            has_learned = any(self._learn_from_successes(route, rows) for route in EndpointGroup)
-            needs_lock = has_learned or now < _last_seen(rows, now) or waiters.routes_with_waiters()
+            has_learned = any(self._learn_from_successes(group, rows) for group in EndpointGroup)
+            needs_lock = has_learned or now < _last_seen(rows, now) or waiters.groups_with_waiters()
         permits.expire_leases(now, self._held)
         if self._archived_at is None or abs(now - self._archived_at) >= ARCHIVE_INTERVAL:
             archive_calls(now - max(CALL_RETENTION, effective_limits(self.limits, rows).longest_window))
             self._archived_at = now
         if needs_lock:
             with self._lock() as (rows, now):
-                for route in EndpointGroup:
-                    _update_row(rows, route, self._learn_from_successes(route, rows))
+                for group in EndpointGroup:
+                    _update_row(rows, group, self._learn_from_successes(group, rows))
                 waiters.delete_unneeded(now, local=local)
-                self._replan(waiters.routes_with_waiters(), rows, now)
+                self._replan(waiters.groups_with_waiters(), rows, now)
 
     def reconfigure(self, change: Callable[[Rows, datetime], None]) -> None:
         """Change the overrides under the lock, and reschedule the waiting jobs."""
         with self._lock() as (rows, now):
             change(rows, now)
             RateLimitState.update(revision=uuid4().hex).execute()
-            self._replan(waiters.routes_with_waiters(), read_rows(), now)
+            self._replan(waiters.groups_with_waiters(), read_rows(), now)
 
     def close_breakers(self, *, unless_key: str | None = None) -> None:
         """Close the circuit breakers, because an operator has fixed the cause.
@@ -229,11 +229,11 @@ class RateLimiter:
             if all(row.broken_at is None for row in read_rows().values()):
                 return
         with self._lock() as (rows, now):
-            routes = [
+            groups = [
                 name for name in EndpointGroup if unless_key is None or rows[name].refused_key not in {None, unless_key}
             ]
-            self._announce(breakers.close(rows, routes, now), rows)
-            self._replan(waiters.routes_with_waiters(), rows, now)
+            self._announce(breakers.close(rows, groups, now), rows)
+            self._replan(waiters.groups_with_waiters(), rows, now)
 
     def seconds_until(self, at: datetime) -> float:
         """The time left until a scheduled permit, by the limiter's clock. Negative once it has passed."""
@@ -244,60 +244,60 @@ class RateLimiter:
         return None if self._clock is server_now and is_postgres() else self._clock()
 
     def _throttle(
-        self, route: EndpointGroup, holder: UUID, job_id: UUID | None, interval: timedelta
+        self, group: EndpointGroup, holder: UUID, job_id: UUID | None, interval: timedelta
     ) -> Scheduled | None:
         """Postpone a call that follows the holder's last one too closely."""
-        answered_at = permits.last_answered_at(route, holder, self._clock() - interval) if interval else None
+        answered_at = permits.last_answered_at(group, holder, self._clock() - interval) if interval else None
         if answered_at is None:
             return None
         at = answered_at + interval + SCHEDULER_LEAD
         with transaction():
-            waiters.reschedule_job(route, job_id, at)
+            waiters.reschedule_job(group, job_id, at)
         return Scheduled(at, "the same request was answered recently")
 
     def _decide(
-        self, route: EndpointGroup, holder: UUID, job_id: UUID | None, patience_s: float
+        self, group: EndpointGroup, holder: UUID, job_id: UUID | None, patience_s: float
     ) -> Granted | Scheduled:
         """Apply the full rules under the lock."""
-        with self._lock(route) as (rows, now):
-            own = permits.find_open_permit(route, holder)
+        with self._lock(group) as (rows, now):
+            own = permits.find_open_permit(group, holder)
             if own is not None and own.used_at is not None:
                 if now - own.used_at < HUNG_AFTER:
-                    return _postpone_duplicate(route, job_id, now)
+                    return _postpone_duplicate(group, job_id, now)
                 # The hung call still counts against the windows, but no longer blocks its holder.
                 UPDATE_PERMIT.run({"holder": uuid4()}, own.permit_id)
                 own = None
-            calls = StoredCalls(route, now, before=None if own is None else own.permit_id)
-            if rows[route].broken_at is None and now - min(calls.start_times, default=now) > self._slow[route]:
-                self._announce(breakers.trip(rows, route, self._slow[route], now), rows)
-            _update_row(rows, route, self._learn_from_successes(route, rows))
-            self._quotas[route] = self._quota(route, rows, now)
-            opening = opens_at(self._gate(route, rows, calls, now), now)
+            calls = StoredCalls(group, now, before=None if own is None else own.permit_id)
+            if rows[group].broken_at is None and now - min(calls.start_times, default=now) > self._slow[group]:
+                self._announce(breakers.trip(rows, group, self._slow[group], now), rows)
+            _update_row(rows, group, self._learn_from_successes(group, rows))
+            self._quotas[group] = self._quota(group, rows, now)
+            opening = opens_at(self._gate(group, rows, calls, now), now)
             columns = {"at": opening.at, "why": opening.why, "used_at": now if opening.at <= now else None}
             if own is None:
-                permit_id = create(Permit, route=route, holder=holder, job_id=job_id, **columns).permit_id
+                permit_id = create(Permit, group=group, holder=holder, job_id=job_id, **columns).permit_id
             else:
                 UPDATE_PERMIT.run(columns, permit_id := own.permit_id)
             if opening.at > now:
                 if opening.at > now + timedelta(seconds=patience_s):
-                    waiters.begin_wait(route, job_id, opening)
+                    waiters.begin_wait(group, job_id, opening)
                 return Scheduled(opening.at, opening.why)
             if own is not None and job_id is not None:
                 waiters.end_wait(job_id)
-            if rows[route].broken_at is not None:
-                breakers.begin_probe(rows[route], permit_id)
+            if rows[group].broken_at is not None:
+                breakers.begin_probe(rows[group], permit_id)
             return Granted(permit_id)
 
     @contextmanager
-    def _lock(self, route: EndpointGroup = EndpointGroup.CREATE) -> Iterator[tuple[Rows, datetime]]:
-        """Lock every row of the limiter, and count an acquisition on `route` for the sake of `fast_path`."""
+    def _lock(self, group: EndpointGroup = EndpointGroup.CREATE) -> Iterator[tuple[Rows, datetime]]:
+        """Lock every row of the limiter, and count an acquisition on `group` for the sake of `fast_path`."""
         with transaction():
             rows = {row.name: row for row in _LOCK.rows()} if is_postgres() else read_rows()
             # Read under the lock, so that times are in the same order as the decisions.
             now = self._clock()
             if now < (seen_at := _last_seen(rows, now)):
                 self._follow_clock_back(rows, seen_at - now, now)
-            _update_row(rows, route, {"seen_at": now, "acquisitions": rows[route].acquisitions + 1})
+            _update_row(rows, group, {"seen_at": now, "acquisitions": rows[group].acquisitions + 1})
             yield rows, now
 
     def _follow_clock_back(self, rows: Rows, shift: timedelta, now: datetime) -> None:
@@ -307,75 +307,75 @@ class RateLimiter:
             columns = ("paused_until", "cut_at", "broken_at", "probe_at", "recovered_at")
             shifted = {column: at - shift for column in columns if (at := getattr(row, column)) is not None}
             _update_row(rows, name, {**shifted, "seen_at": now, "revision": uuid4().hex})
-        self._replan(waiters.routes_with_waiters(), rows, now)
+        self._replan(waiters.groups_with_waiters(), rows, now)
 
     def _announce(self, changes: Sequence[BreakerChange], rows: Rows) -> None:
         if changes:
             rows.update(read_rows())
         for change in changes:
-            if change.after.is_open and not change.before.is_open and change.route is not EndpointGroup.READ:
+            if change.after.is_open and not change.before.is_open and change.group is not EndpointGroup.READ:
                 # In hybrid mode the local parser takes over now, so no job should wait for its next try.
                 waiters.wake_senders(change.at)
             if self._on_change is not None:
                 self._on_change(change)
 
-    def _learned(self, route: EndpointGroup, rows: Rows) -> tuple[Limits, Learned, Rate | None]:
-        """The effective limits, what is learned about the route, and the rate known to be safe."""
+    def _learned(self, group: EndpointGroup, rows: Rows) -> tuple[Limits, Learned, Rate | None]:
+        """The effective limits, what is learned about the group, and the rate known to be safe."""
         limits = effective_limits(self.limits, rows)
-        windows = limits.routes[route]
-        learned = load_learned(rows[route], windows)
-        trusted = is_trusted(route, windows, self._published[route], learned.proven, explicit=route in limits.explicit)
+        windows = limits.groups[group]
+        learned = load_learned(rows[group], windows)
+        trusted = is_trusted(group, windows, self._published[group], learned.proven, explicit=group in limits.explicit)
         return limits, learned, learned.safe_rate(trusted=trusted)
 
-    def _quota(self, route: EndpointGroup, rows: Rows, now: datetime) -> Quota:
-        limits, learned, safe_rate = self._learned(route, rows)
+    def _quota(self, group: EndpointGroup, rows: Rows, now: datetime) -> Quota:
+        limits, learned, safe_rate = self._learned(group, rows)
         reduced = learned.reduced_rate(now)
-        windows = (*limits.routes[route], *([] if reduced is None else [reduced]))
-        is_complete = not limits.hourly and (route is not EndpointGroup.CREATE or limits.in_flight is None)
-        return Quota(route, rows[route].revision, windows, safe_rate, is_complete)
+        windows = (*limits.groups[group], *([] if reduced is None else [reduced]))
+        is_complete = not limits.hourly and (group is not EndpointGroup.CREATE or limits.in_flight is None)
+        return Quota(group, rows[group].revision, windows, safe_rate, is_complete)
 
-    def _gate(self, route: EndpointGroup, rows: Rows, calls: StoredCalls, now: datetime) -> Gate:
-        limits, learned, safe_rate = self._learned(route, rows)
-        windows = [(rate, describe_rate(rate)) for rate in limits.routes[route]]
+    def _gate(self, group: EndpointGroup, rows: Rows, calls: StoredCalls, now: datetime) -> Gate:
+        limits, learned, safe_rate = self._learned(group, rows)
+        windows = [(rate, describe_rate(rate)) for rate in limits.groups[group]]
         if (reduced := learned.reduced_rate(now)) is not None:
             windows.append((reduced, f"{describe_rate(reduced)}, reduced after HTTP 429"))
-        in_flight = limits.in_flight if route is EndpointGroup.CREATE else None
+        in_flight = limits.in_flight if group is EndpointGroup.CREATE else None
         return Gate(
             calls=calls,
             windows=windows,
             safe_rate=safe_rate,
-            paused_until=rows[route].paused_until,
-            breaker_opening=breakers.next_probe(rows[route], now),
+            paused_until=rows[group].paused_until,
+            breaker_opening=breakers.next_probe(rows[group], now),
             all_calls=StoredCalls(None, now, queue=calls) if limits.hourly else None,
             hourly=limits.hourly,
             in_flight_remaining=None if in_flight is None else in_flight - permits.attempts_in_flight(now),
         )
 
-    def _learn_from_successes(self, route: EndpointGroup, rows: Rows) -> dict[str, Any]:
+    def _learn_from_successes(self, group: EndpointGroup, rows: Rows) -> dict[str, Any]:
         """The columns to change if more calls have succeeded in one window than were known to be safe."""
-        _, before, safe_rate = self._learned(route, rows)
+        _, before, safe_rate = self._learned(group, rows)
         if safe_rate is None:
             return {}
-        after = before.after_success(permits.count_last_window(route, timedelta(seconds=before.window_s)))
+        after = before.after_success(permits.count_last_window(group, timedelta(seconds=before.window_s)))
         return {} if after == before else asdict(after)
 
     def _learn_from_429(
-        self, route: EndpointGroup, rows: Rows, started_at: datetime, retry_after_s: float | None, now: datetime
+        self, group: EndpointGroup, rows: Rows, started_at: datetime, retry_after_s: float | None, now: datetime
     ) -> None:
-        """Lower the route's rate and pause it."""
-        _, before, _ = self._learned(route, rows)
+        """Lower the group's rate and pause it."""
+        _, before, _ = self._learned(group, rows)
         # Only calls that the provider must have counted in one window, so never more than its limit.
-        succeeded = permits.count_busiest_window(route, timedelta(seconds=before.window_s), now)
+        succeeded = permits.count_busiest_window(group, timedelta(seconds=before.window_s), now)
         after = before.after_refusal(succeeded, started_at, now)
-        until = max(now + timedelta(seconds=pause_s(retry_after_s)), rows[route].paused_until or now)
-        _update_row(rows, route, {**asdict(after), "paused_until": until, "revision": uuid4().hex})
+        until = max(now + timedelta(seconds=pause_s(retry_after_s)), rows[group].paused_until or now)
+        _update_row(rows, group, {**asdict(after), "paused_until": until, "revision": uuid4().hex})
 
-    def _replan(self, routes: Iterable[EndpointGroup], rows: Rows, now: datetime) -> None:
+    def _replan(self, groups: Iterable[EndpointGroup], rows: Rows, now: datetime) -> None:
         """Give the waiting permits new times, in order."""
-        for route in routes:
+        for group in groups:
             schedule: list[datetime] = []
-            gate = self._gate(route, rows, StoredCalls(route, now, schedule=schedule), now)
-            for permit in list(waiters.select_waiting(route).limit(REPLAN_BATCH)):
+            gate = self._gate(group, rows, StoredCalls(group, now, schedule=schedule), now)
+            for permit in list(waiters.select_waiting(group).limit(REPLAN_BATCH)):
                 if permit.at <= now:
                     # Its job is already due. After `GRACE` no room is kept for it, but it keeps its turn.
                     schedule += [permit.at] if permit.at > now - GRACE else []
@@ -384,7 +384,7 @@ class RateLimiter:
                 schedule.append(opening.at)
                 if abs(opening.at - permit.at) > MIN_RESCHEDULE:
                     UPDATE_PERMIT.run({"at": opening.at, "why": opening.why}, permit.permit_id)
-                    waiters.begin_wait(route, permit.job_id, opening)
+                    waiters.begin_wait(group, permit.job_id, opening)
 
 
 def _last_seen(rows: Rows, default: datetime) -> datetime:
@@ -397,11 +397,11 @@ def _update_row(rows: Rows, name: str, columns: dict[str, Any]) -> None:
         rows[name].__data__.update(columns)
 
 
-def _postpone_duplicate(route: EndpointGroup, job_id: UUID | None, now: datetime) -> Scheduled:
+def _postpone_duplicate(group: EndpointGroup, job_id: UUID | None, now: datetime) -> Scheduled:
     """Postpone a second message while the holder's call is in progress. The job's message does not mention it."""
-    if route is EndpointGroup.READ:
+    if group is EndpointGroup.READ:
         # This poll may be the one that would bring the result, so it must not be lost.
-        waiters.reschedule_job(route, job_id, at := now + DUPLICATE_DELAY)
+        waiters.reschedule_job(group, job_id, at := now + DUPLICATE_DELAY)
         return Scheduled(at, IN_PROGRESS)
     # During an upload the job is not due for a quarter of an hour, and this message may be the first one,
     # redelivered because its worker died.

@@ -36,7 +36,7 @@ def read_rows() -> dict[str, RateLimitState]:
 
 
 def load_learned(row: RateLimitState, windows: Sequence[Rate]) -> Learned:
-    """What is known about a route's limit. What was learned for another window length is ignored."""
+    """What is known about a group's limit. What was learned for another window length is ignored."""
     window_s = learning_window_s(windows)
     if row.window_s != window_s or row.proven is None:
         return Learned.initial(window_s)
@@ -83,13 +83,13 @@ def format_rates(rates: tuple[Rate, ...]) -> str:
 
 def effective_limits(limits: Limits, rows: Mapping[str, RateLimitState]) -> Limits:
     """Return the configured limits with the overrides applied."""
-    routes = {route: effective_rates(rows[route].override, windows) for route, windows in limits.routes.items()}
+    groups = {group: effective_rates(rows[group].override, windows) for group, windows in limits.groups.items()}
     in_flight = rows["in_flight"].override
     return replace(
         limits,
-        routes=routes,
+        groups=groups,
         hourly=effective_rates(rows["hourly"].override, limits.hourly),
-        explicit=limits.explicit | {route for route in limits.routes if rows[route].override is not None},
+        explicit=limits.explicit | {group for group in limits.groups if rows[group].override is not None},
         in_flight=limits.in_flight if in_flight is None else None if in_flight == NONE else int(in_flight),
     )
 
@@ -105,7 +105,7 @@ def prepare_overrides(
 ) -> Callable[[Mapping[str, RateLimitState], datetime], None]:
     """Validate overrides and return the function that stores them, for `RateLimiter.reconfigure`.
 
-    An override also discards what was learned about its route.
+    An override also discards what was learned about its group.
 
     Raises:
         RequestRejected: a name or a value is invalid. Nothing is changed.

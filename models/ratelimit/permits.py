@@ -37,7 +37,7 @@ UPDATE_PERMIT: Final = PreparedUpdate(Permit, lambda permit_id: Permit.permit_id
 
 
 class StoredCalls:
-    """The `Calls` of one route, or of all routes, read on demand. Use it under the limiter's lock.
+    """The `Calls` of one group, or of all groups, read on demand. Use it under the limiter's lock.
 
     Args:
         before: only permits with a lower id are ahead. By default all waiting permits are.
@@ -47,20 +47,20 @@ class StoredCalls:
 
     def __init__(
         self,
-        route: EndpointGroup | None,
+        group: EndpointGroup | None,
         now: datetime,
         *,
         before: int | None = None,
         schedule: list[datetime] | None = None,
         queue: StoredCalls | None = None,
     ) -> None:
-        self._route, self._now, self._before, self._schedule, self._queue = route, now, before, schedule, queue
+        self._group, self._now, self._before, self._schedule, self._queue = group, now, before, schedule, queue
         self._pages: dict[int, list[datetime]] = {}
 
     @cached_property
     def start_times(self) -> list[datetime]:
         """When each of the calls in progress started."""
-        return [permit.used_at for permit in _IN_PROGRESS.rows() if self._route in {None, permit.route}]
+        return [permit.used_at for permit in _IN_PROGRESS.rows() if self._group in {None, permit.group}]
 
     @property
     def in_progress(self) -> int:
@@ -79,7 +79,7 @@ class StoredCalls:
     @cached_property
     def typical_duration(self) -> timedelta:
         latest: Any = Permit.select(Permit.used_at, Permit.done_at).where(Permit.done_at.is_null(False))
-        latest = latest if self._route is None else latest.where(Permit.route == self._route)
+        latest = latest if self._group is None else latest.where(Permit.group == self._group)
         durations = [done_at - used_at for used_at, done_at in latest.order_by(Permit.done_at.desc()).limit(5).tuples()]
         if not durations:
             return DEFAULT_CALL_DURATION
@@ -103,7 +103,7 @@ class StoredCalls:
         page, index = divmod(rank - 1, size)
         if page not in self._pages:
             bounds = size, page * size
-            rows = _ENDS.rows(*bounds) if self._route is None else _ENDS_OF_ROUTE.rows(self._route, *bounds)
+            rows = _ENDS.rows(*bounds) if self._group is None else _ENDS_OF_GROUP.rows(self._group, *bounds)
             self._pages[page] = [done_at for (done_at,) in rows]
         return self._pages[page][index] if index < len(self._pages[page]) else None
 
@@ -113,7 +113,7 @@ class StoredCalls:
         return count, Permit.at.python_value(latest)
 
     def _select_ahead(self, *columns: Any) -> Any:
-        ahead = Permit.select(*columns).where(Permit.route == self._route, IS_WAITING, Permit.at > self._now - GRACE)
+        ahead = Permit.select(*columns).where(Permit.group == self._group, IS_WAITING, Permit.at > self._now - GRACE)
         return ahead if self._before is None else ahead.where(Permit.permit_id < self._before)
 
 
@@ -123,30 +123,30 @@ def _select_ends(limit: Any, offset: Any) -> Any:
 
 
 _ENDS: Final[Prepared[tuple[datetime]]] = Prepared(_select_ends, Permit.permit_id, Permit.permit_id)
-_ENDS_OF_ROUTE: Final[Prepared[tuple[datetime]]] = Prepared(
-    lambda route, limit, offset: _select_ends(limit, offset).where(Permit.route == route),
-    *(Permit.route, Permit.permit_id, Permit.permit_id),
+_ENDS_OF_GROUP: Final[Prepared[tuple[datetime]]] = Prepared(
+    lambda group, limit, offset: _select_ends(limit, offset).where(Permit.group == group),
+    *(Permit.group, Permit.permit_id, Permit.permit_id),
 )
 _IN_PROGRESS: Final[Prepared[Any]] = Prepared(
-    lambda: Permit.select().where(Permit.route.in_(list(EndpointGroup)), IS_IN_PROGRESS)
+    lambda: Permit.select().where(Permit.group.in_(list(EndpointGroup)), IS_IN_PROGRESS)
 )
 _OPEN_PERMIT: Final[Prepared[Permit]] = Prepared(
-    lambda route, holder: Permit.select().where(
-        Permit.route == route, Permit.holder == holder, Permit.done_at.is_null()
+    lambda group, holder: Permit.select().where(
+        Permit.group == group, Permit.holder == holder, Permit.done_at.is_null()
     ),
-    *(Permit.route, Permit.holder),
+    *(Permit.group, Permit.holder),
 )
 
 
-def find_open_permit(route: EndpointGroup, holder: UUID) -> Permit | None:
+def find_open_permit(group: EndpointGroup, holder: UUID) -> Permit | None:
     """The holder's permit that is waiting or in use. There is at most one."""
-    return _OPEN_PERMIT.first(route, holder)
+    return _OPEN_PERMIT.first(group, holder)
 
 
-def last_answered_at(route: EndpointGroup, holder: UUID, since: datetime) -> datetime | None:
+def last_answered_at(group: EndpointGroup, holder: UUID, since: datetime) -> datetime | None:
     """When the holder's last call ended, if that was after `since`."""
     ended = Permit.select(fn.MAX(Permit.done_at)).where(
-        Permit.route == route, Permit.done_at > since, Permit.holder == holder
+        Permit.group == group, Permit.done_at > since, Permit.holder == holder
     )
     with reading():
         latest: datetime | None = Permit.done_at.python_value(ended.scalar())
@@ -162,41 +162,41 @@ def attempts_in_flight(now: datetime) -> int:
     permitted = (
         Permit.select(Permit.permit_id)
         .join(Attempt, on=(Attempt.attempt_id == Permit.holder))
-        .where(Permit.route == EndpointGroup.CREATE, IS_IN_PROGRESS, Attempt.state == AttemptState.OPEN)
+        .where(Permit.group == EndpointGroup.CREATE, IS_IN_PROGRESS, Attempt.state == AttemptState.OPEN)
     )
     # In this order, so that an attempt that is sent between the two counts is not missed.
     return int(permitted.count()) + int(at_provider.count())
 
 
-def count_last_window(route: EndpointGroup, window: timedelta) -> int:
+def count_last_window(group: EndpointGroup, window: timedelta) -> int:
     """How many successful calls lay wholly inside the window that ended with the latest one."""
-    last = _LAST_SUCCESS.first(route)
-    return 0 if last is None else _SUCCESSES.rows(route, last[0] - window, last[0])[0][0]
+    last = _LAST_SUCCESS.first(group)
+    return 0 if last is None else _SUCCESSES.rows(group, last[0] - window, last[0])[0][0]
 
 
-def _select_successes(route: Any, *columns: Any) -> Any:
+def _select_successes(group: Any, *columns: Any) -> Any:
     # The IS NOT NULL lets SQLite use the index of ended calls.
     is_success = (Permit.outcome == CallOutcome.OK) & Permit.done_at.is_null(False)
-    return Permit.select(*columns).where(Permit.route == route, is_success).tuples()
+    return Permit.select(*columns).where(Permit.group == group, is_success).tuples()
 
 
 _LAST_SUCCESS: Final[Prepared[tuple[datetime]]] = Prepared(
-    lambda route: _select_successes(route, Permit.done_at).order_by(Permit.done_at.desc()).limit(1), Permit.route
+    lambda group: _select_successes(group, Permit.done_at).order_by(Permit.done_at.desc()).limit(1), Permit.group
 )
 _SUCCESSES: Final[Prepared[tuple[int]]] = Prepared(
-    lambda route, since, until: _select_successes(route, fn.COUNT(Permit.permit_id)).where(
+    lambda group, since, until: _select_successes(group, fn.COUNT(Permit.permit_id)).where(
         Permit.done_at > since, Permit.done_at <= until, Permit.used_at > since
     ),
-    *(Permit.route, Permit.used_at, Permit.done_at),
+    *(Permit.group, Permit.used_at, Permit.done_at),
 )
 
 
-def count_busiest_window(route: EndpointGroup, window: timedelta, now: datetime) -> int:
+def count_busiest_window(group: EndpointGroup, window: timedelta, now: datetime) -> int:
     """The most successful calls wholly inside one window that ended within the last quarter of a window.
 
     The provider accepted that many just now, so its limit is no lower.
     """
-    recent = _select_successes(route, Permit.used_at, Permit.done_at).where(
+    recent = _select_successes(group, Permit.used_at, Permit.done_at).where(
         Permit.done_at.between(now - window * 1.25, now)
     )
     busiest, starts = 0, list[datetime]()
@@ -229,7 +229,7 @@ def expire_leases(now: datetime, alive: Collection[int]) -> None:
     with reading():
         permits = _IN_PROGRESS.rows()
     for permit in permits:
-        ends_at = permit.used_at + ABANDONED_AFTER[EndpointGroup(permit.route)]
+        ends_at = permit.used_at + ABANDONED_AFTER[EndpointGroup(permit.group)]
         if permit.permit_id not in alive:
             ends_at = min(ends_at, permit.at + PERMIT_LEASE)
         if ends_at <= now:

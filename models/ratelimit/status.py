@@ -19,7 +19,7 @@ from models.ratelimit.waiters import select_waiting
 from models.service_tables import Permit, RateLimitState
 from models.tables import Job
 
-_ROUTES: Final = ("parse", "upload", "read")
+_GROUPS: Final = ("parse", "upload", "read")
 ADMISSION: Final = "admission"
 _BEFORE_SENT: Final = (JobState.RECEIVED, JobState.RESERVED, JobState.IN_DOUBT)
 NEXT_PASS: Final = "Queued for the next admission pass."
@@ -70,8 +70,8 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
     """List up to `limit` waiting jobs: first those waiting for a permit, then for admission, then for a duplicate or a
     retry.
     """
-    names = {NAMES[name]: name for name in _ROUTES}
-    permits: Any = Permit.select(Permit.job_id, Permit.route, Permit.at, Permit.why).join(
+    names = {NAMES[name]: name for name in _GROUPS}
+    permits: Any = Permit.select(Permit.job_id, Permit.group, Permit.at, Permit.why).join(
         Job, on=(Permit.job_id == Job.job_id)
     )
     permits = permits.where(IS_WAITING).order_by(Permit.at, Permit.permit_id)
@@ -82,7 +82,7 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
     if tenant is not None:
         permits, jobs, others = (query.where(Job.tenant == tenant) for query in (permits, jobs, others))
     with reading():
-        found = [WaitingJob(job_id, names[route], at, why) for job_id, route, at, why in permits.limit(limit).tuples()]
+        found = [WaitingJob(job_id, names[group], at, why) for job_id, group, at, why in permits.limit(limit).tuples()]
         found += [
             WaitingJob(job.job_id, ADMISSION, job.due_at, job.message or NEXT_PASS)
             for job in jobs.limit(max(0, limit - len(found)))
@@ -99,7 +99,7 @@ def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
     with reading():
         rows = read_rows()
         current = effective_limits(limits, rows)
-        found = [_route_status(name, rows, limits, current, now) for name in _ROUTES]
+        found = [_group_status(name, rows, limits, current, now) for name in _GROUPS]
         return [
             *found,
             _hourly_status(rows["hourly"], limits, current, now),
@@ -107,26 +107,26 @@ def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
         ]
 
 
-def _route_status(
+def _group_status(
     name: str, rows: dict[str, RateLimitState], limits: Limits, current: Limits, now: datetime
 ) -> LimitStatus:
-    route = EndpointGroup(NAMES[name])
-    row, windows = rows[route], current.routes[route]
+    group = EndpointGroup(NAMES[name])
+    row, windows = rows[group], current.groups[group]
     learned: Learned | None = load_learned(row, windows)
     reduced = learned.reduced_rate(now) if learned is not None else None
     if reduced is None or any(rate.seconds == reduced.seconds and rate.count <= reduced.count for rate in windows):
         learned = reduced = None
-    used = [(rate, _count_calls(rate, route, now)) for rate in (*windows, *([reduced] if reduced is not None else []))]
-    waiting = select_waiting(route)
+    used = [(rate, _count_calls(rate, group, now)) for rate in (*windows, *([reduced] if reduced is not None else []))]
+    waiting = select_waiting(group)
     first = waiting.limit(1).get_or_none()
     return LimitStatus(
         name,
         format_rates(windows),
-        format_rates(limits.routes[route]),
+        format_rates(limits.groups[group]),
         row.changed_by if row.override is not None else None,
         row.changed_at if row.override is not None else None,
         used,
-        Permit.select().where(Permit.route == route, IS_IN_PROGRESS).count(),
+        Permit.select().where(Permit.group == group, IS_IN_PROGRESS).count(),
         waiting.count(),
         None if first is None else first.at,
         learned,
@@ -161,12 +161,12 @@ def _explain(
     return text
 
 
-def _count_calls(rate: Rate, route: EndpointGroup | None, now: datetime) -> int:
+def _count_calls(rate: Rate, group: EndpointGroup | None, now: datetime) -> int:
     calls = Permit.used_at.is_null(False) & (
         Permit.done_at.is_null() | (Permit.done_at > now - timedelta(seconds=rate.seconds))
     )
-    if route is not None:
-        calls &= Permit.route == route
+    if group is not None:
+        calls &= Permit.group == group
     return int(Permit.select().where(calls).count())
 
 

@@ -18,36 +18,36 @@ RATE_LIMITED: Final = "rate_limited"
 """The message code of a job that waits for a permit."""
 POLLED_STATES: Final = (JobState.IN_DOUBT, JobState.PARSING, JobState.INGESTING)
 
-_WAITING_ROUTES: Final[Prepared[tuple[str]]] = Prepared(
-    lambda: Permit.select(Permit.route).distinct().where(IS_WAITING).tuples()
+_WAITING_GROUPS: Final[Prepared[tuple[str]]] = Prepared(
+    lambda: Permit.select(Permit.group).distinct().where(IS_WAITING).tuples()
 )
 
 
-def routes_with_waiters() -> list[EndpointGroup]:
-    """The routes on which a permit is waiting."""
-    return sorted(EndpointGroup(route) for (route,) in _WAITING_ROUTES.rows())
+def groups_with_waiters() -> list[EndpointGroup]:
+    """The groups on which a permit is waiting."""
+    return sorted(EndpointGroup(group) for (group,) in _WAITING_GROUPS.rows())
 
 
-def select_waiting(route: EndpointGroup) -> Any:
-    """The query for a route's waiting permits, in order."""
-    return Permit.select().where(Permit.route == route, IS_WAITING).order_by(Permit.permit_id)
+def select_waiting(group: EndpointGroup) -> Any:
+    """The query for a group's waiting permits, in order."""
+    return Permit.select().where(Permit.group == group, IS_WAITING).order_by(Permit.permit_id)
 
 
-def reschedule_job(route: EndpointGroup, job_id: UUID | None, at: datetime, **columns: str | None) -> None:
-    """Make a job due at `at`, if it is still in a state that needs this route."""
+def reschedule_job(group: EndpointGroup, job_id: UUID | None, at: datetime, **columns: str | None) -> None:
+    """Make a job due at `at`, if it is still in a state that needs this group."""
     if job_id is None:
         return
-    states = POLLED_STATES if route is EndpointGroup.READ else (JobState.RESERVED,)
+    states = POLLED_STATES if group is EndpointGroup.READ else (JobState.RESERVED,)
     moved = Job.update(due_at=at, **columns).where(Job.job_id == job_id, Job.state.in_(states)).execute()
-    if not moved and route is EndpointGroup.READ:
+    if not moved and group is EndpointGroup.READ:
         # The job has ended, so the call is to ask what an attempt cost.
         Attempt.update(due_at=at).where(Attempt.job == job_id, Attempt.due_at.is_null(False)).execute()
 
 
-def begin_wait(route: EndpointGroup, job_id: UUID | None, opening: Opening) -> None:
+def begin_wait(group: EndpointGroup, job_id: UUID | None, opening: Opening) -> None:
     """Make a job due when its permit is, and say in its message why it waits."""
-    message = f"Waiting until {opening.at:%H:%M:%S} UTC for a permit to call the provider ({route}): {opening.why}"
-    reschedule_job(route, job_id, opening.at, **message_columns(message, RATE_LIMITED))
+    message = f"Waiting until {opening.at:%H:%M:%S} UTC for a permit to call the provider ({group}): {opening.why}"
+    reschedule_job(group, job_id, opening.at, **message_columns(message, RATE_LIMITED))
 
 
 def end_wait(job_id: UUID) -> None:
@@ -70,8 +70,8 @@ def delete_unneeded(now: datetime, *, local: bool) -> None:
     Args:
         local: documents are parsed locally now. Jobs that wait to be sent become due, unless they have their own mode.
     """
-    to_send = IS_WAITING & Permit.route.in_([EndpointGroup.UPLOAD, EndpointGroup.CREATE])
-    to_read = IS_WAITING & (Permit.route == EndpointGroup.READ)
+    to_send = IS_WAITING & Permit.group.in_([EndpointGroup.UPLOAD, EndpointGroup.CREATE])
+    to_read = IS_WAITING & (Permit.group == EndpointGroup.READ)
     if local:
         waits = Job.job_id.in_(Permit.select(Permit.job_id).where(to_send))
         Job.update(due_at=now).where(waits, Job.mode.is_null(), Job.state == JobState.RESERVED).execute()

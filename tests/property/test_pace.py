@@ -47,7 +47,7 @@ STATE: Final = (
     *("broken_at", "probe_at", "probe", "recovered_at", "refused_key"),
 )
 
-routes = st.sampled_from([EndpointGroup.CREATE, EndpointGroup.CREATE, EndpointGroup.UPLOAD])
+groups = st.sampled_from([EndpointGroup.CREATE, EndpointGroup.CREATE, EndpointGroup.UPLOAD])
 steps = st.integers(1, 8_000).map(lambda ms: timedelta(milliseconds=ms))
 
 
@@ -58,7 +58,7 @@ class Call:
     `start` and `end` are true times, whatever the database's clock says; without an `end` it is under way.
     """
 
-    route: EndpointGroup
+    group: EndpointGroup
     holder: UUID
     permit_id: int
     start: datetime
@@ -106,36 +106,36 @@ class Windows(RuleBasedStateMachine):
     def advance_time(self, by: timedelta) -> None:
         self.true += by
         for call in self.calls:
-            given_up = call.start + ABANDONED_AFTER[call.route]
+            given_up = call.start + ABANDONED_AFTER[call.group]
             if call.end is None and given_up <= self.true:
                 call.end = given_up
 
-    @rule(route=routes, holder=st.sampled_from(HOLDERS))
-    def request_permit(self, route: EndpointGroup, holder: UUID) -> None:
-        if any(call.holder == holder and call.route is route and call.end is None for call in self.calls):
+    @rule(group=groups, holder=st.sampled_from(HOLDERS))
+    def request_permit(self, group: EndpointGroup, holder: UUID) -> None:
+        if any(call.holder == holder and call.group is group and call.end is None for call in self.calls):
             return
-        before = self.waiting(route)
-        row = RateLimitState.get(RateLimitState.name == route)
-        answer = self.limiter.acquire(route, holder)
+        before = self.waiting(group)
+        row = RateLimitState.get(RateLimitState.name == group)
+        answer = self.limiter.acquire(group, holder)
         if isinstance(answer, Granted):
-            self.check_granted(route, holder, answer.permit_id, before)
+            self.check_granted(group, holder, answer.permit_id, before)
             self.check_single_probe(row, answer.permit_id)
         else:
             assert answer.at > self.now
             assert answer.why
-            (permit,) = [permit for permit in self.waiting(route) if permit.holder == holder]
-            assert self.asked.setdefault((route, holder), permit.permit_id) == permit.permit_id
+            (permit,) = [permit for permit in self.waiting(group) if permit.holder == holder]
+            assert self.asked.setdefault((group, holder), permit.permit_id) == permit.permit_id
 
-    def check_granted(self, route: EndpointGroup, holder: UUID, permit_id: int, before: list[Permit]) -> None:
+    def check_granted(self, group: EndpointGroup, holder: UUID, permit_id: int, before: list[Permit]) -> None:
         """No provider window may exceed its limit, whenever each call arrived between its start and end."""
-        mine = self.asked.pop((route, holder), None)
+        mine = self.asked.pop((group, holder), None)
         assert mine in {None, permit_id}
         first = [permit for permit in before if permit.permit_id < permit_id and permit.at > self.now - GRACE]
-        for rate in self.limits[route]:
-            assert self.within(rate, route) + len(first) + 1 <= rate.count
+        for rate in self.limits[group]:
+            assert self.within(rate, group) + len(first) + 1 <= rate.count
         for rate in self.hourly:
             assert self.within(rate, None) + 1 <= rate.count
-        self.calls.append(Call(route, holder, permit_id, self.true))
+        self.calls.append(Call(group, holder, permit_id, self.true))
 
     def check_single_probe(self, before: RateLimitState, permit_id: int) -> None:
         """No call starts during a pause. An open breaker allows one probe at a time, and none before `probe_at`."""
@@ -154,12 +154,12 @@ class Windows(RuleBasedStateMachine):
             for call in self.calls
         )
 
-    def within(self, rate: Rate, route: EndpointGroup | None) -> int:
+    def within(self, rate: Rate, group: EndpointGroup | None) -> int:
         opened = self.true - timedelta(seconds=rate.seconds)
-        return sum(call.may_be_after(opened) for call in self.calls if route in {None, call.route})
+        return sum(call.may_be_after(opened) for call in self.calls if group in {None, call.group})
 
-    def waiting(self, route: EndpointGroup) -> list[Permit]:
-        return list(Permit.select().where(Permit.route == route, Permit.used_at.is_null()).order_by(Permit.permit_id))
+    def waiting(self, group: EndpointGroup) -> list[Permit]:
+        return list(Permit.select().where(Permit.group == group, Permit.used_at.is_null()).order_by(Permit.permit_id))
 
     @precondition(lambda self: any(call.end is None for call in self.calls))
     @rule(data=st.data(), how=st.sampled_from(["ok", "ok", "ok", "failed", "failed", "busy", "refused", "unused"]))
@@ -170,11 +170,11 @@ class Windows(RuleBasedStateMachine):
             self.calls.remove(call)
             return
         retry_after_s = data.draw(st.sampled_from([None, 3.0])) if how == "busy" else None
-        before = RateLimitState.get(RateLimitState.name == call.route)
+        before = RateLimitState.get(RateLimitState.name == call.group)
         self.other.finish(call.permit_id, CallOutcome(how), retry_after_s=retry_after_s, error="no", key_id="key")
         self.learned |= how == "busy"
         call.end = self.true
-        row = RateLimitState.get(RateLimitState.name == call.route)
+        row = RateLimitState.get(RateLimitState.name == call.group)
         if how == "refused":
             assert {
                 row.refused_key for row in RateLimitState.select().where(RateLimitState.name.in_(list(EndpointGroup)))
@@ -193,9 +193,9 @@ class Windows(RuleBasedStateMachine):
         """A cancelled holder's permit is released automatically."""
         Attempt.update(state=AttemptState.CANCELLED).where(Attempt.attempt_id == holder).execute()
         self.limiter.maintain()
-        for route in EndpointGroup:
-            self.asked.pop((route, holder), None)
-            assert holder not in [permit.holder for permit in self.waiting(route)]
+        for group in EndpointGroup:
+            self.asked.pop((group, holder), None)
+            assert holder not in [permit.holder for permit in self.waiting(group)]
         Attempt.update(state=AttemptState.OPEN).where(Attempt.attempt_id == holder).execute()
 
     @rule(by=st.sampled_from([1, 30, 3600]))
@@ -207,7 +207,7 @@ class Windows(RuleBasedStateMachine):
     def override_limit(self, text: str) -> None:
         self.other.reconfigure(prepare_overrides({"parse": text}, "test"))
         self.limits[EndpointGroup.CREATE] = (
-            self.limiter.limits.routes[EndpointGroup.CREATE] if text == "default" else parse_rates(text)
+            self.limiter.limits.groups[EndpointGroup.CREATE] if text == "default" else parse_rates(text)
         )
 
     @invariant()
@@ -216,38 +216,38 @@ class Windows(RuleBasedStateMachine):
 
     @invariant()
     def one_permit_per_holder(self) -> None:
-        found = [(permit.route, permit.holder) for route in EndpointGroup for permit in self.waiting(route)]
+        found = [(permit.group, permit.holder) for group in EndpointGroup for permit in self.waiting(group)]
         assert len(found) == len(set(found))
         assert Permit.select().count() <= len(found) + len(self.calls)
 
     @invariant()
     def breaker_changes_are_reported(self) -> None:
         """Listeners know which breakers are open, and every open breaker is probed eventually."""
-        reported = {change.route: change.after for change in self.changes}
+        reported = {change.group: change.after for change in self.changes}
         for row in RateLimitState.select().where(RateLimitState.name.in_(list(EndpointGroup))):
             assert (row.broken_at is not None) == (row.name in reported and reported[EndpointGroup(row.name)].is_open)
             if row.probe_at is not None and not self.skew:
                 assert row.probe_at <= self.now + REFUSED_OPEN
 
-    @rule(route=routes)
-    def check_scheduled_times(self, route: EndpointGroup) -> None:
+    @rule(group=groups)
+    def check_scheduled_times(self, group: EndpointGroup) -> None:
         """The first waiter gets freed capacity, and setting the clock back does not cause long waits."""
         self.limiter.maintain()
-        permits = self.waiting(route)
+        permits = self.waiting(group)
         waiting = [permit.at for permit in permits if permit.at > self.now]
         if not waiting or len(waiting) != len(permits):
             return
         assert all(later > earlier - MIN_RESCHEDULE for earlier, later in pairwise(waiting))
-        broken = RateLimitState.get(RateLimitState.name == route).broken_at is not None
-        longest = max(rate.seconds for rate in (*self.limits[route], *self.hourly, Rate(1, 10)))
+        broken = RateLimitState.get(RateLimitState.name == group).broken_at is not None
+        longest = max(rate.seconds for rate in (*self.limits[group], *self.hourly, Rate(1, 10)))
         longest = max(longest, REFUSED_OPEN // SECOND if broken else 0, PROBE_PAUSE // SECOND)
         # A window starts when the call that fills it ends. A call in progress is assumed to last as long as the others.
         under_way = MAX_CALL_ESTIMATE if any(call.end is None for call in self.calls) else timedelta()
         assert waiting[0] <= self.now + (longest + 1) * SECOND + under_way
-        has_room = all(self.within(rate, route) < rate.count for rate in self.limits[route]) and all(
+        has_room = all(self.within(rate, group) < rate.count for rate in self.limits[group]) and all(
             self.within(rate, None) < rate.count for rate in self.hourly
         )
-        is_known = self.skew == timedelta() and not self.learned and not broken and route is EndpointGroup.UPLOAD
+        is_known = self.skew == timedelta() and not self.learned and not broken and group is EndpointGroup.UPLOAD
         assert not (has_room and is_known) or waiting[0] <= self.now + MIN_RESCHEDULE
 
 

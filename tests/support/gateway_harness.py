@@ -224,11 +224,11 @@ def end(job: Job, before: JobState, after: JobState, **changes: Any) -> None:
     assert step(job.job_id, before, after, who="test", why="test", now=host_now(), due_at=None, **changes)
 
 
-def stop_endpoint(route: EndpointGroup) -> None:
+def stop_endpoint(group: EndpointGroup) -> None:
     """Open the circuit breaker of a provider endpoint."""
     limiter = RateLimiter(configured_limits(Settings()), server_now)
     for _ in range(MIN_BAD_CALLS):
-        taken = limiter.acquire(route, uuid4())
+        taken = limiter.acquire(group, uuid4())
         assert isinstance(taken, Granted)
         limiter.finish(taken.permit_id, CallOutcome.FAILED)
 

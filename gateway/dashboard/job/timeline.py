@@ -96,13 +96,13 @@ def _history_entries(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[Time
 def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:
     for call in list_calls(job_id):
         assert call.used_at is not None
-        if call.route == LATE_WEBHOOK:
+        if call.group == LATE_WEBHOOK:
             yield TimelineEntry(call.used_at, "event", f"Webhook received: {call.outcome} (already known)")
             continue
         outcome = "no response yet"
         if call.done_at is not None:
             outcome = f"{call.outcome or 'ok'} after {(call.done_at - call.used_at).total_seconds():.2f} s"
-        yield TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.route)]}: {outcome}")
+        yield TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.group)]}: {outcome}")
 
 
 def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:

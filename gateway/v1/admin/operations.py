@@ -222,7 +222,7 @@ async def _read_mode_body(req: falcon.asgi.Request) -> Mode:
 def _serialize_endpoint(view: EndpointStatus) -> ProviderEndpointResponse:
     breaker = view.breaker
     return {
-        "endpoint": view.route,
+        "endpoint": view.group,
         "state": view.state,
         "since": time_text(breaker.opened_at),
         "why": breaker.why or None,

@@ -158,7 +158,7 @@ def test_the_last_thousand_are_kept_and_all_are_counted(gateway: Gateway) -> Non
         one = [Rejection(host_now(), "/r", f"reason_{part}", payload={"number": number}) for number in range(400)]
         record_rejections(one, {"dropped": 5})
     assert RejectedWebhook.select().count() == 1000
-    assert [row.said["number"] for row in latest_rejections(2)] == [399, 398]
+    assert [row.payload["number"] for row in latest_rejections(2)] == [399, 398]
     assert count_rejections() == {"dropped": 15, "reason_0": 400, "reason_1": 400, "reason_2": 400}
     report = gateway.client(TokenScope.ADMIN).get("/v1/webhooks/rejected?limit=3").json()
     assert len(report["items"]) == 3

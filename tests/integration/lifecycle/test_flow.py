@@ -270,7 +270,7 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     assert rejected_webhooks.count_rejections() == {"no_such_parse": 1, "not_this_attempts_job": 1, "unknown_job": 1}
     assert {row.body_sha256 for row in rejected_webhooks.latest_rejections(10)} == {BODY_SHA256}
     rejection = rejected_webhooks.latest_rejections(1)[0]
-    assert (rejection.route, rejection.job_id, rejection.said["provider_job_id"]) == (
+    assert (rejection.route, rejection.job_id, rejection.payload["provider_job_id"]) == (
         *("/webhooks/llamaparse/{job_id}", str(UUID(int=7)), own),
     )
 
@@ -286,7 +286,11 @@ def test_event_for_unsent_attempt_is_logged_and_changes_nothing(world: World, pr
     assert (attempt.provenance, attempt.state) == (provenance, AttemptState.OPEN)
     ingest(world, job.job_id, "pjb-nobody")
     (kept,) = rejected_webhooks.latest_rejections(10)
-    assert (kept.reason, kept.job_id, kept.said["provider_job_id"]) == ("no_such_parse", str(job.job_id), "pjb-nobody")
+    assert (kept.reason, kept.job_id, kept.payload["provider_job_id"]) == (
+        "no_such_parse",
+        str(job.job_id),
+        "pjb-nobody",
+    )
     ended = world.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, provenance)
 

@@ -127,8 +127,8 @@ def test_event_for_another_provider_job_is_recorded_as_rejected(
     assert (now.state, now.updated_at) == (JobState.PARSING, before.updated_at)
     assert [message.actor_name for message in world.queue] == ["ingest_result"]
     (kept,) = rejected_webhooks.latest_rejections(10)
-    assert (kept.reason, kept.job_id, kept.said["status"]) == ("other_parse_job", str(job.job_id), status)
-    assert (kept.body_sha256, "words" in str(kept.said)) == ("0f" * 32, False)
+    assert (kept.reason, kept.job_id, kept.payload["status"]) == ("other_parse_job", str(job.job_id), status)
+    assert (kept.body_sha256, "words" in str(kept.payload)) == ("0f" * 32, False)
     assert rejected_webhooks.count_rejections() == {"other_parse_job": 1}
     assert staged(world) == []
 

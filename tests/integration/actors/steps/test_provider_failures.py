@@ -30,7 +30,7 @@ def failing(error_message, credits=None):
 
 
 def stopped_routes(world):
-    return [view.route for view in list_breakers(world.now()) if view.breaker.is_open]
+    return [view.group for view in list_breakers(world.now()) if view.breaker.is_open]
 
 
 @pytest.mark.parametrize(

@@ -75,7 +75,7 @@ def submit(world: World, name: str, **options: Any) -> Job:
 
 
 def states() -> dict[str, str]:
-    return {view.route.value: view.state.value for view in list_breakers(datetime.now(UTC))}
+    return {view.group.value: view.state.value for view in list_breakers(datetime.now(UTC))}
 
 
 def published_events(kind: str) -> list[dict[str, Any]]:
@@ -209,7 +209,7 @@ def test_hung_calls_open_the_breaker(world: World) -> None:
     with working(world, slow_s=5.0) as worker:
         for number in range(3):
             Permit.insert(
-                route=EndpointGroup.CREATE, holder=UUID(int=number), at=world.now(), used_at=world.now()
+                group=EndpointGroup.CREATE, holder=UUID(int=number), at=world.now(), used_at=world.now()
             ).execute()
         world.ahead += timedelta(seconds=6)
         job = submit(world, "next")
@@ -327,7 +327,7 @@ def test_the_clock_wakes_who_waits_when_it_opens(worker: Worker) -> None:
     trip_breaker(worker)
     assert states()["upload"] == "open"
     worker.services.endpoints.invalidate()
-    worker.services.limiter.maintain(local=worker.services.route() is Engine.LOCAL)
+    worker.services.limiter.maintain(local=worker.services.engine_in_mode() is Engine.LOCAL)
     assert not Permit.select().where(Permit.used_at.is_null()).exists()
     sweep(worker.services)
     worker.drain()
@@ -343,7 +343,7 @@ def test_routing_takes_less_than_a_millisecond(worker: Worker) -> None:
     job = submit(worker.world, "any")
     began = time.perf_counter()
     for _ in range(1000):
-        worker.services.route_of(job)
+        worker.services.engine_for(job)
     took_ms = time.perf_counter() - began
     print(f"\n{took_ms:.4f} ms a choice")
     assert took_ms < 1

@@ -38,8 +38,8 @@ def new_limiter(count, seconds=3600, clock=server_now):
     return RateLimiter(Limits(dict.fromkeys(EndpointGroup, (Rate(count, seconds),))), clock)
 
 
-def call(limiter, route=EndpointGroup.UPLOAD, outcome=CallOutcome.OK, **details):
-    limiter.finish(limiter.acquire(route, uuid4()).permit_id, outcome, **details)
+def call(limiter, group=EndpointGroup.UPLOAD, outcome=CallOutcome.OK, **details):
+    limiter.finish(limiter.acquire(group, uuid4()).permit_id, outcome, **details)
 
 
 @contextmanager
@@ -56,12 +56,12 @@ def statements() -> Iterator[list[str]]:
         yield sent
 
 
-def race(url, limiter, route, holders):
+def race(url, limiter, group, holders):
     """Let every request take its snapshot, and only then release the row lock that all of them wait for."""
 
     def acquire(holder):
         try:
-            return limiter.acquire(route, holder)
+            return limiter.acquire(group, holder)
         finally:
             close_connection()
 
@@ -73,13 +73,13 @@ def race(url, limiter, route, holders):
     return sum(isinstance(answer.result(), Granted) for answer in answers)
 
 
-@pytest.mark.parametrize("route", EndpointGroup)
-def test_acquiring_and_finishing_a_permit_take_one_statement_each(postgres, route):
+@pytest.mark.parametrize("group", EndpointGroup)
+def test_acquiring_and_finishing_a_permit_take_one_statement_each(postgres, group):
     limiter = new_limiter(50, 10)
-    call(limiter, route)
+    call(limiter, group)
     for end in (limiter.finish, limiter.release):
         with statements() as sent:
-            permit = limiter.acquire(route, uuid4(), uuid4(), min_interval_s=1)
+            permit = limiter.acquire(group, uuid4(), uuid4(), min_interval_s=1)
             assert len(sent) == 1
             end(permit.permit_id)
         assert len(sent) == 2
@@ -155,7 +155,7 @@ def test_upgrade_ends_a_hung_call_whose_holder_has_another_permit(tmp_path):
         migrations.migrate([step for step in migrations.steps() if step[0] < 34])
         for holder, successor in ((uuid4(), None), (uuid4(), START)):
             for used_at in (START, successor):
-                Permit.create(route=EndpointGroup.READ, holder=holder, at=START, used_at=used_at)
+                Permit.create(group=EndpointGroup.READ, holder=holder, at=START, used_at=used_at)
         migrations.migrate()
         assert [permit.outcome for permit in Permit.select().order_by(Permit.permit_id)] == ["lost", None, "lost", None]
     finally:

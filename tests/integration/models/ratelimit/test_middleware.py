@@ -69,8 +69,8 @@ def exhaust_create_limit(world: World) -> None:
     world.services.limiter.finish(taken.permit_id)
 
 
-def permits(route: EndpointGroup) -> list[Permit]:
-    return list(Permit.select().where(Permit.route == route).order_by(Permit.permit_id))
+def permits(group: EndpointGroup) -> list[Permit]:
+    return list(Permit.select().where(Permit.group == group).order_by(Permit.permit_id))
 
 
 def test_every_actor_that_calls_the_provider_is_limited() -> None:
@@ -157,7 +157,7 @@ def test_no_request_is_sent_without_a_permit(world: World) -> None:
     with working(world, upload) as worker:
         with pytest.raises(NoPermit):
             worker.services.provider.get("pjb-1")
-        # An actor that forgot `take_permit`, one with another route, and one without a rate limit.
+        # An actor that forgot `take_permit`, one with another group, and one without a rate limit.
         for actor in ("upload_file", "ingest_result", "check_budget"):
             worker.handle(actor, reserved(world)[0].job_id)
     assert (len(refused), world.stats()["requests"]) == (3, 0)
@@ -314,7 +314,7 @@ def test_mode_switch_wakes_jobs_waiting_for_a_create_permit(world: World) -> Non
 def test_in_flight_limit_is_enforced(world: World) -> None:
     limits = replace(world.services.limiter.limits, in_flight=2)
     limiter = RateLimiter(
-        replace(limits, routes={**limits.routes, EndpointGroup.CREATE: parse_rates("50/10")}), world.now
+        replace(limits, groups={**limits.groups, EndpointGroup.CREATE: parse_rates("50/10")}), world.now
     )
     (sent, _), (going, about), (late, last) = reserved(world), reserved(world), reserved(world)
     Attempt.update(state=AttemptState.SENT, provider_job_id="pjb-1").where(Attempt.job == sent.job_id).execute()

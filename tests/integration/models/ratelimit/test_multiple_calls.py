@@ -28,12 +28,12 @@ from tests.support.worker import Worker, working
 from tests.support.world import World
 
 
-def permits(route: EndpointGroup) -> Sequence[Permit]:
-    return list(Permit.select().where(Permit.route == route).order_by(Permit.permit_id))
+def permits(group: EndpointGroup) -> Sequence[Permit]:
+    return list(Permit.select().where(Permit.group == group).order_by(Permit.permit_id))
 
 
 def permit_was_requested() -> bool:
-    """Unused permits are deleted, so check the route's last request time."""
+    """Unused permits are deleted, so check the group's last request time."""
     return bool(RateLimitState.select().where(RateLimitState.seen_at.is_null(False)).exists())
 
 
@@ -47,8 +47,8 @@ def in_doubt(world: World) -> Job:
 def set_rate_limits(world: World, **rates: str) -> None:
     """Apply these rate limits to all later calls."""
     limits = world.services.limiter.limits
-    routes = {**limits.routes, **{EndpointGroup(name): parse_rates(rate) for name, rate in rates.items()}}
-    world.services = replace(world.services, limiter=RateLimiter(replace(limits, routes=routes), world.now))
+    groups = {**limits.groups, **{EndpointGroup(name): parse_rates(rate) for name, rate in rates.items()}}
+    world.services = replace(world.services, limiter=RateLimiter(replace(limits, groups=groups), world.now))
 
 
 @pytest.mark.parametrize(("pace", "is_made"), [("1/3", True), ("1/30", False)])

@@ -36,11 +36,11 @@ class Processes:
     def start(self) -> RateLimiter:
         return RateLimiter(Limits(dict.fromkeys(EndpointGroup, (Rate(1, 1),))), lambda: self.now)
 
-    def may_call_after(self, seconds: float, route: EndpointGroup = EndpointGroup.UPLOAD) -> bool:
+    def may_call_after(self, seconds: float, group: EndpointGroup = EndpointGroup.UPLOAD) -> bool:
         """Whether another process gets a permit, after the scheduler's upkeep."""
         self.now += timedelta(seconds=seconds)
         self.start().maintain()
-        return isinstance(self.start().acquire(route, UUID(int=1)), Granted)
+        return isinstance(self.start().acquire(group, UUID(int=1)), Granted)
 
 
 @pytest.fixture(params=KINDS)
@@ -49,17 +49,17 @@ def processes(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Proces
         yield Processes()
 
 
-def begin_call(process: RateLimiter, route: EndpointGroup = EndpointGroup.UPLOAD) -> int:
-    taken = process.acquire(route, uuid4())
+def begin_call(process: RateLimiter, group: EndpointGroup = EndpointGroup.UPLOAD) -> int:
+    taken = process.acquire(group, uuid4())
     assert isinstance(taken, Granted)
     return taken.permit_id
 
 
-@pytest.mark.parametrize("route", EndpointGroup)
-def test_the_permit_of_a_killed_process_expires(processes: Processes, route: EndpointGroup) -> None:
-    begin_call(processes.start(), route)
-    assert not processes.may_call_after(15.5, route), "it may have arrived in its lease's last moment"
-    assert processes.may_call_after(0.5, route)
+@pytest.mark.parametrize("group", EndpointGroup)
+def test_the_permit_of_a_killed_process_expires(processes: Processes, group: EndpointGroup) -> None:
+    begin_call(processes.start(), group)
+    assert not processes.may_call_after(15.5, group), "it may have arrived in its lease's last moment"
+    assert processes.may_call_after(0.5, group)
 
 
 def test_a_slow_call_counts_as_long_as_its_process_lives(processes: Processes) -> None:

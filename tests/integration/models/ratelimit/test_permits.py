@@ -31,7 +31,7 @@ def after(seconds: float) -> datetime:
 
 def ended(start: float, end: float, outcome: str = "ok") -> None:
     Permit.create(
-        route=EndpointGroup.CREATE,
+        group=EndpointGroup.CREATE,
         holder=uuid4(),
         at=after(start),
         used_at=after(start),
@@ -44,7 +44,7 @@ def ended(start: float, end: float, outcome: str = "ok") -> None:
 def test_scheduled_and_ended_calls_are_found_by_rank(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), transaction():
         for second in range(5):
-            Permit.create(route=EndpointGroup.CREATE, holder=uuid4(), at=after(second))
+            Permit.create(group=EndpointGroup.CREATE, holder=uuid4(), at=after(second))
             ended(second - 20, second - 19)
         calls = StoredCalls(EndpointGroup.CREATE, NOW)
         assert calls.ahead == 5
@@ -75,7 +75,7 @@ def test_busiest_window_counts_only_recently_ended_successful_calls(kind: str, t
 def test_hung_calls_block_others_only_briefly(kind: str, tmp_path: Path) -> None:
     """After a 429 only a few calls may run at once. Hung calls stop counting toward that limit."""
     now = NOW
-    limits = Limits({route: (Rate(50, 10),) for route in EndpointGroup})
+    limits = Limits({group: (Rate(50, 10),) for group in EndpointGroup})
     with state_of(kind, tmp_path):
         limiter = RateLimiter(limits, lambda: now)
         refused = limiter.acquire(EndpointGroup.UPLOAD, uuid4())
@@ -98,7 +98,7 @@ def test_job_calls_are_archived_after_leaving_every_window(kind: str, tmp_path: 
     """The timeline needs them, and archiving keeps the permit table small."""
     now, job_id = NOW, uuid4()
     with state_of(kind, tmp_path):
-        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in EndpointGroup}), lambda: now)
+        limiter = RateLimiter(Limits({group: (Rate(50, 10),) for group in EndpointGroup}), lambda: now)
         for holder in (job_id, None):
             taken = limiter.acquire(EndpointGroup.READ, uuid4(), holder)
             assert isinstance(taken, Granted)
@@ -110,7 +110,7 @@ def test_job_calls_are_archived_after_leaving_every_window(kind: str, tmp_path: 
             assert isinstance(limiter.acquire(EndpointGroup.READ, uuid4()), Granted)
             assert Permit.select().count() == slots
             [call] = list_calls(job_id)
-            assert (call.route, call.used_at, call.done_at, call.outcome) == (EndpointGroup.READ, NOW, after(1), "ok")
+            assert (call.group, call.used_at, call.done_at, call.outcome) == (EndpointGroup.READ, NOW, after(1), "ok")
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -120,7 +120,7 @@ def test_overlapping_cost_poll_of_a_finished_job_is_rescheduled(kind: str, tmp_p
         end(job, JobState.RECEIVED, JobState.CANCELLED)
         attempt = attempt_of(job, 3000, NOW)
         Attempt.update(due_at=NOW).execute()
-        limiter = RateLimiter(Limits({route: (Rate(50, 10),) for route in EndpointGroup}), lambda: NOW)
+        limiter = RateLimiter(Limits({group: (Rate(50, 10),) for group in EndpointGroup}), lambda: NOW)
         first = limiter.acquire(EndpointGroup.READ, holder, job.job_id)
         assert isinstance(first, Granted)
         assert limiter.acquire(EndpointGroup.READ, holder, job.job_id) == Scheduled(NOW + DUPLICATE_DELAY, IN_PROGRESS)
