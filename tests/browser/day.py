@@ -16,8 +16,7 @@ from domain.money.settlement import DriftKind
 from domain.wire.messages import Message
 from models.admin import rejected_webhooks
 from models.admin.rejected_webhooks import Rejection
-from models.admin.tokens import TokenScope
-from models.admin.tokens import create_token
+from models.admin.tokens import TokenScope, create_token
 from models.db.database import transaction
 from models.jobs import records
 from models.money import drifts, ledger

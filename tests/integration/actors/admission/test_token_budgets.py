@@ -20,8 +20,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, applicable_budgets, parse_budget_key
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator
-from models.admin.tokens import BudgetScope as Allowed
-from models.admin.tokens import create_token
+from models.admin.tokens import TokenScope, create_token
 from models.jobs import queue, records
 from models.jobs.redo import create_redo
 from models.money import budgets
@@ -52,7 +51,7 @@ def gateway(kind: str, tmp_path: Path) -> Iterator[Gateway]:
         yield gateway
 
 
-def client_for(gateway: Gateway, name: str, scope: Allowed = Allowed.SUBMIT) -> Ask:
+def client_for(gateway: Gateway, name: str, scope: TokenScope = TokenScope.SUBMIT) -> Ask:
     """Requests with a new token of that name."""
     token = create_token(name, scope, now=host_now())
 
@@ -124,16 +123,16 @@ def test_quotes_and_rejections_apply_the_token_budget(gateway: Gateway) -> None:
 def test_a_token_sees_its_own_budget_and_no_other_ones(gateway: Gateway) -> None:
     limit(UPLOADS, 2)
     for name, scope, sees in (
-        ("uploads", Allowed.READ, True),
-        ("other", Allowed.READ, False),
-        ("me", Allowed.ADMIN, True),
+        ("uploads", TokenScope.READ, True),
+        ("other", TokenScope.READ, False),
+        ("me", TokenScope.ADMIN, True),
     ):
         shown = [one["budget"] for one in client_for(gateway, name, scope)("GET", "/v1/budget").json()["budgets"]]
         assert (str(UPLOADS) in shown) is sees
 
 
 def test_budget_for_an_unknown_subject_is_set_with_a_note(gateway: Gateway) -> None:
-    ask, user = client_for(gateway, "me", Allowed.ADMIN), uuid4()
+    ask, user = client_for(gateway, "me", TokenScope.ADMIN), uuid4()
     a_job(host_now(), tenant="acme", user_id=user)
     known, notes = {"tenant:acme", "tenant:default", f"user:{user}", "token:me", "global"}, {}
     for name in (*known, "tenant:acne", f"user:{UUID(int=9)}", "token:mee"):
