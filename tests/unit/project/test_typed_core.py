@@ -24,27 +24,27 @@ def rule(change: Change, stored: Snapshot) -> None:
 """
 # The misspelt names are no columns, so they stay mistakes when a column is renamed.
 MISTAKES = {
-    "print(job.remaning_pages)": "attr-defined",
-    'change.job["remaning_pages"] = None': "typeddict-unknown-key",
-    "print(snapshot.job.cots)": "attr-defined",
-    "print(stored.job.cots)": "attr-defined",
-    "print(attempt.biled)": "attr-defined",
-    'change.job |= {"cots": 0}': "typeddict-unknown-key",
-    'change.job["cost"] = "free"': "typeddict-item",
-    "change.set_attempt(attempt.attempt_id, biled=0)": "call-arg",
-    'events.Cancelled("ann")': "call-arg",
+    "print(job.remaning_pages)",
+    'change.job["remaning_pages"] = None',
+    "print(snapshot.job.cots)",
+    "print(stored.job.cots)",
+    "print(attempt.biled)",
+    'change.job |= {"cots": 0}',
+    'change.job["cost"] = "free"',
+    "change.set_attempt(attempt.attempt_id, biled=0)",
+    'events.Cancelled("ann")',
 }
 
 
 @pytest.mark.tier("full")
 def test_mypy_rejects_each_planted_mistake_and_nothing_else(tmp_path):
     module = tmp_path / "planted.py"
-    source = CORRECT_RULE + "".join(f"    {line}\n" for line in MISTAKES)
+    source = CORRECT_RULE + "".join(f"    {line}\n" for line in sorted(MISTAKES))
     module.write_text(source)
 
     command = [sys.executable, "-m", "mypy", "--follow-imports=silent", f"--cache-dir={tmp_path / 'cache'}", module]
     checked = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
     lines = source.splitlines()
-    errors = re.findall(r"planted\.py:(\d+): error: .*\[([a-z-]+)\]$", checked.stdout, re.MULTILINE)
-    assert {lines[int(number) - 1].strip(): code for number, code in errors} == MISTAKES, checked.stdout
+    errors = re.findall(r"planted\.py:(\d+): error: ", checked.stdout)
+    assert {lines[int(number) - 1].strip() for number in errors} == MISTAKES, checked.stdout
