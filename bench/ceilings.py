@@ -31,7 +31,7 @@ from models.money.ledger import reserve, settle
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.service_tables import Permit
 from tests.support.arrange import enqueue
-from tests.support.money import a_job
+from tests.support.money import create_job
 from tests.support.system.servers import Postgres
 from tests.support.world import World, world_of
 
@@ -77,7 +77,7 @@ def settle_all(count: int) -> Mapping[str, float]:
 def admit(world: World) -> Mapping[str, float]:
     """Waiting documents get their reservations, in the step that only one thread of all may be in."""
     now = world.now()
-    waiting = [a_job(now).job_id for _ in range(WAITING)]
+    waiting = [create_job(now).job_id for _ in range(WAITING)]
     for job in map(get_job, waiting):
         enqueue(job, pages=1, pages_guessed=False, estimate=ONE, work_key=job.job_id.hex, due_at=now)
     done = race(1, waiting, lambda job_id: admit_waiting(world.services, newcomer=job_id))

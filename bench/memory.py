@@ -77,14 +77,14 @@ def measure(folder: Path, case: Case) -> Mapping[str, float]:
     replacement: dict[str, Any] = {}
 
     def replace_result(exchange: Exchange) -> None:
-        if replacement and exchange.path.startswith(f"{PARSE}/") and exchange.said.get("text"):
-            exchange.said = {"job": exchange.said["job"], **replacement}
+        if replacement and exchange.path.startswith(f"{PARSE}/") and exchange.response_json.get("text"):
+            exchange.response_json = {"job": exchange.response_json["job"], **replacement}
 
     with (
         tempfile.TemporaryDirectory(dir=folder) as data,
         serve(SimulatorSettings(latency_s=0.01)) as simulator,
         RawServer(partial(_send_files, megabytes=case.file_mb)) as files,
-        provider_proxy(simulator.base_url, tell=replace_result) as provider_url,
+        provider_proxy(simulator.base_url, on_response=replace_result) as provider_url,
         Program("up", "--port", "0", folder=folder, environment=up_settings(data, provider_url)) as up,
         httpx.Client(base_url=up.ready_url(), timeout=60) as http,
     ):

@@ -227,4 +227,4 @@ def start_program(tmp_path: Path) -> Iterator[Callable[..., Program]]:
 
         yield start
         for program in started:
-            program.ask_to_end()
+            program.terminate()

@@ -13,7 +13,7 @@ from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
 from models.admin.tokens import TokenScope, create_token
 from tests.browser.day import NOON, seed_day
-from tests.browser.hands import InputDriver
+from tests.browser.input_driver import InputDriver
 from tests.support.database import state_of
 from tests.support.dead_letters import DeadLetterQueues, dead_letter_queues
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
@@ -54,13 +54,13 @@ class Visit:
         token = create_token(f"{scope}-of-{tenant}", scope, now=NOON, tenant=tenant, **token_options)
         page = self.page()
         page.goto(f"{self.gateway.url}/dashboard")
-        hands = self.hands(page)
-        hands.write(page.get_by_label("Token"), token)
-        hands.press(page.get_by_role("button", name="Log in"))
+        driver = self.driver(page)
+        driver.write(page.get_by_label("Token"), token)
+        driver.press(page.get_by_role("button", name="Log in"))
         page.wait_for_url(f"{self.gateway.url}/dashboard")
         return page
 
-    def hands(self, page: Page) -> InputDriver:
+    def driver(self, page: Page) -> InputDriver:
         """Input for the page: keyboard only on a narrow viewport, mouse otherwise."""
         return InputDriver(page, keys=page.viewport_size == NARROW)
 
@@ -86,9 +86,9 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def gateway(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gateway]:
-    """A gateway at `NOON` of a day in Berlin, with RabbitMQ for a test that has `graves`; `request.param`: settings."""
+    """A gateway at `NOON` in Berlin, with RabbitMQ if the test uses `dead_queues`. `request.param` adds settings."""
     env = {"PARSEGATE_BUDGET_TIMEZONE": "Europe/Berlin"} | getattr(request, "param", {})
-    if "graves" in request.fixturenames:
+    if "dead_queues" in request.fixturenames:
         env["PARSEGATE_AMQP_URL"] = request.getfixturevalue("fresh_amqp_url")
     settings = settings_of(**env)
     with (
@@ -100,7 +100,7 @@ def gateway(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gateway]
 
 
 @pytest.fixture
-def graves(fresh_amqp_url: str) -> Iterator[DeadLetterQueues]:
+def dead_queues(fresh_amqp_url: str) -> Iterator[DeadLetterQueues]:
     """Dead letters, for a test to make."""
     with dead_letter_queues(fresh_amqp_url) as made:
         yield made

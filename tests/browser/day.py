@@ -26,7 +26,7 @@ from models.tables import Attempt, Document, Job
 from tests.support import arrange
 from tests.support.database import make_submission
 from tests.support.dead_letters import DeadLetterQueues
-from tests.support.money import a_job, attempt_of
+from tests.support.money import add_attempt, create_job
 
 BERLIN: Final = ZoneInfo("Europe/Berlin")
 NOON: Final = datetime(2026, 11, 24, 13, 20, tzinfo=UTC)
@@ -40,9 +40,9 @@ def spend(
     credits_amount: float, at: datetime, *, settle: bool = True, zone: ZoneInfo = BERLIN, **job_fields: Any
 ) -> Attempt:
     """Reserve credits for a new job in all its budgets, and settle them if `settle` is set."""
-    job = a_job(at, **job_fields)
+    job = create_job(at, **job_fields)
     amount = Millicredits(round(credits_amount * 1000))
-    attempt = attempt_of(job, amount, at)
+    attempt = add_attempt(job, amount, at)
     keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).given_user_id, job.token)
     with transaction():
         assert ledger.reserve(attempt.attempt_id, amount, keys, now=at, zone=zone, why="estimated cost") is None
@@ -64,27 +64,27 @@ def drifted(
     return attempt
 
 
-def seed_failures(graves: DeadLetterQueues, now: datetime = NOON) -> None:
+def seed_failures(dead_queues: DeadLetterQueues, now: datetime = NOON) -> None:
     """Create postponed jobs, rejected webhooks and dead letters."""
     for minutes, filename in ((1, "claim-0412.pdf"), (2, "claim-0413.pdf")):
-        job = a_job(now, tenant="northlight", filename=filename)
+        job = create_job(now, tenant="northlight", filename=filename)
         records.postpone(job, now + timedelta(minutes=minutes), message="The provider returned HTTP 503. Retrying.")
     forged = [("User-Agent", "curl/7.88.1"), ("Content-Type", "application/json")]
     for minutes, reason in ((3, "signature_wrong"), (9, "signature_missing")):
         at = now - timedelta(minutes=minutes)
         rejected_webhooks.record_rejections([Rejection(at, "/webhooks/llamaparse/{job_id}", reason, str(USER), forged)])
     submission = make_submission().model_dump(mode="json", exclude_unset=True)
-    graves.add_dead_letter(
+    dead_queues.add_dead_letter(
         "submit",
         Message("submit_document", submission, "m", 1).encode(),
         "order_conflict: document_id was used for a different request",
     )
-    graves.add_dead_letter("notify", b"{", "The message body is not valid JSON")
+    dead_queues.add_dead_letter("notify", b"{", "The message body is not valid JSON")
 
 
 def failed_job(now: datetime = NOON, *, pages: int | None = 4, **job_fields: Any) -> Job:
     """A job that the provider could not parse. `pages` is None if they were never counted."""
-    job = a_job(now, **job_fields)
+    job = create_job(now, **job_fields)
     Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
     arrange.fail(job, DocumentRefused("The PDF is protected by a password.", reason="pdf_is_protected"), now=now)
     return job
@@ -117,8 +117,8 @@ def seed_activity(now: datetime = NOON) -> None:
             Document.document_id == attempt.job.document_id
         ).execute()
         if number % 5 == 2 and number > 4:
-            copy = a_job(attempt.created_at, tenant=attempt.job.tenant, tier=tier, filename="invoice-copy.pdf")
-            attempt_of(copy, 0, attempt.created_at, billed=0)
+            copy = create_job(attempt.created_at, tenant=attempt.job.tenant, tier=tier, filename="invoice-copy.pdf")
+            add_attempt(copy, 0, attempt.created_at, billed=0)
             cached = {"provenance": "cached", "reused_from": attempt.job_id}
             Job.update(ended | cached).where(Job.job_id == copy.job_id).execute()
     for minutes, name in ((2, "payroll.pdf"), (4, "contract-signed.pdf")):

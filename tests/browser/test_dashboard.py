@@ -47,7 +47,7 @@ def test_log_in_and_out(visit: Visit) -> None:
     expect(page.get_by_text("Tuesday 24 November 2026", exact=True)).to_be_visible()
     assert visit.context.cookies()[0].get("httpOnly") is True
     assert page.evaluate("document.cookie") == ""
-    visit.hands(page).press(page.get_by_role("button", name="Log out"))
+    visit.driver(page).press(page.get_by_role("button", name="Log out"))
     expect(page.get_by_role("heading", name="Log in", level=1)).to_be_visible()
     assert visit.context.cookies() == []
     page.goto(f"{visit.gateway.url}/dashboard")
@@ -114,7 +114,7 @@ def test_a_session_that_has_ended_leads_to_log_in(visit: Visit) -> None:
 def test_a_drift_is_explained(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     expect(page.get_by_role("row", name=f"{DRIFT_LABELS[DriftKind.UNEXPLAINED_ZERO]} assumed")).to_be_visible()
     user.press(page.get_by_role("link", name="Explain discrepancy 1"))
     user.write(page.get_by_role("textbox", name="Explanation"), f"As agreed {HOSTILE}")
@@ -158,11 +158,11 @@ def focused(page: Page) -> str:
 
 
 @BOTH_WAYS
-def test_each_link_leads_where_it_says(visit: Visit, graves: DeadLetterQueues) -> None:
+def test_each_link_leads_where_it_says(visit: Visit, dead_queues: DeadLetterQueues) -> None:
     visit.expected.append("status of 404")
-    seed_failures(graves)
+    seed_failures(dead_queues)
     page, home = visit.log_in(), f"{visit.gateway.url}/dashboard"
-    user = visit.hands(page)
+    user = visit.driver(page)
 
     def follow(name: str | re.Pattern[str], path: str) -> None:
         user.press(page.get_by_role("link", name=name).first)
@@ -230,7 +230,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     assert drifts.get_drift(2).explanation == "By keyboard"
 
 
-def pages_of(visit: Visit, graves: DeadLetterQueues) -> Iterator[Page]:
+def pages_of(visit: Visit, dead_queues: DeadLetterQueues) -> Iterator[Page]:
     """Every kind of page there is, none of them empty."""
     visit.expected += ["status of 404", "status of 403"]
     log_in = visit.page()
@@ -241,7 +241,7 @@ def pages_of(visit: Visit, graves: DeadLetterQueues) -> Iterator[Page]:
     money.locator("#hours-details summary").click()
     yield from (log_in, money)
     [job] = list_jobs(JobFilter(), 1)
-    seed_failures(graves)
+    seed_failures(dead_queues)
     seed_activity()
     work = ("/dashboard/jobs", f"/dashboard/jobs/{job.job_id}", "/dashboard/service", "/dashboard/dead-letters")
     lists = ("/dashboard/webhooks", "/dashboard/overview", "/dashboard/deliveries", "/dashboard/tokens")
@@ -254,10 +254,10 @@ def pages_of(visit: Visit, graves: DeadLetterQueues) -> Iterator[Page]:
 
 
 @pytest.mark.parametrize("visit", [pytest.param({"viewport": NARROW}, id="375")], indirect=True)
-def test_no_horizontal_scrolling_on_a_phone(visit: Visit, graves: DeadLetterQueues) -> None:
+def test_no_horizontal_scrolling_on_a_phone(visit: Visit, dead_queues: DeadLetterQueues) -> None:
     create_token("a-token-whose-name-is-longer-than-anybody-would-wish-for-" + "x" * 100, TokenScope.READ, now=NOON)
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "tenant-" + "x" * 120)
-    for page in pages_of(visit, graves):
+    for page in pages_of(visit, dead_queues):
         assert page.evaluate("document.documentElement.scrollWidth") <= NARROW["width"], page.url
         assert page.evaluate("document.documentElement.clientWidth") == NARROW["width"]
         wider = "[...document.querySelectorAll('.scroll')].filter(one => one.scrollWidth > one.clientWidth)"
@@ -273,9 +273,9 @@ def test_no_horizontal_scrolling_on_a_phone(visit: Visit, graves: DeadLetterQueu
     ],
     indirect=True,
 )
-def test_axe_finds_no_fault(visit: Visit, graves: DeadLetterQueues, node_modules: Path) -> None:
+def test_axe_finds_no_fault(visit: Visit, dead_queues: DeadLetterQueues, node_modules: Path) -> None:
     """Contrast, names, order and structure of every page, in both colours and widths."""
-    for page in pages_of(visit, graves):
+    for page in pages_of(visit, dead_queues):
         page.evaluate((node_modules / "axe-core" / "axe.min.js").read_text())
         found: dict[str, Any] = page.evaluate("axe.run()")
         assert len(found["passes"]) > 10

@@ -122,7 +122,7 @@ def test_provider_markup_is_rendered_and_stays_in_its_place(visit):
 def test_long_document_is_paged_and_its_original_downloads(visit):
     content = report_pdf(25)
     page = open_job(visit, content, [ParsedPage(number, f"Text {number}.", "", True) for number in range(1, 26)])
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Next pages").first)
     expect(page.locator(".sheet").first).to_contain_text("Text 11.")
     user.write(page.get_by_label("Page number"), "25")

@@ -22,11 +22,11 @@ LOOKS: Final = [
 
 
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)
-def test_every_page_can_be_seen(visit: Visit, graves: DeadLetterQueues, request: pytest.FixtureRequest) -> None:
+def test_every_page_can_be_seen(visit: Visit, dead_queues: DeadLetterQueues, request: pytest.FixtureRequest) -> None:
     """Whole pages, not empty ones, in both widths and both colours."""
     folder: Path | None = request.config.getoption("--screenshots")
     look = request.node.callspec.id
-    seed_failures(graves)
+    seed_failures(dead_queues)
     seed_activity()
     log_in = visit.page()
     log_in.goto(f"{visit.gateway.url}/dashboard")

@@ -16,7 +16,7 @@ from models.tables import Job
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON, delivery, failed_job, seed_activity
 from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE, SOON_MS
-from tests.support.money import a_job
+from tests.support.money import create_job
 
 DROP: Final = """files => {
     const dataTransfer = new DataTransfer();
@@ -29,7 +29,7 @@ DROP: Final = """files => {
 def test_overview_exports_csv_and_leads_to_the_jobs_of_a_state(visit: Visit) -> None:
     seed_activity()
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Overview"))
     expect(page.locator("#chart canvas")).to_be_visible()
     user.press(page.get_by_role("link", name="Today"))
@@ -47,7 +47,7 @@ def test_overview_exports_csv_and_leads_to_the_jobs_of_a_state(visit: Visit) -> 
 def test_budget_is_created_increased_and_removed(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="New budget"))
     user.pick(page.get_by_label("One user"))
     user.write(page.get_by_label("Name or id"), "auth0|a/b")
@@ -74,7 +74,7 @@ def test_budget_is_created_increased_and_removed(visit: Visit) -> None:
 def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
     visit.context.grant_permissions(["clipboard-read", "clipboard-write"])
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Tokens"))
     user.press(page.get_by_role("link", name="New token"))
     user.write(page.get_by_label("Name"), "ci <b>")
@@ -99,10 +99,10 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
 
 @BOTH_WAYS
 def test_failed_delivery_is_resent(visit: Visit) -> None:
-    delivery(a_job(NOON), "https://a.example/hook")
-    failed = delivery(a_job(NOON), "https://b.example/hook", error=HOSTILE)
+    delivery(create_job(NOON), "https://a.example/hook")
+    failed = delivery(create_job(NOON), "https://b.example/hook", error=HOSTILE)
     page = visit.log_in(TokenScope.SUBMIT)
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Deliveries"))
     user.press(page.get_by_role("link", name="Failed"))
     expect(page.locator(".deliveries tbody tr")).to_have_count(1)
@@ -116,7 +116,7 @@ def test_selected_jobs_are_retried_once_and_cancelled(visit: Visit) -> None:
     for name in ("a.pdf", "b.pdf", "c.pdf"):
         failed_job(tenant="acme", filename=name, tier="agentic")
     page = visit.log_in(TokenScope.SUBMIT, "acme")
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
     user.tick(page.get_by_label("Select all"))
     expect(page.get_by_label("Select a.pdf")).to_be_checked()

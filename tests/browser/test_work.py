@@ -30,7 +30,7 @@ from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE
 from tests.support.database import make_submission
 from tests.support.dead_letters import DeadLetterQueues
 from tests.support.gateway_harness import complete, stop_endpoint
-from tests.support.money import a_job
+from tests.support.money import create_job
 
 LETTER: Path = sample_path(SAMPLES[0])
 
@@ -38,7 +38,7 @@ LETTER: Path = sample_path(SAMPLES[0])
 @BOTH_WAYS
 def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     page = visit.log_in(TokenScope.SUBMIT)
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
     user.press(page.locator("#order summary"))
     page.get_by_label("Files").set_input_files(LETTER)
@@ -70,9 +70,9 @@ def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
 @BOTH_WAYS
 def test_job_list_paginates_and_filters_by_tenant(visit: Visit) -> None:
     for number in range(60):
-        a_job(NOON - timedelta(days=30, minutes=number), tenant="harbour-claims")
+        create_job(NOON - timedelta(days=30, minutes=number), tenant="harbour-claims")
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
     user.write(page.get_by_label("Tenant"), "harbour-claims")
     user.press(page.get_by_role("button", name="Search"))
@@ -99,9 +99,9 @@ def test_rejected_submission_shows_an_error_on_the_form(visit: Visit) -> None:
 
 @BOTH_WAYS
 def test_job_can_be_cancelled_and_retried(visit: Visit) -> None:
-    job = a_job(NOON)
+    job = create_job(NOON)
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     page.goto(f"{visit.gateway.url}/dashboard/jobs/{job.job_id}")
     user.press(page.get_by_role("button", name="Cancel job"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["cancelled"])
@@ -116,7 +116,7 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     visit.expected.append("status of 422")
     set_mode(Mode.REAL, Mode.MOCK, who="t", now=NOON)
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Service"))
     expect(page.locator("#figures .lead strong")).to_have_text("real")
     user.pick(page.get_by_label("hybrid"))
@@ -136,7 +136,7 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
 def test_open_breaker_is_shown_and_closes_on_switch_to_hybrid(visit: Visit) -> None:
     stop_endpoint(EndpointGroup.UPLOAD)
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Service"))
     upload = page.locator(".endpoints li", has_text="upload")
     expect(upload).to_contain_text(re.compile(rf"upload: {BREAKER_LABELS[BreakerState.OPEN]} .*\d\d:\d\d.*: .*3"))
@@ -148,12 +148,12 @@ def test_open_breaker_is_shown_and_closes_on_switch_to_hybrid(visit: Visit) -> N
 
 
 @BOTH_WAYS
-def test_dead_letters_are_sent_again_and_dropped(visit: Visit, graves: DeadLetterQueues) -> None:
+def test_dead_letters_are_sent_again_and_dropped(visit: Visit, dead_queues: DeadLetterQueues) -> None:
     body = Message("submit_document", make_submission().model_dump(mode="json", exclude_unset=True), "m", 1).encode()
-    graves.add_dead_letter("submit", body, "store_unavailable: no database")
-    graves.add_dead_letter("parse", b"not json", f"refused {HOSTILE}")
+    dead_queues.add_dead_letter("submit", body, "store_unavailable: no database")
+    dead_queues.add_dead_letter("parse", b"not json", f"refused {HOSTILE}")
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Dead letters"))
     expect(page.locator(".letters li")).to_have_count(2)
     expect(page.locator(".letters .cost")).to_have_count(2)
@@ -162,8 +162,8 @@ def test_dead_letters_are_sent_again_and_dropped(visit: Visit, graves: DeadLette
     expect(page.locator(".letters li")).to_have_count(1)
     user.press(page.get_by_role("button", name="Drop (refused"))
     expect(page.locator("#no-letters")).to_be_visible()
-    assert graves.bodies("submit") == [body]
-    assert graves.count("parse.XQ") == 0
+    assert dead_queues.bodies("submit") == [body]
+    assert dead_queues.count("parse.XQ") == 0
 
 
 @BOTH_WAYS
@@ -172,7 +172,7 @@ def test_rejected_webhooks_are_shown_as_text(visit: Visit) -> None:
         [Rejection(NOON, "/webhooks/llamaparse/{job_id}", "bad_signature", HOSTILE, [("User-Agent", HOSTILE)])]
     )
     page = visit.log_in()
-    user = visit.hands(page)
+    user = visit.driver(page)
     user.press(page.get_by_role("link", name="Webhooks"))
     row = page.locator(".rejected tbody tr")
     expect(row).to_contain_text("bad signature")
@@ -186,7 +186,7 @@ def test_rejected_webhooks_are_shown_as_text(visit: Visit) -> None:
 
 def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> None:
     visit.expected.append("status of 403")
-    own, foreign = a_job(NOON, tenant="northlight"), a_job(NOON, tenant="harbour-claims")
+    own, foreign = create_job(NOON, tenant="northlight"), create_job(NOON, tenant="harbour-claims")
     cancel_job(own.job_id, who="t", now=NOON, instance="t", exchange=False)
     page = visit.log_in(TokenScope.READ, "northlight")
     page.get_by_role("link", name="Jobs", exact=True).click()

@@ -12,10 +12,10 @@ from typing import Any
 
 import httpx
 
-from tests.chaos.orders import PRICES
 from tests.chaos.run import EVER, LIMIT_S, POLL_S
 from tests.chaos.scenarios import kill_processes
 from tests.chaos.site import BUDGET_S, Distributed
+from tests.chaos.submissions import PRICES
 from tests.chaos.truth import has_ended, jobs_since
 from tests.support.samples.mixed_pdfs import marker, mixed_pdf
 from tests.support.waiting import until

@@ -17,9 +17,9 @@ import httpx
 
 from domain.job.states import JobState
 from tests.chaos.forgeries import Forgeries, forging
-from tests.chaos.orders import Submission, UploadService, make_submissions, split_by_transport
 from tests.chaos.scenarios import FaultReport, Scenario, now
 from tests.chaos.site import BUDGET_S, DOCUMENTS_PER_S, Site
+from tests.chaos.submissions import Submission, UploadService, make_submissions, split_by_transport
 from tests.chaos.truth import Job, Row, find_problems, has_ended, jobs_since, payments, recovered_at
 
 AFTERWARDS: Final = 4

@@ -9,8 +9,8 @@ from typing import Any
 
 import httpx
 
-from tests.chaos.orders import Submission
-from tests.support.samples.fifty_documents import judge
+from tests.chaos.submissions import Submission
+from tests.support.samples.fifty_documents import check_result
 
 Job = Mapping[str, Any]
 
@@ -98,7 +98,7 @@ def find_problems(
             found.append(f"{submission.document.filename}: not ended: {made[0]['state']}, {made[0]['message']}")
         else:
             try:
-                judge(http, submission.document, made[0])
+                check_result(http, submission.document, made[0])
             except AssertionError as wrong:
                 found.append(f"{submission.document.filename}: {wrong}"[:300])
     return found

@@ -25,19 +25,19 @@ def simulator() -> Iterator[RunningSimulator]:
 
 
 @pytest.fixture
-def hands() -> ProxyHooks:
+def hooks() -> ProxyHooks:
     """Hooks for intercepting the calls that `world` makes to the provider."""
     return ProxyHooks()
 
 
 @pytest.fixture
-def world(simulator: RunningSimulator, hands: ProxyHooks, tmp_path: Path) -> Iterator[World]:
+def world(simulator: RunningSimulator, hooks: ProxyHooks, tmp_path: Path) -> Iterator[World]:
     """A world on SQLite. Modules that need another setup override this fixture."""
     with (
-        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
+        provider_proxy(simulator.base_url, hooks.before, hooks.after) as url,
         state_of("sqlite", tmp_path),
         world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=url) as built,
     ):
         yield built
-        assert hands.failed == []
+        assert hooks.failed == []
         assert ledger_check.find_ledger_inconsistencies() == []

@@ -57,7 +57,7 @@ class RecordingPublisher:
     """A publisher that keeps what it is given, and fails when told to."""
 
     sent: list[Message] = field(default_factory=list)
-    nudged: list[Message] = field(default_factory=list)
+    enqueued: list[Message] = field(default_factory=list)
     ready: bool = True
 
     async def start(self) -> None:
@@ -74,7 +74,7 @@ class RecordingPublisher:
 
     async def nudge(self, message: Message) -> None:
         """Keep it."""
-        self.nudged.append(message)
+        self.enqueued.append(message)
 
 
 @dataclass

@@ -29,7 +29,7 @@ SENDERS_PER_TICK: Final = 10
 
 
 @contextmanager
-def gateway_alone(folder: Path, database: str, broker: str, **settings: str) -> Iterator[Target]:
+def standalone_gateway(folder: Path, database: str, broker: str, **settings: str) -> Iterator[Target]:
     """``parsegate gateway`` in mock mode on an address of its own, which may open no more files than is usual."""
     environment = {
         **own_settings(folder),
@@ -83,7 +83,7 @@ def memory_mb(pid: int, name: str = "VmRSS") -> float:
     return total / MB
 
 
-def forget_peak(pid: int) -> None:
+def reset_peak_memory(pid: int) -> None:
     """Let each one's `VmHWM` begin at what is resident now."""
     for one in process_tree(pid):
         Path(f"/proc/{one}/clear_refs").write_text("5")

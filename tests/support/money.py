@@ -21,12 +21,12 @@ from tests.support.samples.documents import new_pdf
 ZONE = ZoneInfo("UTC")
 
 
-def a_job(now: datetime, *, token: str | None = None, **fields: object) -> Job:
+def create_job(now: datetime, *, token: str | None = None, **fields: object) -> Job:
     """Create a job, submitted with the named token or by message."""
     return records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now, token=token).job
 
 
-def attempt_of(job: Job, estimate: int, now: datetime, *, billed: int | None = None) -> Attempt:
+def add_attempt(job: Job, estimate: int, now: datetime, *, billed: int | None = None) -> Attempt:
     """Add a completed attempt to a job, settled at `billed` millicredits if given."""
     attempt: Attempt = Attempt.create(
         attempt_id=uuid4(),
@@ -65,11 +65,13 @@ def limit(key: BudgetKey, credits_amount: int | None) -> None:
     set_budget(key, amount, who="test", now=host_now(), zone=ZONE)
 
 
-def hold(credits_amount: int, *, settle: int | None = None, token: str | None = None, **fields: object) -> Attempt:
+def reserve_credits(
+    credits_amount: int, *, settle: int | None = None, token: str | None = None, **fields: object
+) -> Attempt:
     """Reserve credits for a new document in all of its budgets, and optionally settle them."""
     now = host_now()
-    job = a_job(now, token=token, **fields)
-    attempt = attempt_of(job, credits_amount * 1000, now)
+    job = create_job(now, token=token, **fields)
+    attempt = add_attempt(job, credits_amount * 1000, now)
     keys = applicable_budgets(job.tenant, Document.get_by_id(job.document_id).user_id, token)
     with transaction():
         refused = ledger.reserve(

@@ -20,7 +20,7 @@ from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks
 from tests.support.world import World
 
 
-def letters(world: World, count: int = BATCH_POLL_THRESHOLD) -> list[Job]:
+def submit_documents(world: World, count: int = BATCH_POLL_THRESHOLD) -> list[Job]:
     """Submit distinct documents and process the queued messages."""
     found = []
     for number in range(count):
@@ -62,7 +62,7 @@ def request_scan(context: Context) -> None:
     schedule_reconciliation(context)
 
 
-def look(world: World) -> None:
+def run_scan(world: World) -> None:
     """Advance past the scan interval and run reconciliation."""
     world.ahead += SCAN_INTERVAL + timedelta(seconds=1)
     request_scan(world.services)
@@ -85,18 +85,18 @@ def search(world: World) -> None:
     world.services.flags.invalidate()
 
 
-def made_and_never_listed(world: World, hands: ProxyHooks) -> tuple[Job, EventMessage]:
+def create_unlisted_job(world: World, hooks: ProxyHooks) -> tuple[Job, EventMessage]:
     """Create a job whose create call took effect, but whose provider job only a webhook reveals."""
 
     def hide(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", PARSE):
-            each.said["items"] = []
+            each.response_json["items"] = []
 
     world.faults(create_500_after=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.faults(create_500_after=0)
     world.settle_simulator()
     assert world.services.provider is not None
     (made,) = world.services.provider.client.list_jobs().items
-    hands.tell = hide
+    hooks.on_response = hide
     return job, EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made.id)

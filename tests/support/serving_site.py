@@ -52,7 +52,7 @@ def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
         PARSEGATE_MODE="real", LLAMA_CLOUD_API_KEY=KEY, PARSEGATE_DAILY_BUDGET_USD="unlimited", **address
     )
     with state_of(kind, folder), world_of(simulator, folder, **address) as world:
-        publisher = RecordingPublisher(nudged=world.queue)
+        publisher = RecordingPublisher(enqueued=world.queue)
         with running_gateway(
             folder / "store", settings=settings, publisher=lambda _: publisher, clock=world.now
         ) as gateway:
@@ -63,11 +63,11 @@ def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
 
 
 def changing_results(change):
-    """A stand-in's twist that calls `change` with each response about a completed job."""
+    """A stand-in's change_response that calls `change` with each response about a completed job."""
 
-    def twist(exchange):
+    def change_response(exchange):
         is_job = exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/") and exchange.status == 200
-        if is_job and exchange.said.get("job", {}).get("status") == "COMPLETED":
-            change(exchange.said)
+        if is_job and exchange.response_json.get("job", {}).get("status") == "COMPLETED":
+            change(exchange.response_json)
 
-    return twist
+    return change_response

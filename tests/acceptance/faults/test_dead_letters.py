@@ -9,7 +9,7 @@ from uuid import uuid4
 
 from tests.acceptance.usage.test_distributed import one_document
 from tests.support.dead_letters import dead_letter_queues
-from tests.support.samples.fifty_documents import LIMIT_S, judge, submit_message
+from tests.support.samples.fifty_documents import LIMIT_S, check_result, submit_message
 from tests.support.system.installation import Installation, Start, installation, run_to_end
 from tests.support.waiting import until
 
@@ -26,8 +26,8 @@ def test_dead_lettered_submission_is_listed_replayed_and_parsed(
         def run(*arguments: str) -> str:
             return run_to_end(start_program("dead-letters", *arguments, environment=client_of(system)))
 
-        with dead_letter_queues(fresh_amqp_url) as graves:
-            graves.exceed_delivery_limit("submit", submit_message(document, "fast", document_id))
+        with dead_letter_queues(fresh_amqp_url) as dead_queues:
+            dead_queues.exceed_delivery_limit("submit", submit_message(document, "fast", document_id))
         # A new scheduler checks dead letters at startup; the running one could take a minute.
         start_program("clock", environment=system.settings)
         failed = until(lambda: listed(system, state="failed"), LIMIT_S)
@@ -44,7 +44,7 @@ def test_dead_lettered_submission_is_listed_replayed_and_parsed(
         assert "delivery_limit" in shown
         [replayed] = json.loads(run("replay", letters[str(document_id)], "--json"))
         assert replayed["cost"]["credits"] is None
-        judge(system.http, document, until(lambda: listed(system, state="completed"), LIMIT_S))
+        check_result(system.http, document, until(lambda: listed(system, state="completed"), LIMIT_S))
         assert letters[None] in run("drop", letters[None])
         assert dead_letters(system) == []
         assert len(run("list").splitlines()) == 1

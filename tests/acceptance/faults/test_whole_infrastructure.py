@@ -14,7 +14,15 @@ import pytest
 
 from llamaparse.simulator import SimulatorSettings, serve
 from tests.support.provider.proxy import PARSE, provider_proxy
-from tests.support.samples.fifty_documents import LIMIT_S, billed, fifty, judge, stats_of, submit_message, tier_of
+from tests.support.samples.fifty_documents import (
+    LIMIT_S,
+    billed,
+    check_result,
+    fifty,
+    stats_of,
+    submit_message,
+    tier_of,
+)
 from tests.support.system.installation import installation
 from tests.support.system.nginx import PREFIX, nginx
 from tests.support.system.pgbouncer import pgbouncer
@@ -75,7 +83,7 @@ def system(rabbitmq4_url, postgres_url, s3, proxy, simulator, held, start_progra
     with ExitStack() as stack:
         pooler = stack.enter_context(pgbouncer(postgres_url, pool_mode="transaction"))
         settings = s3.environment | {
-            "LLAMA_CLOUD_BASE_URL": stack.enter_context(provider_proxy(simulator.base_url, tell=held)),
+            "LLAMA_CLOUD_BASE_URL": stack.enter_context(provider_proxy(simulator.base_url, on_response=held)),
             "PARSEGATE_PUBLIC_URL": proxy.url,
             "PARSEGATE_TRUSTED_PROXIES": "127.0.0.1",
             "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1",
@@ -158,7 +166,7 @@ def test_fifty_documents_survive_a_killed_worker_and_a_store_outage(
         # None lost
         jobs = [http.get(f"/v1/documents/{job_id}").json() for job_id in job_ids]
         for document, job in zip(documents, jobs, strict=True):
-            judge(http, document, job)
+            check_result(http, document, job)
         assert database.execute("SELECT 1 FROM job").rowcount == len(documents)
 
         # None paid twice

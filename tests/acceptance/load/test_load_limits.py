@@ -18,12 +18,12 @@ from tests.support.load import (
     MB,
     Normal,
     SlowSenders,
-    forget_peak,
-    gateway_alone,
     memory_mb,
     normal_requests,
     p99_ms,
     process_tree,
+    reset_peak_memory,
+    standalone_gateway,
     timed_requests,
 )
 from tests.support.samples.expensive_pdfs import packed_catalog
@@ -44,7 +44,7 @@ FORM = "Content-Type: multipart/form-data; boundary=b"
 @pytest.fixture(scope="module")
 def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
     folder = tmp_path_factory.mktemp("load")
-    with fresh_database() as database, fresh_vhost() as broker, gateway_alone(folder, database, broker) as alone:
+    with fresh_database() as database, fresh_vhost() as broker, standalone_gateway(folder, database, broker) as alone:
         yield alone
 
 
@@ -68,7 +68,7 @@ def send_file(target: Target, path: str, megabytes: int) -> None:
 def test_an_upload_of_300_mb_takes_constant_memory(target: Target, path: str) -> None:
     for _ in range(3):
         send_file(target, path, 1)
-    forget_peak(target.pid)
+    reset_peak_memory(target.pid)
     before = memory_mb(target.pid)
     send_file(target, path, UPLOAD_MB)
     grown = memory_mb(target.pid, "VmHWM") - before

@@ -21,8 +21,8 @@ from tests.support.docs.markdown import blocks_of
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.fifty_documents import (
     billed,
+    check_result,
     fifty,
-    judge,
     stats_of,
     submit_message,
     tier_of,
@@ -60,7 +60,7 @@ def test_fifty_documents_by_http_and_by_message(system: Installation, tmp_path: 
 
     jobs = wait_for_jobs(system.http, job_ids, settled)
     for document, job in zip(documents, jobs, strict=True):
-        judge(system.http, document, job)
+        check_result(system.http, document, job)
     stats = stats_of(system.simulator_url)
     assert sum(round(job["credits"] * 1000) for job in jobs) == billed(stats)
     assert all(count == 1 for count in stats["by_parsegate_job"].values())
@@ -94,7 +94,7 @@ def test_invalid_messages_are_dead_lettered_without_blocking_others(system: Inst
     document_id = uuid4()
     system.publish(submit_message(document, "fast", document_id))
     job = system.http.get(f"/v1/documents/{system.job_of(document_id)}").json()
-    judge(system.http, document, job)
+    check_result(system.http, document, job)
     found = system.dead_letters("submit", len(wrong))
     assert set(found) == set(wrong)
     assert "options" in found[wrong[1]]
@@ -142,7 +142,7 @@ def test_a_message_published_as_from_the_management_page(
         },
     )
     assert answer.json() == {"routed": True}
-    judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
+    check_result(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
 
 
 def test_workers_record_each_message_of_a_job(system: Installation, tmp_path: Path) -> None:
@@ -169,7 +169,7 @@ def test_dramatiq_actors_is_a_plain_worker(
         with plain:
             document, document_id = one_document(tmp_path), uuid4()
             system.publish(submit_message(document, "fast", document_id))
-            judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
+            check_result(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
 
 
 def test_mode_change_takes_effect_without_a_restart(system: Installation, tmp_path: Path) -> None:

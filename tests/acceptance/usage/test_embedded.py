@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from domain.job.states import JobState
-from tests.support.samples.fifty_documents import billed, fifty, judge, stats_of, tier_of, upload, wait_for_jobs
+from tests.support.samples.fifty_documents import billed, check_result, fifty, stats_of, tier_of, upload, wait_for_jobs
 from tests.support.system.processes import Program
 from tests.support.waiting import until
 
@@ -49,7 +49,7 @@ def test_fifty_documents_embedded(start_program: Start, tmp_path: Path) -> None:
         job_ids = [upload(http, document, tier_of(number), uuid4()) for number, document in enumerate(documents)]
         jobs = wait_for_jobs(http, job_ids, lambda: cost_of_all(http, job_ids) == billed(stats_of(simulator_url)))
         for document, job in zip(documents, jobs, strict=True):
-            judge(http, document, job)
+            check_result(http, document, job)
     up.stop()
     assert up.process.returncode == 0, up.output
     assert "Traceback" not in up.output
@@ -74,7 +74,7 @@ def test_a_killed_process_loses_nothing_and_pays_nothing_twice(start_program: St
     with client_of(data, up.wait_for(r"ready on (http://\S+)")[1]) as http:
         jobs = wait_for_jobs(http, job_ids, lambda: cost_of_all(http, job_ids) == billed(stats_of(simulator_url)))
         for document, job in zip(documents, jobs, strict=True):
-            judge(http, document, job)
+            check_result(http, document, job)
     stats = stats_of(simulator_url)
     assert all(count == 1 for count in stats["by_parsegate_job"].values()), stats["by_parsegate_job"]
 

@@ -125,43 +125,43 @@ def accept_any_key(each: Exchange) -> None:
 
 
 def ignore_page_ranges(each: Exchange) -> None:
-    if each.asked is not None:
-        each.asked.pop("page_ranges", None)
+    if each.request_json is not None:
+        each.request_json.pop("page_ranges", None)
 
 
 def drop_job_metadata(each: Exchange) -> None:
     if (each.method, each.path) != ("GET", PARSE):
-        for job in jobs_in(each.said):
+        for job in jobs_in(each.response_json):
             job["user_metadata"] = None
 
 
 def drop_list_metadata(each: Exchange) -> None:
     if (each.method, each.path) == ("GET", PARSE):
-        for job in jobs_in(each.said):
+        for job in jobs_in(each.response_json):
             job["user_metadata"] = None
 
 
 def return_wrong_text(each: Exchange) -> None:
-    if each.method == "GET" and each.said.get("text"):
-        each.said["text"]["pages"][0]["text"] = "Another document."
+    if each.method == "GET" and each.response_json.get("text"):
+        each.response_json["text"]["pages"][0]["text"] = "Another document."
 
 
 def allow_cancel_after_finish(each: Exchange) -> None:
-    _seen.extend(jobs_in(each.said))
+    _seen.extend(jobs_in(each.response_json))
     if each.path.endswith("/cancel") and each.status >= 400:
         job_id = each.path.removesuffix("/cancel").rpartition("/")[2]
-        each.status, each.said = 200, next(job for job in _seen if job["id"] == job_id)
+        each.status, each.response_json = 200, next(job for job in _seen if job["id"] == job_id)
 
 
 def report_cancelled_as_failed(each: Exchange) -> None:
-    for job in jobs_in(each.said):
+    for job in jobs_in(each.response_json):
         job["status"] = "FAILED" if job["status"] == "CANCELLED" else job["status"]
 
 
 def never_return_404(each: Exchange) -> None:
-    _seen.extend(jobs_in(each.said))
+    _seen.extend(jobs_in(each.response_json))
     if each.method == "GET" and each.status == 404:
-        each.status, each.said = 200, {"job": _seen[0] | {"id": each.path.rpartition("/")[2]}}
+        each.status, each.response_json = 200, {"job": _seen[0] | {"id": each.path.rpartition("/")[2]}}
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ from tests.support import arrange
 from tests.support.database import state_of
 from tests.support.dead_letters import dead_letter_queues
 from tests.support.gateway_harness import Gateway, complete, end, running_gateway, settings_of, uuid_of, walk
-from tests.support.money import hold, limit
+from tests.support.money import limit, reserve_credits
 
 ROOT: Final = Path(__file__).parents[3]
 CONFIGURATION: Final = Path(__file__).with_name("schemathesis.toml")
@@ -65,9 +65,9 @@ def gateway(tmp_path: Path, fresh_amqp_url: str) -> Iterator[Gateway]:
 @pytest.fixture
 def dead(fresh_amqp_url: str) -> None:
     """Dead letters, enough of them to be dropped and sent again."""
-    with dead_letter_queues(fresh_amqp_url) as graves:
+    with dead_letter_queues(fresh_amqp_url) as dead_queues:
         for number in range(40):
-            graves.add_dead_letter("notify", f"{number}".encode(), "the body is not a JSON object")
+            dead_queues.add_dead_letter("notify", f"{number}".encode(), "the body is not a JSON object")
 
 
 def submit(http: httpx.Client, tier: str = "agentic") -> str:
@@ -150,7 +150,7 @@ def failing() -> list[str]:
 def drifted() -> list[int]:
     """Bills that nobody has explained."""
     for _ in range(3):
-        attempt, now = hold(30), host_now()
+        attempt, now = reserve_credits(30), host_now()
         arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
         assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
     return [drift.drift_id for drift in drifts.list_drifts(10, include_explained=True)]

@@ -124,7 +124,7 @@ def check_event(pipeline: Pipeline, submitted: Submitted, kind: str) -> None:
     """Check that one final event was published, with the submission's correlation id."""
     if pipeline.service.system is None:
         return
-    event, now = pipeline.service.event(submitted), pipeline.service.standing(submitted)
+    event, now = pipeline.service.event(submitted), pipeline.service.snapshot(submitted)
     assert event["type"] == kind
     assert event["data"]["correlation_id"] == str(submitted.upload.correlation_id)
     assert (event["data"]["status_003"], event["data"]["reason"]) == (now.status_003, now.reason)
@@ -177,7 +177,7 @@ def test_event_not_bound_to_the_provider_job_only_triggers_a_poll(pipeline: Pipe
         ]
         return [(json.dumps(body).encode(), named) for body, named in payload]
 
-    before, money = service.standing(stuck), pipeline.money()
+    before, money = service.snapshot(stuck), pipeline.money()
     for number, (body, named) in enumerate(forms(stuck)):
         due_at = service.job(stuck)["due_at"]
         answer = mock.post(body, None if named and number % 2 else stuck.job_id)
@@ -185,7 +185,7 @@ def test_event_not_bound_to_the_provider_job_only_triggers_a_poll(pipeline: Pipe
         # A poll that finds nothing new pushes the next poll back.
         until(lambda: service.job(stuck)["due_at"] > due_at, "the provider is not asked")  # noqa: B023 - at once
     until(lambda: pipeline.rejected(stuck) == ["other_parse_job"] * 2)
-    assert (service.standing(stuck), pipeline.money()) == (before, money)
+    assert (service.snapshot(stuck), pipeline.money()) == (before, money)
     assert not list((service.store / "staging").glob("*.003-*"))
     for number, one in enumerate(ended):
         body, named = forms(one)[number]
@@ -223,7 +223,7 @@ def test_result_from_legacy_event_settles_at_the_billed_cost(pipeline: Pipeline,
     check_answer(mock.post(body_of(one, FORMS["documented"][0]), one.job_id if with_job else None), one, "parsed")
     assert service.wait_for(one, "parsed").file == MARKDOWN.encode()
     check_settled(pipeline, [one], money)
-    assert service.standing(one).file == MARKDOWN.encode()
+    assert service.snapshot(one).file == MARKDOWN.encode()
 
 
 REFUSED: dict[str, tuple[Mapping[str, Any], str]] = {
@@ -254,7 +254,7 @@ REFUSED: dict[str, tuple[Mapping[str, Any], str]] = {
 def test_signed_but_invalid_event_changes_nothing(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     one, other = pipeline.parsing(2)
-    before, money = [service.standing(one), service.standing(other)], pipeline.money()
+    before, money = [service.snapshot(one), service.snapshot(other)], pipeline.money()
     answers, reasons = [], list[str]()
     for payload, reason in REFUSED.values():
         answers += [mock.post(body_of(one, payload), one.job_id), mock.post(body_of(one, payload))]
@@ -267,17 +267,17 @@ def test_signed_but_invalid_event_changes_nothing(pipeline: Pipeline) -> None:
     assert len({answer.json()["detail"] for answer in answers}) == 1, "which part was wrong is told to nobody"
     until(lambda: pipeline.rejected(one) == [*reasons, "malformed_event"])
     assert pipeline.rejected(other) == ["job_mismatch"]
-    assert [service.standing(one), service.standing(other)] == before
+    assert [service.snapshot(one), service.snapshot(other)] == before
     assert pipeline.money() == money
     check_answer(mock.post(right, one.job_id), one, "parsed")
     service.wait_for(one, "parsed")
-    assert service.standing(other) == before[1]
+    assert service.snapshot(other) == before[1]
 
 
 def test_invalid_signature_returns_401(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     (one,) = pipeline.parsing(1)
-    before, money = service.standing(one), pipeline.money()
+    before, money = service.snapshot(one), pipeline.money()
     body = body_of(one, FORMS["documented"][0])
     right, name = signature(body), "X-Webhook-Signature"
     faults: dict[str, list[tuple[str, str]]] = {
@@ -309,7 +309,7 @@ def test_invalid_signature_returns_401(pipeline: Pipeline) -> None:
     assert mock.post(body, str(uuid4()), headers=[]).status_code == 401
     until(lambda: len(pipeline.rejected(one)) == len(faults))
     assert set(pipeline.rejected(one)) == {f"signature_{word}" for word in ("missing", "malformed", "doubled", "wrong")}
-    assert (service.standing(one), pipeline.money()) == (before, money)
+    assert (service.snapshot(one), pipeline.money()) == (before, money)
 
 
 def late(pipeline: Pipeline, submitted: Submitted, count: int) -> None:
@@ -326,7 +326,7 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
     check_answer(mock.post(body_of(failed, {"status": "failed", "error": "x"})), failed, "failed")
     service.wait_for(parsed, "parsed")
     money = until(lambda: _quiet(pipeline, failed))
-    before = [service.standing(parsed), service.standing(failed)]
+    before = [service.snapshot(parsed), service.snapshot(failed)]
     later: list[Mapping[str, Any]] = [
         {"status": "parsed", "artifacts": [artifact("# Another")]},
         {"status": "completed", "result": {"md": "# Another"}},
@@ -342,14 +342,14 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
         check_answer(mock.post({**one.ids, "parse_job_id": "pjb-another", "result": PAGES}), one, "parsed")
         late(pipeline, one, 2 * (2 + len(later)))
         until(lambda: pipeline.rejected(one) == ["no_such_parse"])  # noqa: B023 - at once
-    assert [service.standing(parsed), service.standing(failed)] == before
+    assert [service.snapshot(parsed), service.snapshot(failed)] == before
     assert pipeline.money() == money
     assert not list((service.store / "staging").glob("*.003-*"))
 
 
 def _quiet(pipeline: Pipeline, failed: Submitted) -> Money | None:
     """The ledger totals once the provider has reported the failed job's cost, else None."""
-    has_ended = ("sent", "cancelled") in pipeline.service.standing(failed).history
+    has_ended = ("sent", "cancelled") in pipeline.service.snapshot(failed).history
     return pipeline.money() if has_ended else None
 
 
@@ -360,14 +360,14 @@ def test_event_replayed_against_another_job_has_no_effect(pipeline: Pipeline) ->
     named, unnamed = body_of(seen, FORMS["documented"][0]), json.dumps({"result": {"md": "# Forged"}}).encode()
     check_answer(mock.post(named, seen.job_id), seen, "parsed")
     service.wait_for(seen, "parsed")
-    before, money = service.standing(victim), pipeline.money()
+    before, money = service.snapshot(victim), pipeline.money()
     assert mock.post(named, victim.job_id).status_code == 422
     # A body without a job id is validly signed for any route, so it only triggers a poll.
     check_answer(mock.post(unnamed, victim.job_id), victim, "parsed")
     mixed = {**victim.ids, "parse_job_id": seen.parse_job_id, "result": PAGES}
     check_answer(mock.post(mixed, victim.job_id), victim, "parsed")
     until(lambda: sorted(pipeline.rejected(victim)) == ["job_mismatch", "other_parse_job"])
-    assert (service.standing(victim), pipeline.money()) == (before, money)
+    assert (service.snapshot(victim), pipeline.money()) == (before, money)
 
 
 def test_retry_ignores_events_of_the_failed_job(pipeline: Pipeline) -> None:
@@ -381,13 +381,13 @@ def test_retry_ignores_events_of_the_failed_job(pipeline: Pipeline) -> None:
     until(lambda: service.job(again)["state"] == "parsing")
     again = replace(again, parse_job_id=mock.parse_jobs()[again.job_id]["id"])
     assert again.parse_job_id != first.parse_job_id
-    before, money = service.standing(again), pipeline.money()
+    before, money = service.snapshot(again), pipeline.money()
     for payload in (FORMS["documented"][0], {"status": "failed", "error": "x"}):
         check_answer(mock.post(body_of(first, payload)), first, "")
         check_answer(mock.post({**again.ids, "parse_job_id": first.parse_job_id, **payload}), again, "")
     late(pipeline, first, 2)
     until(lambda: pipeline.rejected(again) == ["other_parse_job"] * 2)
-    assert (service.standing(again), pipeline.money()) == (before, money)
+    assert (service.snapshot(again), pipeline.money()) == (before, money)
     check_answer(mock.post(body_of(again, {"result": PAGES}), again.job_id), again, "parsed")
     assert service.wait_for(again, "parsed").file == b"# A\n\n# B"
 
@@ -398,14 +398,14 @@ def test_an_event_about_a_job_that_was_not_sent_changes_nothing(pipeline: Pipeli
     day = pipeline.money()
     used_up = {"daily_limit_usd": (day.spent + day.held) / 1000 * 0.00125}
     service.http.put("/v1/budget", json=used_up).raise_for_status()
-    one = service.order(Upload())
+    one = service.submit(Upload())
     until(lambda: service.job(one)["state"] == "deferred")
-    before, money = service.standing(one), pipeline.money()
+    before, money = service.snapshot(one), pipeline.money()
     assert before.status_003 == "uploaded"
     for payload in (FORMS["documented"][0], {"status": "failed"}, {"status": "processing"}):
         check_answer(mock.post({**one.ids, "parse_job_id": "pjb-guessed", **payload}), one, "")
     until(lambda: pipeline.rejected(one) == ["no_such_parse"] * 3)
-    assert (service.standing(one), pipeline.money()) == (before, money)
+    assert (service.snapshot(one), pipeline.money()) == (before, money)
     service.http.put("/v1/budget", json={"daily_limit_usd": 50}).raise_for_status()
     until(lambda: service.job(one)["state"] == "parsing")
     one = replace(one, parse_job_id=mock.parse_jobs()[one.job_id]["id"])
@@ -427,7 +427,7 @@ def test_only_one_of_many_parallel_events_is_applied(pipeline: Pipeline) -> None
     ended = service.wait_for(one, "parsed")
     assert ended.file in {content.encode() for content in contents}
     until(lambda: not list((service.store / "staging").iterdir()), "something was left in staging")
-    assert service.standing(one) == ended
+    assert service.snapshot(one) == ended
     assert [after for _, after in ended.history].count("completed") == 2, "the job's and its attempt's"
     check_event(pipeline, one, "document.parsed")
     assert (pipeline.money(), pipeline.rejected(one)) == (money, [])
@@ -442,9 +442,9 @@ def test_mode_change_takes_effect_within_five_seconds(pipeline: Pipeline) -> Non
         mock.faults(job_stuck=0, webhook_lost=0)
         while True:
             submitted_at = time.monotonic()
-            one = service.order(Upload())
+            one = service.submit(Upload())
             service.wait_for(one, "parsed")
-            if service.standing(one).provenance == provenance:
+            if service.snapshot(one).provenance == provenance:
                 break
             assert submitted_at - began < 5, "it was ordered later than that, and done as before"
         check_event(pipeline, one, "document.parsed")

@@ -16,7 +16,7 @@ import pytest
 
 from domain.wire.messages import EVENTS_EXCHANGE, SUBMIT_EXCHANGE
 from tests.support.samples.documents import make_documents
-from tests.support.samples.fifty_documents import judge, stats_of, submit_message, upload
+from tests.support.samples.fifty_documents import check_result, stats_of, submit_message, upload
 from tests.support.system.installation import Start, installation
 from tests.support.system.processes import Program
 from tests.support.system.servers import ROOT
@@ -66,7 +66,7 @@ def test_each_part_works_with_the_rights_of_its_role(
         uploads.close()
         upload(system.http, two, "fast", by_http)
         for document, document_id in ((one, by_message), (two, by_http)):
-            judge(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
+            check_result(system.http, document, system.http.get(f"/v1/documents/{system.job_of(document_id)}").json())
         assert stats_of(system.simulator_url)["webhooks"]["delivered"] > 0
 
 

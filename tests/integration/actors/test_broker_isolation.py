@@ -26,12 +26,14 @@ def test_worker_dead_letters_a_submission_before_rabbitmq_would(fresh_amqp_url: 
     broker = RabbitBroker(confirm_delivery=True, middleware=[FailureHandler(lambda: None)])
     broker.connect_to(fresh_amqp_url)
     declare_actors(broker, never)
-    with dead_letter_queues(fresh_amqp_url) as graves:
+    with dead_letter_queues(fresh_amqp_url) as dead_queues:
         broker.send(Message("submit_document", {"document_id": str(uuid4()), "source": "file:///a.txt"}, "m", 1))
         for _ in range(MAX_SUBMISSION_DELIVERIES):
-            graves.channel.basic_reject(until(lambda: graves.channel.basic_get("submit")[0]).delivery_tag, requeue=True)
+            dead_queues.channel.basic_reject(
+                until(lambda: dead_queues.channel.basic_get("submit")[0]).delivery_tag, requeue=True
+            )
         with working(broker):
-            assert dead_letter(graves.channel, "submit")[1].startswith("NeverFinished: ")
+            assert dead_letter(dead_queues.channel, "submit")[1].startswith("NeverFinished: ")
     broker.close()
 
 

@@ -28,7 +28,7 @@ from models.jobs.message_log import HandledMessage, MessageOutcome, messages_of,
 from models.service_tables import PastMessage
 from models.tables import Delivery, Job
 from tests.support.database import KINDS, state_of
-from tests.support.money import a_job
+from tests.support.money import create_job
 from tests.support.world import World, world_of
 
 BROKER = EmbeddedBroker(middleware=[])
@@ -108,7 +108,7 @@ def test_messages_for_unknown_jobs_are_not_recorded(world: World) -> None:
     ("error", "fate"), [(StoreUnavailable("full"), MessageOutcome.INTERRUPTED), (KeyError(), MessageOutcome.FAILED)]
 )
 def test_outage_is_distinguished_from_a_failure(world: World, error: Exception, fate: MessageOutcome) -> None:
-    job, log = a_job(world.now()), MessageLog(world.now)
+    job, log = create_job(world.now()), MessageLog(world.now)
     with processing(world, log, job) as message:
         log.after_process_message(BROKER, message, exception=error)
         message.requeue = fate is MessageOutcome.INTERRUPTED
@@ -119,7 +119,7 @@ def test_outage_is_distinguished_from_a_failure(world: World, error: Exception, 
 
 
 def test_entry_added_during_a_flush_is_written_by_the_next(world: World) -> None:
-    job, log = a_job(world.now()), MessageLog(world.now)
+    job, log = create_job(world.now()), MessageLog(world.now)
     with processing(world, log, job) as message:
         log.after_process_message(BROKER, message)
 
@@ -135,7 +135,7 @@ def test_entry_added_during_a_flush_is_written_by_the_next(world: World) -> None
 
 @pytest.mark.parametrize("world", ["postgresql"], indirect=True)
 def test_database_error_does_not_stop_the_message_log(world: World) -> None:
-    job, log = a_job(world.now()), MessageLog(world.now)
+    job, log = create_job(world.now()), MessageLog(world.now)
     for change in ("ADD CONSTRAINT refuses CHECK (false)", "DROP CONSTRAINT refuses"):
         database.execute_sql(f"ALTER TABLE past_message {change}")
         with processing(world, log, job) as message:
@@ -145,14 +145,14 @@ def test_database_error_does_not_stop_the_message_log(world: World) -> None:
 
 
 def test_timeline_shows_actors_that_no_longer_exist(world: World) -> None:
-    job = a_job(world.now())
+    job = create_job(world.now())
     record_messages([HandledMessage(("job_id", job.job_id), "renamed", MessageOutcome.DONE, world.now())])
     timeline = load_timeline(job.job_id, Formatter.at(world.now(), world.services.settings), is_admin=False)
     assert (timeline[-1].kind, "renamed" in timeline[-1].description) == ("message", True)
 
 
 def test_workers_may_write_in_any_order(world: World) -> None:
-    job, times = a_job(world.now()), [world.now() + timedelta(seconds=seconds) for seconds in (2, 3, 0, 1)]
+    job, times = create_job(world.now()), [world.now() + timedelta(seconds=seconds) for seconds in (2, 3, 0, 1)]
     for at in times:
         record_messages([HandledMessage(("job_id", job.job_id), "start_parse", MessageOutcome.DONE, at)])
     [row] = messages_of(job.job_id)
@@ -160,7 +160,7 @@ def test_workers_may_write_in_any_order(world: World) -> None:
 
 
 def test_entries_are_buffered_up_to_a_limit_during_a_database_outage(world: World) -> None:
-    job, log, there = a_job(world.now()), MessageLog(world.now), database.obj
+    job, log, there = create_job(world.now()), MessageLog(world.now), database.obj
     open_database("postgresql://nobody@127.0.0.1:1/away")
     try:
         with processing(world, log, job) as message:

@@ -28,7 +28,7 @@ from tests.integration.gateway.v1.test_metrics import numbers
 from tests.integration.gateway.v1.test_progress import events
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, end, running_gateway, worker_threads
-from tests.support.money import a_job
+from tests.support.money import create_job
 
 UNREACHABLE_URL = "postgresql://nobody:nothing@127.0.0.1:1/none"
 
@@ -41,7 +41,7 @@ def with_a_job(folder: Path) -> Iterator[tuple[Gateway, Clocks, Job]]:
         state_of("sqlite", folder),
         running_gateway(folder / "store", clock=clocks, monotonic=clocks.monotonic) as gateway,
     ):
-        yield gateway, clocks, a_job(host_now())
+        yield gateway, clocks, create_job(host_now())
 
 
 def test_metrics_report_database_down(tmp_path: Path) -> None:
@@ -87,7 +87,7 @@ def test_webhook_is_503_when_it_cannot_be_stored_in_time(tmp_path: Path, monkeyp
         return EmbeddedPublisher(enqueued.append, pool, host_now)
 
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", publisher=embedded) as gateway:
-        job_id = str(a_job(host_now()).job_id)
+        job_id = str(create_job(host_now()).job_id)
         with transaction():
             late = gateway.post_event(job_id)
         assert (late.status_code, late.headers["retry-after"], enqueued) == (503, "5", [])

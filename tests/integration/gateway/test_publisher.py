@@ -554,10 +554,10 @@ def test_embedded_send_fails_without_database() -> None:
     with worker_threads() as pool:
 
         async def test() -> None:
-            await refused(EmbeddedPublisher(kept.nudged.append, pool, host_now).send(event()))
+            await refused(EmbeddedPublisher(kept.enqueued.append, pool, host_now).send(event()))
 
         run(test)
-    assert kept.nudged == []
+    assert kept.enqueued == []
 
 
 def test_an_unencodable_message_fails_its_whole_batch_and_the_publisher_recovers(fresh_amqp_url):

@@ -24,7 +24,7 @@ from models.admin.tokens import TokenScope
 from models.service_tables import RejectedWebhook
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, end, running_gateway, settings_of
-from tests.support.money import a_job
+from tests.support.money import create_job
 
 SECRET, OLD_SECRET = "the-new-003-secret", "the-old-003-secret"
 
@@ -63,7 +63,7 @@ def rejected(gateway: Gateway, count: int) -> dict[str, Any]:
 
 
 def test_both_routes_return_legacy_response(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    job = a_job(host_now())
+    job = create_job(host_now())
     job_id, document_id = str(job.job_id), str(job.document_id)
     body = parsed(job_id, document_id=document_id, parse_job_id="pjb-1")
     for path, secret in ((f"/webhook/llamaparse/{job_id}", OLD_SECRET), ("/api/v1/webhooks/llamaparse", SECRET)):
@@ -84,7 +84,7 @@ def test_both_routes_return_legacy_response(gateway: Gateway, publisher: Recordi
 
 
 def test_body_without_job_id_only_triggers_provider_poll(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    job_id = str(a_job(host_now()).job_id)
+    job_id = str(create_job(host_now()).job_id)
     for body in (b'{"status": "completed", "result": {"md": "# Forged?"}}', b'{"status": "failed", "error": "x"}'):
         assert post(gateway, f"/webhook/llamaparse/{job_id}", body).json()["job_id"] == job_id
         message = publisher.sent.pop()
@@ -98,7 +98,7 @@ def test_invalid_signatures_are_rejected_and_logged(
     gateway: Gateway, publisher: RecordingPublisher, route: str
 ) -> None:
     """Always the same answer; which part was wrong is on our own record, without the body."""
-    job_id = str(a_job(host_now()).job_id)
+    job_id = str(create_job(host_now()).job_id)
     path, body = route.format(job_id=job_id), parsed(job_id)
     right = signature_003(SECRET, body)
     answers = [
@@ -129,7 +129,7 @@ def test_invalid_signatures_are_rejected_and_logged(
 
 
 def test_signed_invalid_event_is_rejected_and_logged(gateway: Gateway, publisher: RecordingPublisher) -> None:
-    job = a_job(host_now())
+    job = create_job(host_now())
     job_id, other = str(job.job_id), str(uuid4())
     here = f"/webhook/llamaparse/{job_id}"
     cases = [
@@ -185,7 +185,7 @@ def test_rejection_log_truncates_headers(gateway: Gateway) -> None:
 
 def test_result_for_finished_job_is_not_stored(gateway: Gateway, publisher: RecordingPublisher) -> None:
     """The message is still sent, so that the provider's charge is fetched."""
-    job = a_job(host_now())
+    job = create_job(host_now())
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     assert post(gateway, "/api/v1/webhooks/llamaparse", parsed(str(job.job_id))).status_code == 200
     (message,) = publisher.sent
@@ -195,7 +195,7 @@ def test_result_for_finished_job_is_not_stored(gateway: Gateway, publisher: Reco
 
 def test_all_events_are_rejected_without_003_secret(tmp_path: Path, publisher: RecordingPublisher) -> None:
     with state_of("sqlite", tmp_path), running_gateway(tmp_path, publisher=lambda _: publisher) as gateway:
-        job_id = str(a_job(host_now()).job_id)
+        job_id = str(create_job(host_now()).job_id)
         answers = [post(gateway, f"/webhook/llamaparse/{job_id}", b"{}", secret=secret) for secret in ("", SECRET)]
         assert [answer.status_code for answer in answers] == [401, 401]
         assert rejected(gateway, 2)["items"][0]["body_bytes"] is None, "not a byte was read"

@@ -62,22 +62,22 @@ def given_up(world: World, job: Job) -> Callable[[], None]:
 
 @pytest.mark.parametrize("has_ended", [False, True])
 def test_provider_job_from_abandoned_call_is_cancelled_and_its_cost_recorded(
-    world: World, hands: ProxyHooks, has_ended: bool
+    world: World, hooks: ProxyHooks, has_ended: bool
 ) -> None:
     world.faults(job_stuck=0 if has_ended else 1)
     job = reserved(world)
-    hands.ask, stops = once("POST", PARSE, given_up(world, job)), list[str]()
+    hooks.on_request, stops = once("POST", PARSE, given_up(world, job)), list[str]()
 
     def record_cancels(each: Exchange) -> None:
         if has_ended and (each.method, each.path) == ("POST", PARSE):
-            each.said["status"] = "COMPLETED"
+            each.response_json["status"] = "COMPLETED"
         if each.path.endswith("/cancel"):
             stops.append(each.path)
 
-    hands.tell = record_cancels
+    hooks.on_response = record_cancels
     start_parse(world.services, get_snapshot(job.job_id))
     world.faults(job_stuck=0)
-    hands.tell = nothing
+    hooks.on_response = nothing
     assert [drift.kind for drift in Drift.select()] == ["surplus"]
     assert len(stops) == world.stats()["jobs"]["CANCELLED"] == (0 if has_ended else 1)
     world.settle_simulator()
@@ -88,7 +88,7 @@ def test_provider_job_from_abandoned_call_is_cancelled_and_its_cost_recorded(
     assert records.get_job(job.job_id).cost == round(1000 * world.stats()["credits_billed"])
 
 
-def test_job_found_before_create_call_fails_is_not_in_doubt(world: World, hands: ProxyHooks) -> None:
+def test_job_found_before_create_call_fails_is_not_in_doubt(world: World, hooks: ProxyHooks) -> None:
     job = reserved(world)
 
     def found(each: Exchange) -> None:
@@ -96,16 +96,16 @@ def test_job_found_before_create_call_fails_is_not_in_doubt(world: World, hands:
             world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
             search_in_doubt(world.services, job.job_id)
             assert records.get_job(job.job_id).state == JobState.PARSING
-            each.status, each.said = 500, {"detail": "too late"}
+            each.status, each.response_json = 500, {"detail": "too late"}
 
-    hands.tell = found
+    hooks.on_response = found
     start_parse(world.services, get_snapshot(job.job_id))
     assert records.get_job(job.job_id).state == JobState.PARSING
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
 
-def test_rejection_of_in_doubt_attempt_defers_to_listing(world: World, hands: ProxyHooks) -> None:
+def test_rejection_of_in_doubt_attempt_defers_to_listing(world: World, hooks: ProxyHooks) -> None:
     """A search may be about to find the job, and only one worker may decide the attempt's outcome."""
     job = reserved(world)
 
@@ -113,26 +113,26 @@ def test_rejection_of_in_doubt_attempt_defers_to_listing(world: World, hands: Pr
         if (each.method, each.path) == ("POST", PARSE):
             world.ahead += timedelta(seconds=MAX_CREATE_CALL_S)
             search_in_doubt(world.services, job.job_id)
-            each.status, each.said = 422, {"detail": "no such version"}
+            each.status, each.response_json = 422, {"detail": "no such version"}
 
-    hands.ask = refuse
+    hooks.on_request = refuse
     start_parse(world.services, get_snapshot(job.job_id))
     assert (records.get_job(job.job_id).state, states(job)) == (JobState.IN_DOUBT, [AttemptState.IN_DOUBT])
-    hands.ask = nothing
+    hooks.on_request = nothing
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
 
-def test_search_ignores_create_call_in_progress(world: World, hands: ProxyHooks) -> None:
+def test_search_ignores_create_call_in_progress(world: World, hooks: ProxyHooks) -> None:
     job = reserved(world)
-    hands.ask = once("POST", PARSE, lambda: search_in_doubt(world.services, job.job_id))
+    hooks.on_request = once("POST", PARSE, lambda: search_in_doubt(world.services, job.job_id))
     start_parse(world.services, get_snapshot(job.job_id))
     search_in_doubt(world.services, job.job_id)
     assert History.select().where(History.after == JobState.IN_DOUBT).count() == 0
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_restart_immediately_searches_for_interrupted_create_calls(world: World, hands: ProxyHooks) -> None:
+def test_restart_immediately_searches_for_interrupted_create_calls(world: World, hooks: ProxyHooks) -> None:
     """The previous process died during the call, after the provider created the job."""
     job = reserved(world)
 
@@ -142,7 +142,7 @@ def test_restart_immediately_searches_for_interrupted_create_calls(world: World,
         world.drain()
         assert records.get_job(job.job_id).state == JobState.PARSING
 
-    hands.tell = once("POST", PARSE, restart)
+    hooks.on_response = once("POST", PARSE, restart)
     start_parse(world.services, get_snapshot(job.job_id))
     assert History.select().where(History.after == JobState.IN_DOUBT).count() == 2, "the job and its attempt, once each"
     assert world.run_until(job).state == JobState.COMPLETED
@@ -162,23 +162,23 @@ def test_a_document_that_is_cancelled_while_its_source_refuses_it_stays_cancelle
 
 @pytest.mark.parametrize("status", [422, 402], ids=["for good", "for want of credits"])
 def test_a_document_that_is_cancelled_while_its_upload_is_refused_stays_cancelled(
-    world: World, hands: ProxyHooks, status: int
+    world: World, hooks: ProxyHooks, status: int
 ) -> None:
     job = world.submit_sample()
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):
             world.cancel(job)
-            each.status, each.said = status, {"detail": "no"}
+            each.status, each.response_json = status, {"detail": "no"}
 
-    hands.ask = refuse
+    hooks.on_request = refuse
     world.drain()
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.reason, states(job)) == (JobState.CANCELLED, "cancelled", [AttemptState.NEVER_MADE])
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1, "one event tells of its end"
 
 
-def test_exhausted_account_seen_by_two_workers_is_reported_once(world: World, hands: ProxyHooks) -> None:
+def test_exhausted_account_seen_by_two_workers_is_reported_once(world: World, hooks: ProxyHooks) -> None:
     """Each process briefly caches the account's status."""
     (world.folder / "letter.txt").write_text("another document")
     first, second = world.submit_sample(), world.submit_file(world.folder / "letter.txt")
@@ -190,9 +190,12 @@ def test_exhausted_account_seen_by_two_workers_is_reported_once(world: World, ha
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):
             run_other_worker(each)
-            each.status, each.said = 402, {"detail": "no credits"}
+            each.status, each.response_json = 402, {"detail": "no credits"}
 
-    run_other_worker, hands.ask = once("POST", FILES, lambda: upload_file(other, get_snapshot(second.job_id))), refuse
+    run_other_worker, hooks.on_request = (
+        once("POST", FILES, lambda: upload_file(other, get_snapshot(second.job_id))),
+        refuse,
+    )
     upload_file(world.services, get_snapshot(first.job_id))
     assert {records.get_job(job.job_id).waits_for for job in (first, second)} == {"account"}
     assert Delivery.select().where(Delivery.event_type == EventType.EXHAUSTED).count() == 1
@@ -201,52 +204,52 @@ def test_exhausted_account_seen_by_two_workers_is_reported_once(world: World, ha
 # During the status request
 
 
-def handle_event_twice(world: World, hands: ProxyHooks, job: Job, event: EventMessage) -> None:
+def handle_event_twice(world: World, hooks: ProxyHooks, job: Job, event: EventMessage) -> None:
     """Handle an event, and handle it again in full while the first handler is calling the provider."""
-    hands.ask = once("GET", PARSE, lambda: world.handle_event(event))
+    hooks.on_request = once("GET", PARSE, lambda: world.handle_event(event))
     world.handle_event(event)
-    hands.ask = nothing
+    hooks.on_request = nothing
 
 
 @pytest.mark.parametrize("is_in_doubt", [False, True])
-def test_result_fetched_by_two_workers_is_ingested_once(world: World, hands: ProxyHooks, is_in_doubt: bool) -> None:
+def test_result_fetched_by_two_workers_is_ingested_once(world: World, hooks: ProxyHooks, is_in_doubt: bool) -> None:
     world.faults(create_answer_lost=1 if is_in_doubt else 0)
     job = world.run_until(world.submit_sample(), JobState.IN_DOUBT if is_in_doubt else JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
     (made,) = world.services.provider.client.iterate_jobs()
-    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id, provider_job_id=made.id))
+    handle_event_twice(world, hooks, job, EventMessage(job_id=job.job_id, provider_job_id=made.id))
     assert records.get_job(job.job_id).state == JobState.COMPLETED
     assert History.select().where(History.after == JobState.COMPLETED, History.attempt_id.is_null()).count() == 1
     assert (states(job), Drift.select().count()) == ([AttemptState.COMPLETED], 0)
 
 
-def test_failure_seen_by_two_workers_is_reported_once(world: World, hands: ProxyHooks) -> None:
+def test_failure_seen_by_two_workers_is_reported_once(world: World, hooks: ProxyHooks) -> None:
     world.faults(job_fails=1)
     job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
-    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id))
+    handle_event_twice(world, hooks, job, EventMessage(job_id=job.job_id))
     assert (records.get_job(job.job_id).state, states(job)) == (JobState.FAILED, [AttemptState.FAILED])
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
 
 
-def test_retryable_failure_seen_by_two_workers_is_resent_once(world: World, hands: ProxyHooks) -> None:
+def test_retryable_failure_seen_by_two_workers_is_resent_once(world: World, hooks: ProxyHooks) -> None:
     world.faults(job_timeout=1)
     job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     world.faults(job_timeout=0)
-    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id))
+    handle_event_twice(world, hooks, job, EventMessage(job_id=job.job_id))
     assert states(job) == [AttemptState.FAILED, AttemptState.OPEN]
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 2
 
 
-def test_missing_job_seen_by_two_workers_fails_once(world: World, hands: ProxyHooks) -> None:
+def test_missing_job_seen_by_two_workers_fails_once(world: World, hooks: ProxyHooks) -> None:
     job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
     assert world.services.provider is not None
     world.services.provider.client.delete_job(str(Attempt.get().provider_job_id))
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
-    handle_event_twice(world, hands, job, EventMessage(job_id=job.job_id))
+    handle_event_twice(world, hooks, job, EventMessage(job_id=job.job_id))
     assert (records.get_job(job.job_id).reason, states(job)) == ("gone_at_provider", [AttemptState.CANCELLED])
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1

@@ -25,7 +25,7 @@ from models.tables import Attempt, Budget, Job, LedgerEntry
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import end
-from tests.support.money import a_job, attempt_of, hold, limit
+from tests.support.money import add_attempt, create_job, limit, reserve_credits
 from tests.support.races import overtaken
 from tests.support.refusals import raises_reason
 
@@ -74,7 +74,7 @@ def test_manually_set_limit_survives_repricing() -> None:
 
 def test_threshold_is_reported_once() -> None:
     limit(GLOBAL_DAY, 10)
-    hold(6)
+    reserve_credits(6)
     reported: list[int] = []
 
     def take() -> None:
@@ -88,7 +88,7 @@ def test_threshold_is_reported_once() -> None:
 
 def test_reservation_is_released_once() -> None:
     limit(GLOBAL_DAY, 10)
-    attempt = hold(6)
+    attempt = reserve_credits(6)
     Attempt.update(state=AttemptState.OPEN).execute()
     closed: list[bool] = []
 
@@ -102,7 +102,7 @@ def test_reservation_is_released_once() -> None:
 
 
 def test_deleted_document_cannot_be_retried() -> None:
-    job = a_job(NOW)
+    job = create_job(NOW)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     with raises_reason(RequestConflict, "document_deleted"):
         overtaken(lambda: retry(job), lambda: erase(job))
@@ -110,7 +110,7 @@ def test_deleted_document_cannot_be_retried() -> None:
 
 
 def test_retried_document_is_not_expired() -> None:
-    job = a_job(NOW)
+    job = create_job(NOW)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     until = datetime.now(UTC) + timedelta(days=1)
     assert erasures.find_expired(until, 10) == [job.document_id]
@@ -121,13 +121,13 @@ def test_retried_document_is_not_expired() -> None:
 
 
 def record_late_attempt(job: Job) -> None:
-    attempt_of(job, 3000, NOW)
+    add_attempt(job, 3000, NOW)
     erasures.reopen_erasure(job.document_id, NOW)
 
 
 def test_erasure_stays_open_while_an_attempt_is_unsettled() -> None:
     """For example, an upload's response arrives late and the provider has yet to report its cost."""
-    job = a_job(NOW)
+    job = create_job(NOW)
     erase(job)
 
     assert not overtaken(lambda: erasures.finish_erasure(job.document_id, NOW), lambda: record_late_attempt(job))
@@ -138,7 +138,7 @@ def test_erasure_stays_open_while_an_attempt_is_unsettled() -> None:
 
 def test_finishing_and_reopening_an_erasure_do_not_wait_on_each_other() -> None:
     """A worker that finds a late upload or a surplus job locks the job first."""
-    job = a_job(NOW)
+    job = create_job(NOW)
     erase(job)
 
     def lock_job() -> None:

@@ -18,9 +18,9 @@ from models.tables import History, Job
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import settings_of
-from tests.support.money import a_job
+from tests.support.money import create_job
 from tests.support.provider.proxy import PARSE, answering
-from tests.support.provider.scenarios import world_behind
+from tests.support.provider.scenarios import world_with_hooks
 
 
 @pytest.mark.parametrize(
@@ -28,9 +28,9 @@ from tests.support.provider.scenarios import world_behind
     [{"why": "any other wording"}, {"why": "the uploaded file is gone: 404", "code": None}],
     ids=["reworded", "before migration"],
 )
-def test_reuploads_are_limited_whatever_the_history_text(hands, simulator, tmp_path, stored):
-    with world_behind(hands, simulator, tmp_path, "sqlite") as world:
-        hands.ask = answering("POST", PARSE, 404)
+def test_reuploads_are_limited_whatever_the_history_text(hooks, simulator, tmp_path, stored):
+    with world_with_hooks(hooks, simulator, tmp_path, "sqlite") as world:
+        hooks.on_request = answering("POST", PARSE, 404)
         job = world.submit_sample()
         world.drain()
         for _ in range(MAX_MISSING_FILE_REUPLOADS):
@@ -48,7 +48,7 @@ def rate_limited(request, tmp_path):
     with state_of(request.param, tmp_path):
         now, holder = host_now(), uuid4()
         limiter = RateLimiter(configured_limits(settings_of(PARSEGATE_PARSE_LIMIT="1/60")), lambda: now)
-        job_id = a_job(now).job_id
+        job_id = create_job(now).job_id
         Job.update(state=JobState.RESERVED).execute()
         limiter.finish(limiter.acquire(EndpointGroup.CREATE, uuid4()).permit_id)
         assert isinstance(limiter.acquire(EndpointGroup.CREATE, holder, job_id), Scheduled)

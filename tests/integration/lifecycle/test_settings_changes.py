@@ -61,22 +61,26 @@ def test_file_is_uploaded_again_after_base_url_changes(world: World) -> None:
     )
 
 
-def test_provider_retry_after_is_respected(world: World, hands: ProxyHooks) -> None:
+def test_provider_retry_after_is_respected(world: World, hooks: ProxyHooks) -> None:
     def later(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES):
-            each.status, each.said, each.told = 429, {"detail": "Too many requests"}, {"Retry-After": "77"}
+            each.status, each.response_json, each.response_headers = (
+                429,
+                {"detail": "Too many requests"},
+                {"Retry-After": "77"},
+            )
 
-    hands.ask = later
+    hooks.on_request = later
     job = world.submit_sample()
     world.drain()
     due_at = records.get_job(job.job_id).due_at
     assert due_at is not None
     assert 70 < (due_at - world.now()).total_seconds() <= 77
-    hands.ask = nothing
+    hooks.on_request = nothing
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_job_out_of_upload_retries_reuses_result_of_duplicate(world: World, hands: ProxyHooks) -> None:
+def test_job_out_of_upload_retries_reuses_result_of_duplicate(world: World, hooks: ProxyHooks) -> None:
     """The duplicate was sent after the first job had been stuck for hours."""
     first, second = world.submit_sample(), world.submit_sample()
     while not Attempt.select().exists():
@@ -85,9 +89,9 @@ def test_job_out_of_upload_retries_reuses_result_of_duplicate(world: World, hand
 
     def reject_upload(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", FILES) and rejected_id in each.sent:
-            each.status, each.said = 403, None
+            each.status, each.response_json = 403, None
 
-    hands.ask = reject_upload
+    hooks.on_request = reject_upload
     world.drain()
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
     assert world.run_until(second).provenance == Provenance.REAL
@@ -113,12 +117,12 @@ def test_event_for_another_provider_job_is_logged_and_own_result_is_used(world: 
 def lose_text(each: Exchange) -> None:
     """A part of each result is missing."""
     if each.method == "GET" and each.path.startswith(f"{PARSE}/"):
-        each.said.pop("text", None)
+        each.response_json.pop("text", None)
 
 
-def test_incomplete_result_is_refetched_until_complete(world: World, hands: ProxyHooks) -> None:
+def test_incomplete_result_is_refetched_until_complete(world: World, hooks: ProxyHooks) -> None:
     job = world.run_until(world.submit_sample(), JobState.PARSING)
-    hands.tell = lose_text
+    hooks.on_response = lose_text
     for _ in range(3):
         world.settle_simulator()
         world.ahead += timedelta(minutes=10)
@@ -126,21 +130,21 @@ def test_incomplete_result_is_refetched_until_complete(world: World, hands: Prox
         world.drain()
     waiting = records.get_job(job.job_id)
     assert (waiting.state, "missing" in str(waiting.message)) == (JobState.PARSING, True)
-    hands.tell = nothing
+    hooks.on_response = nothing
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_permanently_incomplete_result_fails_job_and_settles_billed_amount(world: World, hands: ProxyHooks) -> None:
+def test_permanently_incomplete_result_fails_job_and_settles_billed_amount(world: World, hooks: ProxyHooks) -> None:
     job = world.run_until(world.submit_sample(), JobState.PARSING)
     world.settle_simulator()
-    hands.tell = lose_text
+    hooks.on_response = lose_text
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds)
     ended = world.run_until(job)
     assert (ended.state, ended.reason) == (JobState.FAILED, "no_result")
     assert (Attempt.get().state, Attempt.get().billed, Attempt.get().assumed) == (AttemptState.COMPLETED, 3000, False)
 
 
-def test_late_bill_above_reservation_corrects_cost_and_records_drift(world: World, hands: ProxyHooks) -> None:
+def test_late_bill_above_reservation_corrects_cost_and_records_drift(world: World, hooks: ProxyHooks) -> None:
     """The provider first reported no usage, so the estimate was assumed."""
     world.faults(usage_zero=1)
     job = world.run_until(world.submit_sample())
@@ -148,9 +152,9 @@ def test_late_bill_above_reservation_corrects_cost_and_records_drift(world: Worl
 
     def report_usage(each: Exchange) -> None:
         if each.method == "GET" and each.path.startswith(f"{PARSE}/"):
-            each.said["job"]["usage"] = {"credits": 5}
+            each.response_json["job"]["usage"] = {"credits": 5}
 
-    hands.tell = report_usage
+    hooks.on_response = report_usage
     world.ahead += RECHECK_DELAYS[0]
     sweep(world.services)
     world.drain()

@@ -10,12 +10,12 @@ from domain.job.states import JobState
 from models.jobs import records
 from models.tables import Attempt, BudgetWindow, Drift
 from tests.support.provider.proxy import PARSE, answering, nothing
-from tests.support.provider.scenarios import advance, submit, world_behind
+from tests.support.provider.scenarios import advance, submit, world_with_hooks
 
 
 @pytest.fixture
-def world(hands, simulator, tmp_path):
-    with world_behind(hands, simulator, tmp_path) as built:
+def world(hooks, simulator, tmp_path):
+    with world_with_hooks(hooks, simulator, tmp_path) as built:
         yield built
 
 
@@ -24,9 +24,9 @@ def reserved():
 
 
 @pytest.mark.parametrize(("status", "hours"), [(500, 26), (401, 30 * 24)])
-def test_a_job_that_can_never_be_fetched_fails_and_is_settled(world, hands, status, hours):
+def test_a_job_that_can_never_be_fetched_fails_and_is_settled(world, hooks, status, hours):
     job = world.run_until(submit(world), JobState.PARSING)
-    hands.ask = answering("GET", f"{PARSE}/", status)
+    hooks.on_request = answering("GET", f"{PARSE}/", status)
     advance(world, minutes=1)
     advance(world, hours=hours - 1)
     assert records.get_job(job.job_id).state == JobState.PARSING
@@ -34,18 +34,18 @@ def test_a_job_that_can_never_be_fetched_fails_and_is_settled(world, hands, stat
     assert (records.get_job(job.job_id).reason, Attempt.get().assumed, reserved()) == ("no_result", True, 0)
 
 
-def test_one_failed_request_after_a_long_downtime_does_not_fail_a_job(world, hands):
+def test_one_failed_request_after_a_long_downtime_does_not_fail_a_job(world, hooks):
     job = world.run_until(submit(world), JobState.PARSING)
-    hands.ask = answering("GET", f"{PARSE}/", 502)
+    hooks.on_request = answering("GET", f"{PARSE}/", 502)
     advance(world, days=3)
-    hands.ask = nothing
+    hooks.on_request = nothing
     assert world.run_until(job).state == JobState.COMPLETED
 
 
-def test_a_job_that_the_provider_never_cancels_is_settled_in_the_end(world, hands):
+def test_a_job_that_the_provider_never_cancels_is_settled_in_the_end(world, hooks):
     world.faults(job_stuck=1)
     job = world.run_until(submit(world), JobState.PARSING)
-    hands.ask = answering("POST", f"{PARSE}/", 400)
+    hooks.on_request = answering("POST", f"{PARSE}/", 400)
     world.cancel(job)
     advance(world, 2, hours=12)
     assert reserved() > 0
@@ -53,19 +53,19 @@ def test_a_job_that_the_provider_never_cancels_is_settled_in_the_end(world, hand
     assert (Attempt.get().assumed, reserved()) == (True, 0)
 
 
-def test_requests_to_cancel_a_stuck_job_back_off(world, hands):
+def test_requests_to_cancel_a_stuck_job_back_off(world, hooks):
     world.faults(job_stuck=1)
     job = world.run_until(submit(world), JobState.PARSING)
-    hands.ask = answering("POST", f"{PARSE}/", 400)
+    hooks.on_request = answering("POST", f"{PARSE}/", 400)
     advance(world, hours=2)
     advance(world, minutes=1)
     assert records.get_job(job.job_id).due_at - world.now() > timedelta(seconds=30)
 
 
-def test_unresolvable_in_doubt_job_fails_without_a_second_payment(world, hands):
+def test_unresolvable_in_doubt_job_fails_without_a_second_payment(world, hooks):
     world.faults(create_answer_lost=1)
     job = world.run_until(submit(world), JobState.IN_DOUBT)
-    hands.ask = answering("GET", PARSE, 500)
+    hooks.on_request = answering("GET", PARSE, 500)
     advance(world, days=29)
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     advance(world, 2, days=2)
@@ -74,9 +74,9 @@ def test_unresolvable_in_doubt_job_fails_without_a_second_payment(world, hands):
     assert world.stats()["jobs_created"] == 1
 
 
-def test_cost_polling_stops_when_the_provider_job_is_gone(world, hands):
+def test_cost_polling_stops_when_the_provider_job_is_gone(world, hooks):
     world.faults(usage_zero=1)
     world.run_until(submit(world))
-    hands.ask = answering("GET", f"{PARSE}/", 404)
+    hooks.on_request = answering("GET", f"{PARSE}/", 404)
     advance(world, 10, days=5)
     assert Drift.get().due_at is None

@@ -18,7 +18,7 @@ from models.lifecycle import NoBudget
 from models.money.budgets import set_budget
 from models.tables import Attempt, BudgetWindow, LedgerEntry
 from tests.support.database import KINDS, state_of
-from tests.support.money import ZONE, a_job
+from tests.support.money import ZONE, create_job
 from tests.support.races import overtaken
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
@@ -39,7 +39,7 @@ def apply(target, event, **options):
 
 
 def new_job():
-    return get_snapshot(a_job(NOW).job_id)
+    return get_snapshot(create_job(NOW).job_id)
 
 
 def admission(amount=3000):

@@ -214,7 +214,7 @@ def test_delivery_and_endpoint_routes_are_scoped_to_the_tenant(
             assert client.post(path).status_code == 404
         again = gateway.client(TokenScope.SUBMIT, "t").post(path)
         assert (again.status_code, again.json()["state"]) == (202, "open")
-        assert publisher.nudged[-1].kwargs == {"delivery_id": str(delivery.delivery_id)}
+        assert publisher.enqueued[-1].kwargs == {"delivery_id": str(delivery.delivery_id)}
         twice = gateway.http.post(path)
         assert (twice.status_code, twice.json()["type"]) == (409, "/problems/sent_just_now")
         deliveries.mark_delivered(delivery.delivery_id, host_now())

@@ -22,7 +22,7 @@ from models.service_tables import SettledSum
 from models.tables import Attempt
 from tests.support import arrange
 from tests.support.database import KINDS, database_of, state_of
-from tests.support.money import a_job, attempt_of
+from tests.support.money import add_attempt, create_job
 
 NOW = datetime(2026, 11, 24, 11, 0, tzinfo=UTC)
 DAYS = recent_days(NOW, 2, ZoneInfo("Asia/Kathmandu"))
@@ -38,7 +38,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def settle(amount: int, at: datetime, token: str | None = None, **fields: object) -> Attempt:
-    attempt = attempt_of(a_job(at, token=token, **fields), amount, at)
+    attempt = add_attempt(create_job(at, token=token, **fields), amount, at)
     assert arrange.settle(attempt, Millicredits(amount), now=at, why="test", assumed=True)
     return attempts.get_attempt(attempt.attempt_id)
 

@@ -96,15 +96,15 @@ def test_a_provider_without_a_cache_and_with_few_metadata_entries(run, start):
 
 def test_a_billed_failure_an_expensive_spreadsheet_and_shortened_metadata_are_noticed(run, provider):
     def rewrite_response(each):
-        job = (each.said or {}).get("job", {})
+        job = (each.response_json or {}).get("job", {})
         if "usage" in job:
             bills = {"live-check-broken.pdf": 1, "live-check.xlsx": 6}
             job["usage"]["credits"] = bills.get(job["name"], job["usage"]["credits"])
         if job:
             job["user_metadata"].pop("parsegate_order")
-            each.said.pop("result_content_metadata", None)
+            each.response_json.pop("result_content_metadata", None)
 
-    with provider_proxy(provider.base_url, tell=rewrite_response) as url:
+    with provider_proxy(provider.base_url, on_response=rewrite_response) as url:
         found = report(run, url=url)
     expected = {"failed job": "billed", "spreadsheet": "above_estimate", "metadata": "altered", "link": "none"}
     assert expected.items() <= found["observed"].items()
@@ -136,12 +136,16 @@ def test_a_job_that_never_ends_is_cancelled(run, provider):
 @pytest.mark.parametrize("arguments", [(), ("--json",)])
 def test_the_report_has_no_secrets_even_if_the_provider_quotes_them(run, provider, arguments):
     def rewrite_response(each):
-        each.said = json.loads(re.sub(r'"project_id": "[^"]+"', '"project_id": "acme_prod"', json.dumps(each.said)))
-        if each.path.startswith(f"{PARSE}/") and each.said.get("job", {}).get("status") == "FAILED":
-            each.said["job"]["error_message"] = f"Cannot read https://store.test/a?signature=abc of acme_prod ({KEY})"
-        (each.said or {}).pop("result_content_metadata", None)
+        each.response_json = json.loads(
+            re.sub(r'"project_id": "[^"]+"', '"project_id": "acme_prod"', json.dumps(each.response_json))
+        )
+        if each.path.startswith(f"{PARSE}/") and each.response_json.get("job", {}).get("status") == "FAILED":
+            each.response_json["job"]["error_message"] = (
+                f"Cannot read https://store.test/a?signature=abc of acme_prod ({KEY})"
+            )
+        (each.response_json or {}).pop("result_content_metadata", None)
 
-    with provider_proxy(provider.base_url, tell=rewrite_response) as url:
+    with provider_proxy(provider.base_url, on_response=rewrite_response) as url:
         output = run("--yes", *arguments, url=url).output
     assert "Cannot read" in output
     assert [secret for secret in (KEY, "signature", "acme_prod", "127.0.0.1") if secret in output] == []

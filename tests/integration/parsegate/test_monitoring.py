@@ -107,8 +107,8 @@ def test_rabbitmq_exports_dead_letters_at_the_scraped_path(tmp_path: Path, reque
     node = ScrapedRabbitMQ(tmp_path)
     request.addfinalizer(node.stop)
     node.start()
-    with dead_letter_queues(node.url) as graves:
-        graves.add_dead_letter("notify", b"{", "it is not JSON")
+    with dead_letter_queues(node.url) as dead_queues:
+        dead_queues.add_dead_letter("notify", b"{", "it is not JSON")
     url, line = (
         f"http://127.0.0.1:{node.metrics_port}{job['metrics_path']}",
         f'{name}{{vhost="parsegate",queue="notify.XQ"}} 1',

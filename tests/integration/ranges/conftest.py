@@ -15,17 +15,17 @@ def asked():
 
 
 @pytest.fixture(params=KINDS)
-def site(request, simulator, hands, asked, tmp_path):
+def site(request, simulator, hooks, asked, tmp_path):
     def before(exchange):
         if (exchange.method, exchange.path) == ("POST", PARSE):
-            ranges = exchange.asked["page_ranges"]
+            ranges = exchange.request_json["page_ranges"]
             asked.append(ranges.get("target_pages") or ranges["max_pages"])
-        hands.before(exchange)
+        hooks.before(exchange)
 
     with (
-        provider_proxy(simulator.base_url, before, hands.after) as url,
+        provider_proxy(simulator.base_url, before, hooks.after) as url,
         site_of(simulator, tmp_path, url, request.param) as built,
     ):
         yield built
         assert ledger_check.find_ledger_inconsistencies() == []
-    assert hands.failed == []
+    assert hooks.failed == []

@@ -15,9 +15,11 @@ def _underestimate(monkeypatch):
 
 
 @pytest.mark.parametrize(("pages", "ranges"), [(2, [3]), (3, [3, "4-6"]), (8, [3, "4-6", "7-12"])])
-def test_it_goes_on_until_the_document_ends(site, hands, asked, pages, ranges):
+def test_it_goes_on_until_the_document_ends(site, hooks, asked, pages, ranges):
     uploads = []
-    hands.ask = lambda exchange: uploads.append(1) if (exchange.method, exchange.path) == ("POST", FILES) else None
+    hooks.on_request = lambda exchange: (
+        uploads.append(1) if (exchange.method, exchange.path) == ("POST", FILES) else None
+    )
     job_id = submit(site, pages)
     job = run(site, job_id)
     assert (job["state"], job["truncated"], job["credits"], job["provenance"]) == ("completed", False, pages, "real")
@@ -41,7 +43,7 @@ def test_without_budget_it_ends_truncated_and_a_retry_pays_for_the_rest(site, as
     assert page_numbers(site, job_id) == [*range(1, 9)]
 
 
-def test_a_failed_continuation_ends_truncated(site, hands, asked):
-    hands.ask = lambda _: site.world.faults(job_fails=1) if len(asked) == 2 else None
+def test_a_failed_continuation_ends_truncated(site, hooks, asked):
+    hooks.on_request = lambda _: site.world.faults(job_fails=1) if len(asked) == 2 else None
     job = run(site, submit(site, 8))
     assert (job["state"], job["truncated"], job["parsed_pages"]) == ("completed", True, 3)

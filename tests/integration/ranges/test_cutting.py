@@ -74,8 +74,8 @@ def test_an_output_that_spans_pages_is_kept_whole_or_refused(site):
     assert files["concatenated_stripped_markdown.txt"].strip() == b"This is page 2."
 
 
-def test_an_ordered_image_without_a_page_prevents_cutting(site, hands):
-    hands.tell = changing_results(
+def test_an_ordered_image_without_a_page_prevents_cutting(site, hooks):
+    hooks.on_response = changing_results(
         lambda payload: payload.update(json.loads(json.dumps(payload).replace('"img_p2_1.png"', '"image_0.png"')))
     )
     source = parse(site, 3, {"images_to_save": ["embedded"]})

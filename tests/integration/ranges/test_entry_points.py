@@ -33,9 +33,11 @@ def command(site, *arguments):
     return done
 
 
-def test_without_split_the_request_for_a_pdf_is_that_of_the_first_release(site, hands):
+def test_without_split_the_request_for_a_pdf_is_that_of_the_first_release(site, hooks):
     bodies = []
-    hands.ask = lambda call: bodies.append(call.asked) if (call.method, call.path) == ("POST", PARSE) else None
+    hooks.on_request = lambda call: (
+        bodies.append(call.request_json) if (call.method, call.path) == ("POST", PARSE) else None
+    )
     assert run(site, submit(site, 3))["state"] == "completed"
     (body,) = bodies
     assert body.keys() - {"webhook_configurations"} == {"file_id", "page_ranges", "tier", "user_metadata", "version"}

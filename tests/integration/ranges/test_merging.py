@@ -46,12 +46,12 @@ def test_the_sdk_sees_the_same_result_as_for_a_document_parsed_whole(site):
     assert reader["job_metadata"]["job_pages"] == 4
 
 
-def test_images_with_the_same_name_stay_apart_and_linked(site, hands):
+def test_images_with_the_same_name_stay_apart_and_linked(site, hooks):
     def number_from_one(payload):
         text = json.dumps(payload).replace("(page_3_figure_1.png)", "(page_1_figure_1.png)")
         payload.update(json.loads(text.replace('"page_3_figure_1.png"', '"page_1_figure_1.png"')))
 
-    hands.tell = changing_results(number_from_one)
+    hooks.on_response = changing_results(number_from_one)
     job_id = in_two_ranges(site, pdf(4), 2 * site.http.post("/v1/quote", json=_quote()).json()["credits"])
     links = [page["markdown"].rpartition("(")[2].rstrip(")") for page in result(site, job_id)["pages"]]
     images = {site.http.get(f"/v1/documents/{job_id}/artifacts/{name}").raise_for_status().content for name in links}
@@ -71,13 +71,13 @@ def test_a_lost_result_is_fetched_again_range_by_range(site):
     assert page_numbers(site, job_id, "items") == [1, 2, 3, 4]
 
 
-def test_a_retry_pays_only_for_the_failed_pages(site, hands, asked):
+def test_a_retry_pays_only_for_the_failed_pages(site, hooks, asked):
     def fail_two(payload):
         for name in ("markdown", "items"):
             for index in (1, 3):
                 payload[name]["pages"][index] = {"page_number": index + 1, "success": False, "error": "Unreadable."}
 
-    hands.tell = changing_results(
+    hooks.on_response = changing_results(
         lambda payload: fail_two(payload) if len(asked) == 1 and payload.get("items") else None
     )
     job_id = submit(site, 5, tier="cost_effective")

@@ -29,8 +29,8 @@ def underestimate(monkeypatch):
     monkeypatch.setattr(ParserPool, "count", lambda *_: PageCount(1, True, "office", headroom=2))
 
 
-def test_ranges_numbered_from_one_get_the_documents_numbers(site, hands):
-    hands.tell = changing_results(number_from_one)
+def test_ranges_numbered_from_one_get_the_documents_numbers(site, hooks):
+    hooks.on_response = changing_results(number_from_one)
     daily_budget(site, 6)
     job_id = submit(site, 4, tier="cost_effective", split="true")
     run(site, job_id)
@@ -43,29 +43,31 @@ def test_ranges_numbered_from_one_get_the_documents_numbers(site, hands):
         ]
 
 
-def test_a_continuation_numbered_from_one_goes_on(site, hands, monkeypatch):
+def test_a_continuation_numbered_from_one_goes_on(site, hooks, monkeypatch):
     underestimate(monkeypatch)
-    hands.tell = changing_results(number_from_one)
+    hooks.on_response = changing_results(number_from_one)
     job_id = submit(site, 8)
     assert (run(site, job_id)["credits"], page_numbers(site, job_id)) == (8, [*range(1, 9)])
 
 
-def test_an_ignored_range_after_the_end_adds_no_pages(site, hands, monkeypatch):
+def test_an_ignored_range_after_the_end_adds_no_pages(site, hooks, monkeypatch):
     underestimate(monkeypatch)
-    hands.ask = lambda call: call.asked.pop("page_ranges") if (call.method, call.path) == ("POST", PARSE) else None
+    hooks.on_request = lambda call: (
+        call.request_json.pop("page_ranges") if (call.method, call.path) == ("POST", PARSE) else None
+    )
     job_id = submit(site, 3)
     assert (run(site, job_id)["state"], page_numbers(site, job_id)) == ("completed", [1, 2, 3])
 
 
-def test_an_omitted_first_page_is_not_asked_for_again(site, hands, asked):
-    hands.tell = omitting(1)
+def test_an_omitted_first_page_is_not_asked_for_again(site, hooks, asked):
+    hooks.on_response = omitting(1)
     job = run(site, submit(site, 3))
     assert (job["parsed_pages"], job["truncated"], asked) == (2, True, [3])
 
 
-def test_an_omitted_page_does_not_end_a_continuation(site, hands, monkeypatch):
+def test_an_omitted_page_does_not_end_a_continuation(site, hooks, monkeypatch):
     underestimate(monkeypatch)
-    hands.tell = omitting(2)
+    hooks.on_response = omitting(2)
     job_id = submit(site, 5)
     run(site, job_id)
     assert page_numbers(site, job_id) == [1, 3, 4, 5]

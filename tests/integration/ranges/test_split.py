@@ -116,7 +116,7 @@ def test_a_duplicate_of_a_cancelled_job_pays_only_for_the_rest(site, asked):
     assert (job["credits"], job["parsed_pages"], job["provenance"], asked) == (3, 7, "mixed", ["1-4", "5-7"])
 
 
-def test_deletion_removes_every_range_here_and_at_the_provider(site, hands):
+def test_deletion_removes_every_range_here_and_at_the_provider(site, hooks):
     daily_budget(site, 2)
     job_id = submit(site, 7, split="true")
     run(site, job_id)
@@ -124,7 +124,7 @@ def test_deletion_removes_every_range_here_and_at_the_provider(site, hands):
     run(site, job_id)
     assert len(partial_files(site)) == 3
     deleted = []
-    hands.ask = lambda exchange: deleted.append(exchange.path) if exchange.method == "DELETE" else None
+    hooks.on_request = lambda exchange: deleted.append(exchange.path) if exchange.method == "DELETE" else None
     site.http.delete(f"/v1/documents/{job_id}").raise_for_status()
     site.world.drain()
     assert (partial_files(site), used_bytes("default")) == ([], 0)

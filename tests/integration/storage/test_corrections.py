@@ -15,7 +15,7 @@ BROKEN = b"%PDF-1.4 and no more"
 
 @pytest.fixture
 def upload(world):
-    publisher = RecordingPublisher(nudged=world.queue)
+    publisher = RecordingPublisher(enqueued=world.queue)
     with running_gateway(world.folder, store=world.services.store, publisher=lambda _: publisher) as gateway:
         gateway.http.headers["Authorization"] = f"Bearer {gateway.token(TokenScope.SUBMIT)}"
 

@@ -127,10 +127,10 @@ class UploadService:
     def __init__(self, http: httpx.Client, store: Path, system: Installation | None) -> None:
         self.http, self.store, self.system = http, store, system
 
-    def order(self, upload: Upload) -> Submitted:
+    def submit(self, upload: Upload) -> Submitted:
         """Submit a document and return it with its job."""
         if self.system is None:
-            self._order_over_http(upload)
+            self._submit_over_http(upload)
         else:
             path = self.store / upload.raw_path
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -138,7 +138,7 @@ class UploadService:
             self.system.publish(self._message(upload, path), exchange="parsegate.submit", routing_key="")
         return Submitted(upload, until(lambda: self._job_id(upload), "no job was made"))
 
-    def _order_over_http(self, upload: Upload) -> None:
+    def _submit_over_http(self, upload: Upload) -> None:
         fields = {
             "document_id": str(upload.document_id),
             "user_id": str(upload.user_id),
@@ -181,9 +181,9 @@ class UploadService:
         until(look, f"{submitted.job_id} never became {status}")
         passed = [name for name, _ in groupby(seen)]
         assert passed == [name for name in ("uploaded", "parse_queued", status) if name in passed]
-        return self.standing(submitted)
+        return self.snapshot(submitted)
 
-    def standing(self, submitted: Submitted) -> JobSnapshot:
+    def snapshot(self, submitted: Submitted) -> JobSnapshot:
         """Snapshot the job, its history and its file, and check that they agree."""
         job, path = self.job(submitted), self.store / submitted.upload.parsed_path
         standing = JobSnapshot(
@@ -295,7 +295,7 @@ class Pipeline:
 
     def parsing(self, count: int) -> list[Submitted]:
         """So many documents whose parse is under way."""
-        submitted = [self.service.order(Upload()) for _ in range(count)]
+        submitted = [self.service.submit(Upload()) for _ in range(count)]
         until(lambda: all(self.service.job(one)["state"] == "parsing" for one in submitted), "not all are being parsed")
         made = self.mock.parse_jobs()
         return [Submitted(one.upload, one.job_id, made[one.job_id]["id"]) for one in submitted]

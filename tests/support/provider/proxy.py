@@ -26,53 +26,53 @@ class Exchange:
     Args:
         path: without the query.
         headers: of the request; a change is forwarded.
-        asked: the request's JSON, if it has some; a change is forwarded.
-        sent: the request's body as it came.
+        request_json: the request's JSON, if it has some; a change is forwarded.
+        sent: the request's body as it seen.
         status: of the answer; if it is set before, nothing is forwarded.
-        said: the answer's JSON, if it has some.
-        told: headers that the answer gets.
+        response_json: the answer's JSON, if it has some.
+        response_headers: headers that the answer gets.
     """
 
     method: str
     path: str
     headers: dict[str, str]
-    asked: Any = None
+    request_json: Any = None
     sent: bytes = b""
     status: int = 0
-    said: Any = None
-    told: dict[str, str] = field(default_factory=dict)
+    response_json: Any = None
+    response_headers: dict[str, str] = field(default_factory=dict)
     query: str = ""
 
 
 Hook = Callable[[Exchange], None]
 
 
-def nothing(each: Exchange) -> None:
+def nothing(exchange: Exchange) -> None:
     """Leave it as it is."""
 
 
 @dataclass
 class ProxyHooks:
-    """Hooks that run on each request (`ask`) and response (`tell`).
+    """Hooks that run on each request (`on_request`) and response (`on_response`).
 
     `failed` collects their exceptions, because the client sees only a lost response.
     """
 
-    ask: Hook = nothing
-    tell: Hook = nothing
+    on_request: Hook = nothing
+    on_response: Hook = nothing
     failed: list[BaseException] = field(default_factory=list)
 
-    def before(self, each: Exchange) -> None:
+    def before(self, exchange: Exchange) -> None:
         """A call has come."""
-        self._do(self.ask, each)
+        self._do(self.on_request, exchange)
 
-    def after(self, each: Exchange) -> None:
+    def after(self, exchange: Exchange) -> None:
         """It is about to be answered."""
-        self._do(self.tell, each)
+        self._do(self.on_response, exchange)
 
-    def _do(self, hook: Hook, each: Exchange) -> None:
+    def _do(self, hook: Hook, exchange: Exchange) -> None:
         try:
-            hook(each)
+            hook(exchange)
         except BaseException as error:
             self.failed.append(error)
             raise
@@ -82,29 +82,29 @@ class ProxyHooks:
 
 def once(method: str, path: str, act: Callable[[], None]) -> Hook:
     """Run `act` during the first call with this method and path prefix."""
-    came = list[Exchange]()
+    seen = list[Exchange]()
 
-    def hook(each: Exchange) -> None:
-        if not came and each.method == method and each.path.startswith(path):
-            came.append(each)
+    def hook(exchange: Exchange) -> None:
+        if not seen and exchange.method == method and exchange.path.startswith(path):
+            seen.append(exchange)
             act()
 
     return hook
 
 
-def answering(method: str, path: str, status: int, words: str = "no") -> Hook:
+def answering(method: str, path: str, status: int, detail: str = "no") -> Hook:
     """Respond to matching calls with a provider-style error, without forwarding them."""
 
-    def hook(each: Exchange) -> None:
-        if each.method == method and each.path.startswith(path):
-            each.status, each.said = status, {"detail": words}
+    def hook(exchange: Exchange) -> None:
+        if exchange.method == method and exchange.path.startswith(path):
+            exchange.status, exchange.response_json = status, {"detail": detail}
 
     return hook
 
 
 @contextmanager
-def provider_proxy(provider_url: str, ask: Hook = nothing, tell: Hook = nothing) -> Iterator[str]:
-    """Run the proxy and yield its URL. `ask` may change each request, and `tell` each response."""
+def provider_proxy(provider_url: str, on_request: Hook = nothing, on_response: Hook = nothing) -> Iterator[str]:
+    """Run the proxy and yield its URL. `on_request` may change each request, and `on_response` each response."""
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -114,26 +114,26 @@ def provider_proxy(provider_url: str, ask: Hook = nothing, tell: Hook = nothing)
             body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
             kept = {name: value for name, value in self.headers.items() if name.lower() not in {"host", "connection"}}
             is_json = self.headers.get("Content-Type", "").startswith("application/json")
-            each = Exchange(
+            exchange = Exchange(
                 self.command, self.path.partition("?")[0], kept, json.loads(body) if is_json else None, body
             )
-            each.query = self.path.partition("?")[2]
-            ask(each)
-            if not each.status:
-                self.ask_there(each, json.dumps(each.asked).encode() if is_json else body)
-            tell(each)
-            content = b"" if each.said is None else json.dumps(each.said).encode()
-            self.send_response(each.status)
-            for name, value in {"Content-Type": "application/json", **each.told}.items():
+            exchange.query = self.path.partition("?")[2]
+            on_request(exchange)
+            if not exchange.status:
+                self.call_provider(exchange, json.dumps(exchange.request_json).encode() if is_json else body)
+            on_response(exchange)
+            content = b"" if exchange.response_json is None else json.dumps(exchange.response_json).encode()
+            self.send_response(exchange.status)
+            for name, value in {"Content-Type": "application/json", **exchange.response_headers}.items():
                 self.send_header(name, value)
             self.send_header("Content-Length", str(len(content)))
             self.end_headers()
             self.wfile.write(content)
 
-        def ask_there(self, each: Exchange, body: bytes) -> None:
-            each.headers["Content-Length"] = str(len(body))
-            answer = client.request(each.method, provider_url + self.path, headers=each.headers, content=body)
-            each.status, each.said = answer.status_code, answer.json() if answer.content else None
+        def call_provider(self, exchange: Exchange, body: bytes) -> None:
+            exchange.headers["Content-Length"] = str(len(body))
+            answer = client.request(exchange.method, provider_url + self.path, headers=exchange.headers, content=body)
+            exchange.status, exchange.response_json = answer.status_code, answer.json() if answer.content else None
 
         do_GET = do_POST = do_DELETE = forward  # noqa: N815 - the base class calls them
 

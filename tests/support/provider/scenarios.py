@@ -20,17 +20,17 @@ from tests.support.world import World, world_of
 
 
 @contextmanager
-def world_behind(
-    hands: ProxyHooks, simulator: RunningSimulator, folder: Path, kind: str = "sqlite", **settings: str
+def world_with_hooks(
+    hooks: ProxyHooks, simulator: RunningSimulator, folder: Path, kind: str = "sqlite", **settings: str
 ) -> Iterator[World]:
-    """A world whose provider calls pass through `hands`, without result reuse."""
+    """A world whose provider calls pass through `hooks`, without result reuse."""
     with (
-        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
+        provider_proxy(simulator.base_url, hooks.before, hooks.after) as url,
         state_of(kind, folder),
         world_of(simulator, folder, LLAMA_CLOUD_BASE_URL=url, PARSEGATE_REUSE_SECONDS="0", **settings) as world,
     ):
         yield world
-        assert hands.failed == []
+        assert hooks.failed == []
         assert ledger_check.find_ledger_inconsistencies() == []
 
 

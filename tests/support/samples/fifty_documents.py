@@ -59,7 +59,7 @@ def wait_for_jobs(http: httpx.Client, job_ids: Sequence[str], settled: Callable[
         time.sleep(0.25)  # the cores are the workers'
 
 
-def judge(http: httpx.Client, document: TestDocument, job: Mapping[str, Any]) -> None:
+def check_result(http: httpx.Client, document: TestDocument, job: Mapping[str, Any]) -> None:
     """The result is the document's own text, page by page, or the failure that it must be."""
     if document.failure is not None:
         assert (job["state"], job["reason"]) == ("failed", document.failure), document.filename

@@ -126,12 +126,12 @@ class Program:
 
     def stop(self, timeout_s: float = 15.0) -> int:
         """Ask it to end, and after a while insist. Its exit status; a negative one is the signal that ended it."""
-        self.ask_to_end()
+        self.terminate()
         with suppress(subprocess.TimeoutExpired):
             self.process.wait(timeout_s)
         return self.kill()
 
-    def ask_to_end(self) -> None:
+    def terminate(self) -> None:
         """SIGTERM, once: a second one would end it at once. Nothing if it has ended."""
         was_asked, self._is_asked = self._is_asked, True
         if not was_asked and self.process.poll() is None:

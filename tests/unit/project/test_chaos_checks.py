@@ -12,8 +12,8 @@ import httpx
 import pytest
 
 from tests.chaos.__main__ import markdown
-from tests.chaos.orders import Submission
 from tests.chaos.run import Admitted
+from tests.chaos.submissions import Submission
 from tests.chaos.truth import Job, Row, find_problems, payments, recovered_at
 from tests.support.samples.documents import TestDocument
 

@@ -12,7 +12,7 @@ from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from models.jobs import attempts
 from models.tables import Drift, Job
 from tests.support.database import KINDS, state_of
-from tests.support.money import hold, limit, pdf
+from tests.support.money import limit, pdf, reserve_credits
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.office import WORD_BREAK, docx, word_text
 from tests.support.world import world_of
@@ -67,7 +67,7 @@ def test_the_tightest_of_several_budgets_decides(world):
 @pytest.mark.parametrize(("credits", "taken"), [(100, 90), (10, 0)])
 def test_without_room_for_one_page_above_the_estimate_the_job_waits(world, credits, taken):
     limit(GLOBAL_DAY, credits)
-    hold(taken)
+    reserve_credits(taken)
     job = world.run_until(submit(world), JobState.DEFERRED)
     assert job.estimate == 11_000
     limit(GLOBAL_DAY, 200)

@@ -28,7 +28,7 @@ from models.tables import Job, LedgerEntry
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, end, running_gateway, settings_of
-from tests.support.money import a_job, defer, hold, limit
+from tests.support.money import create_job, defer, limit, reserve_credits
 from tests.support.world import World, world_of
 
 ZONE = ZoneInfo("UTC")
@@ -88,7 +88,7 @@ def test_resubmission_with_another_token_is_idempotent(gateway: Gateway) -> None
 
 @pytest.mark.parametrize("first", ["uploads", None])
 def test_retry_is_charged_to_the_retrying_token(gateway: Gateway, first: str | None) -> None:
-    job = a_job(host_now(), token=first)
+    job = create_job(host_now(), token=first)
     end(job, JobState.RECEIVED, JobState.CANCELLED)
     again = client_for(gateway, "other")("POST", f"/v1/documents/{job.job_id}/retry")
     assert (again.status_code, again.json()["redoes"]) == (202, str(job.job_id))
@@ -96,7 +96,7 @@ def test_retry_is_charged_to_the_retrying_token(gateway: Gateway, first: str | N
 
 
 def test_redo_is_charged_to_the_original_token(gateway: Gateway) -> None:
-    job = a_job(host_now(), token="uploads")
+    job = create_job(host_now(), token="uploads")
     again = create_redo(job, who="me", now=host_now(), due_at=host_now())
     assert again is not None
     assert records.get_job(again).token == "uploads"
@@ -133,7 +133,7 @@ def test_a_token_sees_its_own_budget_and_no_other_ones(gateway: Gateway) -> None
 
 def test_budget_for_an_unknown_subject_is_set_with_a_note(gateway: Gateway) -> None:
     ask, user = client_for(gateway, "me", TokenScope.ADMIN), uuid4()
-    a_job(host_now(), tenant="acme", user_id=user)
+    create_job(host_now(), tenant="acme", user_id=user)
     known, notes = {"tenant:acme", "tenant:default", f"user:{user}", "token:me", "global"}, {}
     for name in (*known, "tenant:acne", f"user:{UUID(int=9)}", "token:mee"):
         answer = ask("PUT", "/v1/budget", json={"budget": name, "limit_usd": 1})
@@ -150,10 +150,10 @@ def test_budget_for_an_unknown_subject_is_set_with_a_note(gateway: Gateway) -> N
 def test_new_token_budget_counts_existing_reservations_and_spend(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path):
         limit(GLOBAL_DAY, 1000)
-        hold(3, token="uploads")
-        hold(5, token="uploads", settle=4)
-        hold(7, token="other")
-        hold(9)
+        reserve_credits(3, token="uploads")
+        reserve_credits(5, token="uploads", settle=4)
+        reserve_credits(7, token="other")
+        reserve_credits(9)
         limit(UPLOADS, 100)
         found = budgets.get_balance(UPLOADS, host_now(), ZONE)
         assert (found.reserved, found.spent) == (3000, 4000)
@@ -167,7 +167,7 @@ def world(kind: str, tmp_path: Path, simulator: RunningSimulator) -> Iterator[Wo
 
 def waiting(world: World, token: str | None, pages: int = 1, **kwargs: object) -> UUID:
     """A counted document that waits to be admitted."""
-    job = records.get_job(a_job(world.now(), token=token, **kwargs).job_id)
+    job = records.get_job(create_job(world.now(), token=token, **kwargs).job_id)
     estimate = Millicredits(3000 * pages)
     assert arrange.enqueue(job, pages=pages, pages_guessed=False, estimate=estimate, work_key=None, due_at=world.now())
     job_id: UUID = job.job_id
@@ -219,7 +219,7 @@ def test_raised_limit_wakes_all_deferred_jobs(world: World, monkeypatch: pytest.
     monkeypatch.setattr(queue, "BATCH_SIZE", 2)
     later = world.now() + timedelta(days=1)
     for turn in range(5):
-        defer(a_job(world.now()), later, turn=turn + 1)
+        defer(create_job(world.now()), later, turn=turn + 1)
     assert queue.wake_deferred(world.now()) == 5
     assert not Job.select().where(Job.due_at >= later).exists()
 

@@ -42,7 +42,7 @@ from tests.support.world import World, world_of
 
 
 @pytest.fixture
-def graves(fresh_amqp_url: str) -> Iterator[DeadLetterQueues]:
+def dead_queues(fresh_amqp_url: str) -> Iterator[DeadLetterQueues]:
     with dead_letter_queues(fresh_amqp_url) as made:
         yield made
 
@@ -64,13 +64,13 @@ def listed(gateway: Gateway) -> list[Any]:
     return list(gateway.client(TokenScope.ADMIN).get("/v1/dead-letters").raise_for_status().json()["items"])
 
 
-def test_both_kinds_are_listed_with_their_reason_and_stay(graves: DeadLetterQueues, gateway: Gateway) -> None:
+def test_both_kinds_are_listed_with_their_reason_and_stay(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
     document_id = str(uuid4())
-    graves.exceed_delivery_limit(
+    dead_queues.exceed_delivery_limit(
         "submit", submission_message(document_id, source="https://files.example/a.pdf?signature=hush")
     )
-    graves.reject("notify", Message("notify", {"delivery_id": str(uuid4())}, "m", 1).encode())
-    graves.add_dead_letter("submit", b"not json", "the body can't be read: it is not JSON")
+    dead_queues.reject("notify", Message("notify", {"delivery_id": str(uuid4())}, "m", 1).encode())
+    dead_queues.add_dead_letter("submit", b"not json", "the body can't be read: it is not JSON")
     found = {one["reason"].split(":")[0]: one for one in listed(gateway)}
     assert set(found) == {"delivery_limit", "rejected", "the body can't be read"}
     over_limit, refused = found["delivery_limit"], found["the body can't be read"]
@@ -87,13 +87,13 @@ def test_both_kinds_are_listed_with_their_reason_and_stay(graves: DeadLetterQueu
     assert shown["id"] == over_limit["id"]
     assert "files.example/a.pdf" in shown["body"]
     assert "hush" not in shown["body"]
-    assert graves.count("submit.XQ") == 2
-    assert graves.count("notify.XQ") == 1
+    assert dead_queues.count("submit.XQ") == 2
+    assert dead_queues.count("notify.XQ") == 1
 
 
-def test_parallel_readers_each_see_every_dead_letter(graves: DeadLetterQueues, fresh_amqp_url: str) -> None:
+def test_parallel_readers_each_see_every_dead_letter(dead_queues: DeadLetterQueues, fresh_amqp_url: str) -> None:
     for number in range(20):
-        graves.add_dead_letter("parse", f"{number}".encode(), "r")
+        dead_queues.add_dead_letter("parse", f"{number}".encode(), "r")
 
     def look(_: int) -> int:
         with open_dead_letters(fresh_amqp_url) as letters:
@@ -101,30 +101,30 @@ def test_parallel_readers_each_see_every_dead_letter(graves: DeadLetterQueues, f
 
     with ThreadPoolExecutor(4) as pool:
         assert list(pool.map(look, range(12))) == [20] * 12
-    assert graves.count("parse.XQ") == 20
+    assert dead_queues.count("parse.XQ") == 20
 
 
-def test_replay_resends_the_original_message_and_is_audited(graves: DeadLetterQueues, gateway: Gateway) -> None:
+def test_replay_resends_the_original_message_and_is_audited(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
     body = submission_message()
-    graves.exceed_delivery_limit("submit", body)
+    dead_queues.exceed_delivery_limit("submit", body)
     (letter,) = listed(gateway)
     assert gateway.client(TokenScope.READ).post(f"/v1/dead-letters/{letter['id']}/replay").status_code == 403
     replayed = gateway.client(TokenScope.ADMIN).post(f"/v1/dead-letters/{letter['id']}/replay")
     assert (replayed.status_code, replayed.json()) == (202, letter)
     assert listed(gateway) == []
-    assert graves.bodies("submit") == [body]
+    assert dead_queues.bodies("submit") == [body]
     (change,) = gateway.http.get("/v1/audit?what=dead_letter.replayed").raise_for_status().json()["items"]
     assert (change["subject"], change["before"]["document_id"]) == (letter["id"], letter["document_id"])
     assert gateway.http.post(f"/v1/dead-letters/{letter['id']}/replay").status_code == 404
 
 
-def test_cli_shows_replays_and_drops_dead_letters(graves: DeadLetterQueues, gateway: Gateway) -> None:
+def test_cli_shows_replays_and_drops_dead_letters(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
     token = gateway.client(TokenScope.ADMIN).headers["Authorization"].removeprefix("Bearer ")
     runner = CliRunner(env={"PARSEGATE_URL": gateway.url, "PARSEGATE_TOKEN": token, "COLUMNS": "200"})
     document_id = str(uuid4())
     body = submission_message(document_id)
-    graves.exceed_delivery_limit("submit", body)
-    graves.add_dead_letter("parse", b"not json", "it is not JSON")
+    dead_queues.exceed_delivery_limit("submit", body)
+    dead_queues.add_dead_letter("parse", b"not json", "it is not JSON")
     submission, refused = sorted(listed(gateway), key=lambda one: str(one["actor"]), reverse=True)
 
     def run_cli(*words: str) -> str:
@@ -135,7 +135,7 @@ def test_cli_shows_replays_and_drops_dead_letters(graves: DeadLetterQueues, gate
     assert refused["id"] in run_cli("dead-letters", "list")
     assert document_id in run_cli("dead-letters", "show", submission["id"])
     run_cli("dead-letters", "replay", submission["id"])
-    assert graves.bodies("submit") == [body]
+    assert dead_queues.bodies("submit") == [body]
     run_cli("dead-letters", "drop", refused["id"])
     left = run_cli("dead-letters", "list")
     assert left.strip()
@@ -143,10 +143,10 @@ def test_cli_shows_replays_and_drops_dead_letters(graves: DeadLetterQueues, gate
     assert runner.invoke(cli, ["dead-letters", "show", refused["id"]]).exit_code == 1
 
 
-def test_dashboard_replays_and_drops_dead_letters(graves: DeadLetterQueues, gateway: Gateway) -> None:
+def test_dashboard_replays_and_drops_dead_letters(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
     body = submission_message()
-    graves.exceed_delivery_limit("submit", body)
-    graves.add_dead_letter("parse", b"<b>not json</b>", "<b>refused</b>")
+    dead_queues.exceed_delivery_limit("submit", body)
+    dead_queues.add_dead_letter("parse", b"<b>not json</b>", "<b>refused</b>")
     with httpx.Client(base_url=gateway.url, headers={"Origin": gateway.url}, timeout=30) as visitor:
         visitor.post("/dashboard/login", data={"token": gateway.token(TokenScope.ADMIN)})
         page = visitor.get("/dashboard/dead-letters").text
@@ -159,34 +159,34 @@ def test_dashboard_replays_and_drops_dead_letters(graves: DeadLetterQueues, gate
             answer = visitor.post("/dashboard/dead-letters", data=fields | {"do": do})
             assert answer.status_code == 303
         assert 'id="no-letters"' in visitor.get("/dashboard/dead-letters").text
-    assert graves.bodies("submit") == [body]
-    assert graves.count("parse.XQ") == 0
+    assert dead_queues.bodies("submit") == [body]
+    assert dead_queues.count("parse.XQ") == 0
 
 
-def test_identical_dead_letters_are_dropped_one_at_a_time(graves: DeadLetterQueues, gateway: Gateway) -> None:
-    graves.add_dead_letter("submit", b"twice", "r")
-    graves.add_dead_letter("submit", b"twice", "r")
-    graves.add_dead_letter("submit", b"other", "r")
+def test_identical_dead_letters_are_dropped_one_at_a_time(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
+    dead_queues.add_dead_letter("submit", b"twice", "r")
+    dead_queues.add_dead_letter("submit", b"twice", "r")
+    dead_queues.add_dead_letter("submit", b"other", "r")
     ids = [one["id"] for one in listed(gateway)]
     twice = next(letter_id for letter_id in ids if ids.count(letter_id) == 2)
     for left in (2, 1):
         assert gateway.client(TokenScope.ADMIN).delete(f"/v1/dead-letters/{twice}").status_code == 200
-        assert graves.count("submit.XQ") == left
+        assert dead_queues.count("submit.XQ") == left
     assert gateway.http.delete(f"/v1/dead-letters/{twice}").status_code == 404
-    assert graves.bodies("submit.XQ") == [b"other"]
+    assert dead_queues.bodies("submit.XQ") == [b"other"]
     assert len(gateway.http.get("/v1/audit?what=dead_letter.dropped").raise_for_status().json()["items"]) == 2
 
 
-def test_nothing_is_lost_if_the_queue_of_a_replay_is_gone(graves: DeadLetterQueues, gateway: Gateway) -> None:
-    graves.add_dead_letter("submit", b"kept", "r")
+def test_nothing_is_lost_if_the_queue_of_a_replay_is_gone(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
+    dead_queues.add_dead_letter("submit", b"kept", "r")
     (letter,) = listed(gateway)
-    graves.channel.queue_delete("submit")
+    dead_queues.channel.queue_delete("submit")
     answer = gateway.client(TokenScope.ADMIN).post(f"/v1/dead-letters/{letter['id']}/replay")
     assert answer.status_code == 503
     assert [one["id"] for one in listed(gateway)] == [letter["id"]]
 
 
-def test_replay_reports_the_maximum_cost_of_the_next_attempt(graves: DeadLetterQueues, gateway: Gateway) -> None:
+def test_replay_reports_the_maximum_cost_of_the_next_attempt(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
     now = host_now()
     waiting, counted, ended = (
         records.accept_submission(make_submission(), who="test", now=now, due_at=now).job.job_id for _ in range(3)
@@ -200,7 +200,7 @@ def test_replay_reports_the_maximum_cost_of_the_next_attempt(graves: DeadLetterQ
         ("result-ingest", "ingest_result", counted),
         ("parse", "start_parse", uuid4()),
     ]:
-        graves.add_dead_letter(queue, Message(actor, {"job_id": str(job_id)}, "m", 1).encode(), "LookupError: r")
+        dead_queues.add_dead_letter(queue, Message(actor, {"job_id": str(job_id)}, "m", 1).encode(), "LookupError: r")
     costs = {(one["actor"], one["job_id"]): one["cost"] for one in listed(gateway)}
     assert costs.pop(("check_budget", str(waiting)))["credits"] is None
     priced = costs.pop(("start_parse", str(counted)))
@@ -269,10 +269,12 @@ def sample(world: World) -> str:
     return source
 
 
-def test_dead_submission_becomes_one_failed_job_and_is_published(world: World, graves: DeadLetterQueues) -> None:
+def test_dead_submission_becomes_one_failed_job_and_is_published(world: World, dead_queues: DeadLetterQueues) -> None:
     document_id = uuid4()
-    graves.exceed_delivery_limit("submit", submission_message(document_id, callback_url="https://example.org/hook"))
-    graves.add_dead_letter("submit", Message("fetch_source", {"job_id": str(uuid4())}, "m", 1).encode(), "r")
+    dead_queues.exceed_delivery_limit(
+        "submit", submission_message(document_id, callback_url="https://example.org/hook")
+    )
+    dead_queues.add_dead_letter("submit", Message("fetch_source", {"job_id": str(uuid4())}, "m", 1).encode(), "r")
     for _ in range(2):
         DeadLetterMonitor(world.services).scan(Event())
         (job,) = Job.select()
@@ -280,7 +282,7 @@ def test_dead_submission_becomes_one_failed_job_and_is_published(world: World, g
         assert "delivery_limit" in (job.message or "")
         published = [(row.event_type, row.target) for row in Delivery.select()]
         assert sorted(published) == [("document.failed", "events"), ("document.failed", "https://example.org/hook")]
-    assert graves.count("submit.XQ") == 2
+    assert dead_queues.count("submit.XQ") == 2
 
 
 def malformed(document_id: UUID, **fields: Any) -> bytes:
@@ -289,10 +291,12 @@ def malformed(document_id: UUID, **fields: Any) -> bytes:
 
 
 def test_malformed_submission_fails_and_leaves_its_id_free_for_a_fixed_one(
-    world: World, graves: DeadLetterQueues
+    world: World, dead_queues: DeadLetterQueues
 ) -> None:
     document_id, source, hook = uuid4(), sample(world), "https://example.org/hook"
-    graves.add_dead_letter("submit", malformed(document_id, tenant="acme", priority="high", callback_url=hook), "r")
+    dead_queues.add_dead_letter(
+        "submit", malformed(document_id, tenant="acme", priority="high", callback_url=hook), "r"
+    )
     for _ in range(2):
         DeadLetterMonitor(world.services).scan(Event())
     (failed,) = Job.select().where(Job.tenant == "acme")
@@ -311,17 +315,17 @@ def test_malformed_submission_fails_and_leaves_its_id_free_for_a_fixed_one(
     assert world.run_until(Job.get(Job.document == document_id)).state == JobState.COMPLETED
 
 
-def test_commonly_malformed_submissions_keep_their_tenant(world: World, graves: DeadLetterQueues) -> None:
+def test_commonly_malformed_submissions_keep_their_tenant(world: World, dead_queues: DeadLetterQueues) -> None:
     bare = {"document_id": str(uuid4()), "tenant": "acme"}
     bodies = [json.dumps(fields).encode() for fields in (bare, {"args": [bare], "kwargs": {}})]
     bodies += [malformed(uuid4(), tenant="acme", filename=odd) for odd in (float("nan"), "\ud800", "\0")]
     for body in bodies:
-        graves.add_dead_letter("submit", body, "r")
+        dead_queues.add_dead_letter("submit", body, "r")
     DeadLetterMonitor(world.services).scan(Event())
     assert [job.tenant for job in Job.select()] == ["acme"] * len(bodies)
 
 
-def test_arbitrary_dead_submissions_are_recorded_without_secrets(world: World, graves: DeadLetterQueues) -> None:
+def test_arbitrary_dead_submissions_are_recorded_without_secrets(world: World, dead_queues: DeadLetterQueues) -> None:
     odd: list[dict[str, Any]] = [
         {"tenant": 7, "user_id": "", "callback_url": "ftp://me:secret@example.org", "correlation_id": []},
         {"tenant": "a\0b"},
@@ -332,29 +336,31 @@ def test_arbitrary_dead_submissions_are_recorded_without_secrets(world: World, g
     bodies += [malformed(uuid4(), **fields) for fields in odd]
     bodies += [json.dumps({"actor_name": f"amqp://me:{'secret' * 20}@example.org"}).encode(), b"[" * 100_000]
     for body in bodies:
-        graves.add_dead_letter("submit", body, "r")
-        graves.add_dead_letter("submit", body, "replayed, and refused in other words")
+        dead_queues.add_dead_letter("submit", body, "r")
+        dead_queues.add_dead_letter("submit", body, "replayed, and refused in other words")
     DeadLetterMonitor(world.services).scan(Event())
     assert [(job.tenant, job.reason) for job in Job.select()] == [("default", MALFORMED_SUBMISSION)] * len(bodies)
     assert all(job.message and "secret" not in job.message and len(job.message) < 500 for job in Job.select())
 
 
-def test_dead_submission_for_an_existing_document_is_ignored(world: World, graves: DeadLetterQueues) -> None:
+def test_dead_submission_for_an_existing_document_is_ignored(world: World, dead_queues: DeadLetterQueues) -> None:
     job = world.submit_sample()
-    graves.add_dead_letter("submit", submission_message(job.document_id, tier="fast"), "order_conflict: r")
-    graves.add_dead_letter("submit", malformed(job.document_id, priority="high"), "message_refused: r")
-    graves.add_dead_letter("submit", submission_message(job.document_id, source=job.document.source), "LookupError: r")
+    dead_queues.add_dead_letter("submit", submission_message(job.document_id, tier="fast"), "order_conflict: r")
+    dead_queues.add_dead_letter("submit", malformed(job.document_id, priority="high"), "message_refused: r")
+    dead_queues.add_dead_letter(
+        "submit", submission_message(job.document_id, source=job.document.source), "LookupError: r"
+    )
     DeadLetterMonitor(world.services).scan(Event())
     assert [(row.job_id, row.state) for row in Job.select()] == [(job.job_id, JobState.RECEIVED)]
 
 
-def test_redelivered_dead_submission_is_parsed(world: World, graves: DeadLetterQueues) -> None:
+def test_redelivered_dead_submission_is_parsed(world: World, dead_queues: DeadLetterQueues) -> None:
     """However it comes: by a replay, or moved back by hand."""
     source, document_id = sample(world), uuid4()
-    graves.exceed_delivery_limit("submit", submission_message(document_id, source=source))
+    dead_queues.exceed_delivery_limit("submit", submission_message(document_id, source=source))
     DeadLetterMonitor(world.services).scan(Event())
     failed = Job.select().where(Job.document == document_id).get()
-    (body,) = graves.bodies("submit.XQ")
+    (body,) = dead_queues.bodies("submit.XQ")
     submission = json.loads(body)["kwargs"]
     for _ in range(2):
         world.handle(Message("submit_document", submission, "m", 1))
@@ -365,16 +371,16 @@ def test_redelivered_dead_submission_is_parsed(world: World, graves: DeadLetterQ
 
 
 def test_dead_letters_are_not_rescanned_while_their_count_is_unchanged(
-    world: World, graves: DeadLetterQueues, monkeypatch: pytest.MonkeyPatch
+    world: World, dead_queues: DeadLetterQueues, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked: list[DeadLetter] = []
     monkeypatch.setattr(dead_letters, "fail_dead_submission", lambda services, letter: looked.append(letter))
     monitor = DeadLetterMonitor(world.services)
-    graves.add_dead_letter("submit", b"a", "r")
+    dead_queues.add_dead_letter("submit", b"a", "r")
     for _ in range(3):
         monitor.scan(Event())
     assert len(looked) == 1
-    graves.add_dead_letter("submit", b"b", "r")
+    dead_queues.add_dead_letter("submit", b"b", "r")
     monitor.scan(Event())
     assert len(looked) == 3
     world.ahead += dead_letters.RESCAN_AFTER
@@ -383,7 +389,7 @@ def test_dead_letters_are_not_rescanned_while_their_count_is_unchanged(
 
 
 def test_database_error_on_one_dead_letter_does_not_stop_the_scan(
-    world: World, graves: DeadLetterQueues, monkeypatch: pytest.MonkeyPatch
+    world: World, dead_queues: DeadLetterQueues, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     accept, bad = records.accept_submission, uuid4()
 
@@ -393,14 +399,14 @@ def test_database_error_on_one_dead_letter_does_not_stop_the_scan(
         return accept(submission, **fields)
 
     monkeypatch.setattr(records, "accept_submission", fail_one)
-    graves.add_dead_letter("submit", submission_message(bad), "DataError: r")
-    graves.add_dead_letter("submit", submission_message(), "LookupError: r")
+    dead_queues.add_dead_letter("submit", submission_message(bad), "DataError: r")
+    dead_queues.add_dead_letter("submit", submission_message(), "LookupError: r")
     DeadLetterMonitor(world.services).scan(Event())
     assert [job.reason for job in Job.select()] == [DEAD_SUBMISSION]
 
 
-def test_stopping_scheduler_leaves_dead_letters_for_the_next_scan(world: World, graves: DeadLetterQueues) -> None:
-    graves.add_dead_letter("submit", submission_message(), "LookupError: r")
+def test_stopping_scheduler_leaves_dead_letters_for_the_next_scan(world: World, dead_queues: DeadLetterQueues) -> None:
+    dead_queues.add_dead_letter("submit", submission_message(), "LookupError: r")
     stopped, monitor = Event(), DeadLetterMonitor(world.services)
     stopped.set()
     monitor.scan(stopped)
@@ -409,15 +415,15 @@ def test_stopping_scheduler_leaves_dead_letters_for_the_next_scan(world: World, 
     assert [job.reason for job in Job.select()] == [DEAD_SUBMISSION]
 
 
-def test_exclusive_access_is_released_on_error(graves: DeadLetterQueues, fresh_amqp_url: str) -> None:
+def test_exclusive_access_is_released_on_error(dead_queues: DeadLetterQueues, fresh_amqp_url: str) -> None:
     with pytest.raises(LookupError), open_dead_letters(fresh_amqp_url) as letters:
         assert letters.count("submit") == 0
         raise LookupError
-    graves.channel.queue_declare(LOCK_QUEUE, exclusive=True)
+    dead_queues.channel.queue_declare(LOCK_QUEUE, exclusive=True)
 
 
 def test_waiting_for_exclusive_access_times_out(
-    graves: DeadLetterQueues, fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch
+    dead_queues: DeadLetterQueues, fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("models.admin.dead_letters.LOCK_TIMEOUT_S", 0.5)
     with open_dead_letters(fresh_amqp_url), pytest.raises(StoreUnavailable, match="dead letters"):
@@ -425,12 +431,12 @@ def test_waiting_for_exclusive_access_times_out(
 
 
 def test_queue_deleted_during_a_read_does_not_affect_later_readers(
-    graves: DeadLetterQueues, fresh_amqp_url: str
+    dead_queues: DeadLetterQueues, fresh_amqp_url: str
 ) -> None:
-    graves.add_dead_letter("parse", b"kept", "r")
+    dead_queues.add_dead_letter("parse", b"kept", "r")
     with pytest.raises(StoreUnavailable, match="NOT_FOUND"), open_dead_letters(fresh_amqp_url) as letters:
         assert len(list(letters.take("parse"))) == 1
-        graves.channel.queue_delete("submit.XQ")
+        dead_queues.channel.queue_delete("submit.XQ")
         letters.count("submit")
     with open_dead_letters(fresh_amqp_url) as letters:
         assert (letters.count("submit"), letters.count("parse")) == (0, 1)

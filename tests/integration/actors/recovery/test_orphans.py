@@ -24,7 +24,7 @@ from models.jobs import records
 from models.jobs.schedule import wake_all
 from models.recovery.checkpoint import SCAN_INTERVAL, read_restored
 from models.tables import Attempt, Drift
-from tests.support.orphan_jobs import create_orphan, letters, look, request_scan, restore, search, states
+from tests.support.orphan_jobs import create_orphan, request_scan, restore, run_scan, search, states, submit_documents
 from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.world import KEY, World
 
@@ -71,7 +71,7 @@ def test_hourly_scan_can_resolve_an_in_doubt_job_before_its_own_search(world: Wo
     assert (world.stats()["jobs_created"], Drift.select().count()) == (1, 0)
 
 
-def test_job_found_while_an_orphan_is_cancelled_is_not_treated_as_an_orphan(world: World, hands: ProxyHooks) -> None:
+def test_job_found_while_an_orphan_is_cancelled_is_not_treated_as_an_orphan(world: World, hooks: ProxyHooks) -> None:
     world.faults(create_answer_lost=1, job_stuck=1)
     job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
@@ -79,43 +79,43 @@ def test_job_found_while_an_orphan_is_cancelled_is_not_treated_as_an_orphan(worl
     world.ahead += SCAN_INTERVAL
     sweep(world.services)
     world.queue.clear()
-    hands.ask = once("POST", f"{PARSE}/{orphan.id}/cancel", lambda: search_in_doubt(world.services, job.job_id))
+    hooks.on_request = once("POST", f"{PARSE}/{orphan.id}/cancel", lambda: search_in_doubt(world.services, job.job_id))
     reconcile(world.services)
     assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [orphan.id]
     assert (records.get_job(job.job_id).state, Drift.select().count()) == (JobState.PARSING, 0)
     assert world.stats()["jobs"]["CANCELLED"] == 1
 
 
-def test_provider_job_for_a_locally_parsed_document_is_cancelled_and_billed(world: World, hands: ProxyHooks) -> None:
+def test_provider_job_for_a_locally_parsed_document_is_cancelled_and_billed(world: World, hooks: ProxyHooks) -> None:
     """The provider returned 429 but created the job anyway."""
 
     def deny(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
-            each.status, each.said = 429, {"detail": "Too many requests"}
+            each.status, each.response_json = 429, {"detail": "Too many requests"}
 
     world.faults(job_stuck=1)
-    hands.tell = deny
+    hooks.on_response = deny
     job = world.submit_sample()
     world.drain()
     assert records.get_job(job.job_id).state == JobState.RESERVED
     world.mode = Mode.MOCK
     assert world.run_until(job).provenance == Provenance.MOCK
-    look(world)
+    run_scan(world)
     assert [drift.kind for drift in Drift.select()] == ["surplus"]
     assert world.stats()["jobs"]["CANCELLED"] == 1
     assert records.get_job(job.job_id).provenance == Provenance.MOCK
 
 
 def test_job_with_malformed_metadata_is_an_orphan(world: World) -> None:
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     orphan = create_orphan(world, job, parsegate_attempt="an attempt", parsegate_job="a job")
-    look(world)
+    run_scan(world)
     assert [change.subject for change in list_changes(9, what=ChangeKind.ORPHAN_JOB)] == [orphan.id]
 
 
 def test_restored_database_waits_for_its_original_provider_url(world: World) -> None:
     """The same key at another URL may be another account, whose list lacks the missing jobs."""
-    (paid,) = letters(world, 1)
+    (paid,) = submit_documents(world, 1)
     world.run_until(paid)
     restore(world)
     with using(world, world.simulator.base_url):
@@ -131,7 +131,7 @@ def test_restored_database_waits_for_its_original_provider_url(world: World) -> 
 
 def test_duplicate_reconcile_message_makes_no_requests(world: World) -> None:
     world.faults(job_stuck=1)
-    letters(world)
+    submit_documents(world)
     run_due_polls(world)
     before = world.stats()["requests"]
     reconcile(world.services)
@@ -139,7 +139,7 @@ def test_duplicate_reconcile_message_makes_no_requests(world: World) -> None:
 
 
 def test_without_an_api_key_nothing_is_listed_and_each_job_reports_why(world: World) -> None:
-    submitted = letters(world)
+    submitted = submit_documents(world)
     world.settle_simulator()
     with using(world, None):
         assert run_due_polls(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
@@ -153,7 +153,7 @@ def test_without_an_api_key_nothing_is_listed_and_each_job_reports_why(world: Wo
 def test_in_doubt_jobs_wait_while_another_provider_url_is_used(world: World) -> None:
     """The list there has none of them, and proves nothing."""
     world.faults(create_answer_lost=1)
-    submitted = letters(world)
+    submitted = submit_documents(world)
     world.faults(create_answer_lost=0)
     elsewhere = serve(SimulatorSettings(), "127.0.0.1", 0)
     with using(world, elsewhere.base_url):
@@ -169,36 +169,36 @@ def test_in_doubt_jobs_wait_while_another_provider_url_is_used(world: World) -> 
 
 def test_jobs_not_yet_listed_are_polled_individually(world: World) -> None:
     world.faults(list_lag=1)
-    submitted = letters(world)
+    submitted = submit_documents(world)
     world.settle_simulator()
     assert run_due_polls(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
     assert states(submitted) == {JobState.COMPLETED}
 
 
-def test_unreadable_list_item_does_not_delay_other_jobs(world: World, hands: ProxyHooks) -> None:
+def test_unreadable_list_item_does_not_delay_other_jobs(world: World, hooks: ProxyHooks) -> None:
     """The item may belong to another client and stay in the list indefinitely."""
 
     def garble(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", PARSE):
-            each.said["items"].append({"id": 7})
+            each.response_json["items"].append({"id": 7})
 
-    submitted = letters(world)
+    submitted = submit_documents(world)
     world.settle_simulator()
-    hands.tell = garble
+    hooks.on_response = garble
     assert run_due_polls(world) == ["reconcile", *["ingest_result"] * BATCH_POLL_THRESHOLD]
     assert states(submitted) == {JobState.COMPLETED}
 
 
 @pytest.mark.parametrize(("refusal", "words"), [({}, "API key"), ({"status": 500}, "500")], ids=["is", "may be"])
 def test_in_doubt_jobs_wait_while_the_list_belongs_to_another_project(
-    world: World, hands: ProxyHooks, refusal: dict[str, Any], words: str
+    world: World, hooks: ProxyHooks, refusal: dict[str, Any], words: str
 ) -> None:
     """The attempt's uploaded file identifies the project, provided it can be fetched."""
     world.faults(create_500_before=1)
-    submitted = letters(world)
+    submitted = submit_documents(world)
     world.faults(create_500_before=0)
     if refusal:
-        hands.ask = answering("GET", FILES, **refusal)
+        hooks.on_request = answering("GET", FILES, **refusal)
     with using(world, world.services.settings.base_url, "llx-another-project"):
         for _ in range(5):
             wake_all(world.now())
@@ -206,7 +206,7 @@ def test_in_doubt_jobs_wait_while_the_list_belongs_to_another_project(
     assert states(submitted) == {JobState.IN_DOUBT}
     assert all(words in str(records.get_job(job.job_id).message) for job in submitted)
     assert world.stats()["jobs_created"] == 0
-    hands.ask = nothing
+    hooks.on_request = nothing
     for job in submitted:
         assert world.run_until(job).state == JobState.COMPLETED
     assert Attempt.select().where(Attempt.state == AttemptState.NEVER_MADE).count() == BATCH_POLL_THRESHOLD

@@ -29,7 +29,7 @@ from models.money import budgets, ledger_check
 from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
 from models.tables import Attempt, Drift, Job
 from tests.support.database import KINDS, state_of
-from tests.support.orphan_jobs import create_orphan, letters, look, request_scan, restore, search, states
+from tests.support.orphan_jobs import create_orphan, request_scan, restore, run_scan, search, states, submit_documents
 from tests.support.world import World, world_of
 
 MANY = 12
@@ -70,7 +70,7 @@ def pass_time(world: World, seconds: float) -> list[str]:
 
 def test_many_pending_jobs_are_polled_with_one_listing(world: World) -> None:
     world.faults(job_stuck=1)
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     assert states(submitted) == {JobState.PARSING}
     before = world.stats()["requests"]
     assert pass_time(world, 30) == ["reconcile"]
@@ -80,7 +80,7 @@ def test_many_pending_jobs_are_polled_with_one_listing(world: World) -> None:
 
 
 def test_jobs_finished_at_the_provider_are_ingested(world: World) -> None:
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     world.settle_simulator()
     enqueued = pass_time(world, 30)
     assert enqueued == ["reconcile"]
@@ -91,7 +91,7 @@ def test_jobs_finished_at_the_provider_are_ingested(world: World) -> None:
 def test_jobs_are_ingested_after_a_paused_provider_resumes(world: World) -> None:
     pause = f"{world.simulator.base_url}/_sim/pause"
     httpx.put(pause).raise_for_status()
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     pass_time(world, 30)
     assert (states(submitted), world.stats()["jobs"]["PENDING"]) == ({JobState.PARSING}, MANY)
     httpx.delete(pause).raise_for_status()
@@ -102,13 +102,13 @@ def test_jobs_are_ingested_after_a_paused_provider_resumes(world: World) -> None
 
 def test_few_jobs_are_polled_individually(world: World) -> None:
     world.faults(job_stuck=1)
-    letters(world, BATCH_POLL_THRESHOLD - 1)
+    submit_documents(world, BATCH_POLL_THRESHOLD - 1)
     assert pass_time(world, 30) == ["ingest_result"] * (BATCH_POLL_THRESHOLD - 1)
 
 
 def test_failed_batch_poll_is_retried_soon(world: World) -> None:
     """Their webhooks may have arrived already, and with webhooks the next poll is minutes away."""
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     world.settle_simulator()
     world.faults(html_error=1)
     assert pass_time(world, 30) == ["reconcile"]
@@ -119,7 +119,7 @@ def test_failed_batch_poll_is_retried_soon(world: World) -> None:
 
 def test_many_in_doubt_are_found_with_one_listing(world: World) -> None:
     world.faults(create_answer_lost=1, job_stuck=1)
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     assert states(submitted) == {JobState.IN_DOUBT}
     world.faults(create_answer_lost=0)
     before = world.stats()["requests"]
@@ -131,7 +131,7 @@ def test_many_in_doubt_are_found_with_one_listing(world: World) -> None:
 
 def test_unlisted_job_is_resent_only_once_its_absence_is_conclusive(world: World) -> None:
     world.faults(create_500_before=1)
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     world.faults(create_500_before=0)
     assert states(submitted) == {JobState.IN_DOUBT}
     assert pass_time(world, 2) == ["reconcile"]
@@ -145,7 +145,7 @@ def test_unlisted_job_is_resent_only_once_its_absence_is_conclusive(world: World
 
 def test_jobs_stay_in_doubt_while_the_list_is_unavailable(world: World) -> None:
     world.faults(create_500_before=1)
-    submitted = letters(world, MANY)
+    submitted = submit_documents(world, MANY)
     world.faults(create_500_before=0, html_error=1)
     for _ in range(6):
         pass_time(world, 60)
@@ -161,14 +161,14 @@ def test_jobs_stay_in_doubt_while_the_list_is_unavailable(world: World) -> None:
 
 def test_orphan_job_is_cancelled_and_audited_once(world: World) -> None:
     world.faults(job_stuck=1)
-    (known,) = letters(world, 1)
+    (known,) = submit_documents(world, 1)
     orphan = create_orphan(
         world, known, **{f"parsegate_{name}": str(uuid4()) for name in ("job", "document", "attempt")}
     )
     foreign = create_orphan(world, known, parsegate_instance="another", parsegate_attempt=str(uuid4()))
     for _ in range(2):
-        look(world)
-        letters(world, 1)
+        run_scan(world)
+        submit_documents(world, 1)
     (change,) = list_changes(10, what=ChangeKind.ORPHAN_JOB)
     assert (change.subject, change.who) == (orphan.id, "reconciler")
     assert world.services.provider is not None
@@ -180,21 +180,21 @@ def test_orphans_are_found_anywhere_in_a_long_list(world: World, monkeypatch: py
     monkeypatch.setattr("actors.recovery.orphans.LOOKUP_BATCH", 3)
     world.faults(job_stuck=1)
     for _ in range(4):
-        create_orphan(world, *letters(world, 1))
+        create_orphan(world, *submit_documents(world, 1))
     Job.update(due_at=world.now() + 2 * SCAN_INTERVAL).execute()
-    look(world)
+    run_scan(world)
     there = world.stats()["jobs"]
     assert (there["CANCELLED"], there["PENDING"], Drift.select().count()) == (4, 4, 4)
 
 
 def test_cost_of_a_surplus_job_is_recorded_as_spent(world: World) -> None:
     world.faults(job_stuck=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.faults(job_stuck=0)
     job.tier = "agentic"
     orphan = create_orphan(world, job)
     world.settle_simulator()
-    look(world)
+    run_scan(world)
     pass_time(world, 30)
     surplus = Attempt.get(Attempt.provider_job_id == orphan.id)
     assert (surplus.billed, surplus.assumed, surplus.estimate) == (10_000, False, 0)
@@ -203,9 +203,9 @@ def test_cost_of_a_surplus_job_is_recorded_as_spent(world: World) -> None:
 
 def test_a_second_job_of_an_attempt_is_a_drift(world: World) -> None:
     world.faults(job_stuck=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     orphan = create_orphan(world, job)
-    look(world)
+    run_scan(world)
     (drift,) = Drift.select()
     assert (drift.kind, orphan.id in str(drift.explanation)) == ("surplus", True)
     assert records.get_job(job.job_id).state == JobState.PARSING
@@ -221,16 +221,16 @@ def test_failed_orphan_cancellation_is_retried_on_the_next_scan(
         raise ProviderUnavailable("not now")
 
     world.faults(job_stuck=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     ids = {} if is_known else {f"parsegate_{name}": str(uuid4()) for name in ("job", "document", "attempt")}
     orphan = create_orphan(world, job, **ids)
     provider = world.services.provider
     assert provider is not None
     with monkeypatch.context() as patched:
         patched.setattr(LlamaParseClient, "cancel_job", unreachable)
-        look(world)
+        run_scan(world)
     assert not provider.client.get_job(orphan.id).job.status.is_final
-    look(world)
+    run_scan(world)
     assert provider.client.get_job(orphan.id).job.status.value == "CANCELLED"
     assert Drift.select().count() + len(list_changes(10, what=ChangeKind.ORPHAN_JOB)) == 1
 
@@ -241,7 +241,7 @@ def test_job_created_despite_an_error_response_is_adopted(world: World) -> None:
     job = reserved(world, Job.get())
     Attempt.update(submitted_at=world.now()).execute()
     made = create_orphan(world, job)
-    look(world)
+    run_scan(world)
     attempt = Attempt.get()
     assert (attempt.provider_job_id, records.get_job(job.job_id).state) == (made.id, JobState.PARSING)
     done = world.run_until(records.get_job(job.job_id))
@@ -251,7 +251,7 @@ def test_job_created_despite_an_error_response_is_adopted(world: World) -> None:
 def test_job_listed_after_being_declared_never_made_is_not_paid_twice(world: World) -> None:
     """The list lagged beyond the doubt period, but the document has not been resent yet."""
     world.faults(create_500_before=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.faults(create_500_before=0)
     first = Attempt.get()
     while records.get_job(job.job_id).state == JobState.IN_DOUBT:
@@ -261,7 +261,7 @@ def test_job_listed_after_being_declared_never_made_is_not_paid_twice(world: Wor
     world.queue.clear()
     create_orphan(world, reserved(world, job), parsegate_attempt=str(first.attempt_id))
     world.settle_simulator()
-    look(world)
+    run_scan(world)
     done = world.run_until(job)
     assert (done.state, done.provenance) == (JobState.COMPLETED, Provenance.CACHED)
     assert world.stats()["jobs_created"] == 1
@@ -278,7 +278,7 @@ def test_database_failover_that_loses_the_last_commit_pays_once(world: World, mo
         return made
 
     monkeypatch.setattr(LlamaParseClient, "create_job", failing_over)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     assert world.run_until(job).state == JobState.COMPLETED
     assert world.stats()["jobs_created"] == 1
 
@@ -288,7 +288,7 @@ def test_database_failover_that_loses_the_last_commit_pays_once(world: World, mo
 
 @pytest.mark.parametrize("state", [JobState.RECEIVED, JobState.RESERVED])
 def test_restored_database_pays_nothing_before_reconciling(world: World, state: JobState) -> None:
-    (first,) = letters(world, 1)
+    (first,) = submit_documents(world, 1)
     world.run_until(first)
     path = world.folder / "later.txt"
     path.write_text("made after the copy")
@@ -332,7 +332,7 @@ def test_one_listing_is_not_enough_after_a_restore(world: World, monkeypatch: py
 
 
 def test_another_projects_list_does_not_end_the_search_after_a_restore(world: World) -> None:
-    (paid,) = letters(world, 1)
+    (paid,) = submit_documents(world, 1)
     world.run_until(paid)
     Attempt.update(file_id=None).execute()
     restore(world)
@@ -355,17 +355,17 @@ def test_another_projects_list_does_not_end_the_search_after_a_restore(world: Wo
 
 def test_marking_a_restore_twice_keeps_the_original_backup_time(world: World) -> None:
     """Activity since the restore says nothing about what the backup is missing."""
-    (first,) = letters(world, 1)
+    (first,) = submit_documents(world, 1)
     world.run_until(first)
     marker = mark_restored(world.now())
     world.ahead += timedelta(hours=10)
-    letters(world, 1)
+    submit_documents(world, 1)
     assert mark_restored(world.now()).copied_at == marker.copied_at
 
 
 def test_resubmitted_document_adopts_the_provider_job_lost_in_a_restore(world: World) -> None:
     """The upload service resubmits the same documents, which get new job ids."""
-    (first,) = letters(world, 1)
+    (first,) = submit_documents(world, 1)
     world.run_until(first)
     restore(world)
     path = world.folder / "again.txt"
@@ -380,7 +380,7 @@ def test_resubmitted_document_adopts_the_provider_job_lost_in_a_restore(world: W
 
 
 def test_paid_job_is_adopted_even_if_the_budget_is_overdrawn(world: World) -> None:
-    (first,) = letters(world, 1)
+    (first,) = submit_documents(world, 1)
     world.run_until(first)
     path = world.folder / "later.txt"
     path.write_text("made after the copy")
@@ -403,7 +403,7 @@ def test_orphan_that_cannot_be_cancelled_does_not_delay_restore_recovery(
 
     monkeypatch.setattr(LlamaParseClient, "cancel_job", unreachable)
     world.faults(job_stuck=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     create_orphan(world, job, **{f"parsegate_{name}": str(uuid4()) for name in ("job", "document", "attempt")})
     restore(world)
     search(world)
@@ -413,7 +413,7 @@ def test_orphan_that_cannot_be_cancelled_does_not_delay_restore_recovery(
 
 def test_restored_database_without_provider_history_resumes(world: World) -> None:
     restore(world)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     assert states([job]) == {JobState.RESERVED}
     search(world)
     assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
@@ -425,14 +425,14 @@ def test_no_listing_starts_while_a_slow_one_is_running(
     world: World, monkeypatch: pytest.MonkeyPatch, doubtful: int
 ) -> None:
     """Overlapping listings would occupy the workers and compete for the rate limit."""
-    for job in letters(world, 6):
+    for job in submit_documents(world, 6):
         world.run_until(job)
-    look(world)
+    run_scan(world)
     if not doubtful:
-        letters(world, 1)
+        submit_documents(world, 1)
         world.ahead += SCAN_INTERVAL
     world.faults(create_500_before=1)
-    letters(world, doubtful)
+    submit_documents(world, doubtful)
     iterate, reading, beside = LlamaParseProvider.iter_jobs, list[int](), list[int]()
 
     def slowly(provider: LlamaParseProvider, *period: Any) -> Iterator[Any]:

@@ -71,10 +71,10 @@ class Backups:
 
 @pytest.fixture(params=KINDS)
 def copies(
-    request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator, hands: ProxyHooks
+    request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator, hooks: ProxyHooks
 ) -> Iterator[Backups]:
     with (
-        provider_proxy(simulator.base_url, hands.before, hands.after) as provider_url,
+        provider_proxy(simulator.base_url, hooks.before, hooks.after) as provider_url,
         state_of(request.param, tmp_path) as url,
         world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=provider_url) as world,
     ):
@@ -176,23 +176,23 @@ def test_retry_adopts_the_paid_result_of_a_job_cancelled_before_reconciliation(c
 
 
 def test_one_malformed_response_for_a_paid_job_does_not_cause_a_second_payment(
-    copies: Backups, hands: ProxyHooks
+    copies: Backups, hooks: ProxyHooks
 ) -> None:
     world, document_id = copies.world, uuid4()
 
     def odd(each: Exchange) -> None:
         if each.method == "GET" and each.path.startswith(f"{PARSE}/"):
-            each.said, hands.tell = {"job": "odd"}, nothing
+            each.response_json, hooks.on_response = {"job": "odd"}, nothing
 
     with copies.of_now() as copy:
         submit(world, document_id)
         run_to_completion(world)
         restore_backup(world, copy)
         run_reconciliation(world)
-        hands.tell = odd
+        hooks.on_response = odd
         submit(world, document_id)
         run_to_completion(world)
-        assert (hands.tell, Job.get().state, world.stats()["jobs_created"]) == (nothing, JobState.COMPLETED, 1)
+        assert (hooks.on_response, Job.get().state, world.stats()["jobs_created"]) == (nothing, JobState.COMPLETED, 1)
 
 
 @pytest.mark.parametrize("but", [None, "too old", "another tenant's"])

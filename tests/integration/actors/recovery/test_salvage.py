@@ -21,7 +21,7 @@ from models.jobs import attempts, records
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Job
-from tests.support.orphan_jobs import create_orphan, letters, look, made_and_never_listed
+from tests.support.orphan_jobs import create_orphan, create_unlisted_job, run_scan, submit_documents
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.world import KEY, World
 
@@ -49,13 +49,13 @@ def cancelled_too_late(world: World) -> tuple[Job, str]:
 
 
 @pytest.mark.parametrize("is_gone", [False, True])
-def test_at_most_one_of_two_workers_pays(world: World, hands: ProxyHooks, is_gone: bool) -> None:
+def test_at_most_one_of_two_workers_pays(world: World, hooks: ProxyHooks, is_gone: bool) -> None:
     """Both look for an earlier result, and one finishes before the other gets its response."""
     job, paid = cancelled_too_late(world)
     if is_gone:
         assert world.services.provider is not None
         world.services.provider.client.delete_job(paid)
-    hands.ask = once("GET", PARSE, lambda: start_parse(world.services, get_snapshot(job.job_id)))
+    hooks.on_request = once("GET", PARSE, lambda: start_parse(world.services, get_snapshot(job.job_id)))
     start_parse(world.services, get_snapshot(job.job_id))
     ended = world.run_until(job)
     assert (ended.state, ended.provenance) == (JobState.COMPLETED, Provenance.REAL if is_gone else Provenance.CACHED)
@@ -63,9 +63,9 @@ def test_at_most_one_of_two_workers_pays(world: World, hands: ProxyHooks, is_gon
     assert world.stats()["jobs_created"] == (2 if is_gone else 1)
 
 
-def test_unavailable_result_is_retried_and_then_paid_for_again(world: World, hands: ProxyHooks) -> None:
+def test_unavailable_result_is_retried_and_then_paid_for_again(world: World, hooks: ProxyHooks) -> None:
     job, paid = cancelled_too_late(world)
-    hands.ask = answering("GET", f"{PARSE}/{paid}", 500)
+    hooks.on_request = answering("GET", f"{PARSE}/{paid}", 500)
     for _ in range(MAX_FAILED_FETCHES - 1):
         start_parse(world.services, get_snapshot(job.job_id))
     waiting = records.get_job(job.job_id)
@@ -78,33 +78,33 @@ def test_unavailable_result_is_retried_and_then_paid_for_again(world: World, han
 
 @pytest.mark.parametrize(("path", "times"), [(PARSE, 1), ("/", 2 * MAX_FAILED_FETCHES)], ids=["once", "an outage"])
 def test_waiting_and_outages_do_not_use_up_fetch_retries(
-    world: World, hands: ProxyHooks, path: str, times: int
+    world: World, hooks: ProxyHooks, path: str, times: int
 ) -> None:
     job, _ = cancelled_too_late(world)
     world.ahead += timedelta(hours=1)
-    hands.ask = answering("GET", path, 503)
+    hooks.on_request = answering("GET", path, 503)
     for _ in range(times):
         start_parse(world.services, get_snapshot(job.job_id))
-    hands.ask = nothing
+    hooks.on_request = nothing
     world.ahead += timedelta(minutes=10)
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.CACHED, 1)
 
 
-def test_job_named_by_a_webhook_stays_in_doubt_while_it_cannot_be_fetched(world: World, hands: ProxyHooks) -> None:
-    job, event = made_and_never_listed(world, hands)
-    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 503)
+def test_job_named_by_a_webhook_stays_in_doubt_while_it_cannot_be_fetched(world: World, hooks: ProxyHooks) -> None:
+    job, event = create_unlisted_job(world, hooks)
+    hooks.on_request = answering("GET", f"{PARSE}/{event.provider_job_id}", 503)
     world.handle_event(event)
     world.ahead += timedelta(minutes=20)
     search_in_doubt(world.services, job.job_id)
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
-    hands.ask = nothing
+    hooks.on_request = nothing
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
     assert len(attempts.for_job(job.job_id)) == 1
 
 
-def test_unfetchable_job_named_by_a_webhook_is_eventually_settled(world: World, hands: ProxyHooks) -> None:
-    job, event = made_and_never_listed(world, hands)
-    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 500)
+def test_unfetchable_job_named_by_a_webhook_is_eventually_settled(world: World, hooks: ProxyHooks) -> None:
+    job, event = create_unlisted_job(world, hooks)
+    hooks.on_request = answering("GET", f"{PARSE}/{event.provider_job_id}", 500)
     world.handle_event(event)
     world.cancel(job)
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds, minutes=20)
@@ -114,9 +114,9 @@ def test_unfetchable_job_named_by_a_webhook_is_eventually_settled(world: World, 
 
 @pytest.mark.parametrize("whose", ["its own", "a retry's", "a twin's"])
 def test_webhook_for_an_abandoned_attempt_prevents_a_second_payment(
-    world: World, hands: ProxyHooks, whose: str
+    world: World, hooks: ProxyHooks, whose: str
 ) -> None:
-    job, event = made_and_never_listed(world, hands)
+    job, event = create_unlisted_job(world, hooks)
     world.ahead += timedelta(minutes=20)
     search_in_doubt(world.services, job.job_id)
     assert records.get_job(job.job_id).state == JobState.RESERVED
@@ -129,27 +129,27 @@ def test_webhook_for_an_abandoned_attempt_prevents_a_second_payment(
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 1)
 
 
-def test_webhook_for_an_apparently_rejected_call_prevents_a_resend(world: World, hands: ProxyHooks) -> None:
+def test_webhook_for_an_apparently_rejected_call_prevents_a_resend(world: World, hooks: ProxyHooks) -> None:
     made = list[str]()
 
     def refuse(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
-            made.append(each.said["id"])
-            each.status, each.said = 429, {"detail": "too fast"}
+            made.append(each.response_json["id"])
+            each.status, each.response_json = 429, {"detail": "too fast"}
 
-    hands.tell = refuse
-    (job,) = letters(world, 1)
-    hands.tell = nothing
+    hooks.on_response = refuse
+    (job,) = submit_documents(world, 1)
+    hooks.on_response = nothing
     assert job.state == JobState.RESERVED
     world.handle_event(EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=made[0]))
     assert (world.run_until(job).provenance, world.stats()["jobs_created"]) == (Provenance.REAL, 1)
 
 
 def test_webhook_naming_another_documents_job_does_not_leak_its_result(world: World) -> None:
-    (neighbour,) = letters(world, 1)
+    (neighbour,) = submit_documents(world, 1)
     named = attempts.for_job(neighbour.job_id)[0].provider_job_id
     world.faults(create_500_before=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.faults(create_500_before=0)
     world.handle_event(EventMessage(job_id=job.job_id, event_type="parse.success", provider_job_id=named))
     assert world.run_until(job).parsed_sha256 != world.run_until(neighbour).parsed_sha256
@@ -166,15 +166,15 @@ def test_result_paid_for_at_another_provider_url_is_not_fetched(world: World) ->
     assert (ended.state, ended.provenance, world.stats()["jobs_created"]) == (JobState.COMPLETED, Provenance.REAL, 2)
 
 
-def test_nothing_is_paid_while_an_orphan_for_the_document_is_running(world: World, hands: ProxyHooks) -> None:
+def test_nothing_is_paid_while_an_orphan_for_the_document_is_running(world: World, hooks: ProxyHooks) -> None:
     """The orphan was found before the document was known, and the provider refused to cancel it."""
     first, document_id = world.submit_sample(), uuid4()
     world.drain()
     world.faults(job_stuck=1)
     lost = {"parsegate_document": str(document_id), "parsegate_job": str(uuid4()), "parsegate_attempt": str(uuid4())}
     orphan = create_orphan(world, first, **lost)
-    hands.ask = answering("POST", f"{PARSE}/{orphan.id}/cancel", 400)
-    look(world)
+    hooks.on_request = answering("POST", f"{PARSE}/{orphan.id}/cancel", 400)
+    run_scan(world)
     world.faults(job_stuck=0)
     world.services = replace(world.services, settings=world.services.settings.model_copy(update={"reuse_seconds": 0}))
     job = world.submit_sample(document_id=document_id)
@@ -182,7 +182,7 @@ def test_nothing_is_paid_while_an_orphan_for_the_document_is_running(world: Worl
     waiting = records.get_job(job.job_id)
     assert (waiting.state, "cancelled" in waiting.message) == (JobState.RESERVED, True)
     assert world.stats()["jobs_created"] == 2
-    hands.ask = nothing
+    hooks.on_request = nothing
     assert world.services.provider is not None
     world.services.provider.client.cancel_job(orphan.id)
     assert (world.run_until(job).state, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3)

@@ -8,7 +8,7 @@ import pytest
 from actors.recovery.search import Search
 from domain.errors import Transient
 from models.jobs.snapshot import get_snapshot
-from tests.support.orphan_jobs import letters
+from tests.support.orphan_jobs import submit_documents
 from tests.support.provider.proxy import PARSE
 
 RECENT, OLD = timedelta(minutes=20), timedelta(hours=5)
@@ -18,10 +18,10 @@ RECENT, OLD = timedelta(minutes=20), timedelta(hours=5)
 def attempts(request, world):
     """In-doubt attempts whose provider jobs exist."""
     world.faults(create_answer_lost=1, job_stuck=1)
-    return [get_snapshot(job.job_id).attempt for job in letters(world, request.param)]
+    return [get_snapshot(job.job_id).attempt for job in submit_documents(world, request.param)]
 
 
-def alter_listings(hands, alter):
+def alter_listings(hooks, alter):
     """Call `alter(exchange, complete)` for each listing; `complete` counts those without an end date so far."""
     complete = []
 
@@ -31,7 +31,7 @@ def alter_listings(hands, alter):
                 complete.append(exchange)
             alter(exchange, len(complete))
 
-    hands.tell = tell
+    hooks.on_response = tell
 
 
 def run(search):
@@ -39,26 +39,28 @@ def run(search):
 
 
 @pytest.mark.parametrize("age", [RECENT, OLD], ids=["recent", "old"])
-def test_a_job_that_only_the_second_complete_listing_shows_is_found(world, hands, attempts, age):
-    alter_listings(hands, lambda exchange, complete: complete == 2 or exchange.said.update(items=[]))
+def test_a_job_that_only_the_second_complete_listing_shows_is_found(world, hooks, attempts, age):
+    alter_listings(hooks, lambda exchange, complete: complete == 2 or exchange.response_json.update(items=[]))
     world.ahead += age
     search = Search(world.services, world.services.provider, attempts)
     assert (run(search), search.proven_absent) == ({attempt.attempt_id for attempt in attempts}, set())
 
 
 @pytest.mark.parametrize(("age", "is_proven"), [(timedelta(), False), (RECENT, True), (OLD, True)])
-def test_absence_is_proven_only_after_the_doubt_period(world, hands, attempts, age, is_proven):
-    alter_listings(hands, lambda exchange, _: exchange.said.update(items=[]))
+def test_absence_is_proven_only_after_the_doubt_period(world, hooks, attempts, age, is_proven):
+    alter_listings(hooks, lambda exchange, _: exchange.response_json.update(items=[]))
     world.ahead += age
     search = Search(world.services, world.services.provider, attempts)
     assert (run(search), len(search.proven_absent)) == (set(), len(attempts) * is_proven)
 
 
-def test_a_failed_second_listing_proves_nothing(world, hands, attempts):
+def test_a_failed_second_listing_proves_nothing(world, hooks, attempts):
     def fail_second(exchange, complete):
-        exchange.status, exchange.said = (503, {}) if complete == 2 else (200, exchange.said | {"items": []})
+        exchange.status, exchange.response_json = (
+            (503, {}) if complete == 2 else (200, exchange.response_json | {"items": []})
+        )
 
-    alter_listings(hands, fail_second)
+    alter_listings(hooks, fail_second)
     world.ahead += RECENT
     search = Search(world.services, world.services.provider, attempts)
     with pytest.raises(Transient):
@@ -66,10 +68,10 @@ def test_a_failed_second_listing_proves_nothing(world, hands, attempts):
     assert search.proven_absent == set()
 
 
-def test_jobs_of_another_installation_are_never_returned(world, hands, attempts):
+def test_jobs_of_another_installation_are_never_returned(world, hooks, attempts):
     def retag(exchange, _):
-        for item in exchange.said["items"]:
+        for item in exchange.response_json["items"]:
             item["user_metadata"]["parsegate_instance"] = uuid4().hex
 
-    alter_listings(hands, retag)
+    alter_listings(hooks, retag)
     assert list(Search(world.services, world.services.provider, attempts).run(lambda now: None)) == []

@@ -21,7 +21,7 @@ from models.jobs.cancel import cancel_job
 from models.leases import SHARED_SEARCH, UNSHARED_SEARCH, Lease
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, state_of
-from tests.support.orphan_jobs import letters, look, states
+from tests.support.orphan_jobs import run_scan, states, submit_documents
 from tests.support.world import World, world_of
 
 
@@ -38,7 +38,7 @@ def world(
 def in_doubt(world: World, count: int) -> list[Job]:
     """Submit documents whose provider jobs are created but whose responses are lost."""
     world.faults(create_answer_lost=1)
-    submitted = letters(world, count)
+    submitted = submit_documents(world, count)
     world.faults(create_answer_lost=0)
     assert states(submitted) == {JobState.IN_DOUBT}
     return submitted
@@ -71,11 +71,11 @@ def test_jobs_falling_into_doubt_during_a_listing_share_the_next_one(
     world: World, monkeypatch: pytest.MonkeyPatch, first: int
 ) -> None:
     """They arrive one by one, over more than a lease, so each would otherwise start its own listing."""
-    letters(world, 1)
-    look(world)  # the hourly comparison, which would find them as well
+    submit_documents(world, 1)
+    run_scan(world)  # the hourly comparison, which would find them as well
     submitted, later = in_doubt(world, first), list[Job]()
     for _ in range(BATCH_POLL_THRESHOLD):
-        assert states(letters(world, 1)) == {JobState.PARSING}  # rows that come before the one that is sought
+        assert states(submit_documents(world, 1)) == {JobState.PARSING}  # rows that come before the one that is sought
     Job.update(due_at=world.now() + timedelta(hours=1)).where(Job.state == JobState.PARSING).execute()
 
     def one_more() -> None:
@@ -110,9 +110,9 @@ def test_single_process_releases_the_shared_lease_on_restart(world: World) -> No
 
 def test_batch_polling_does_not_wait_for_the_search_lease(world: World) -> None:
     world.faults(job_stuck=0)
-    silent = letters(world, BATCH_POLL_THRESHOLD)
+    silent = submit_documents(world, BATCH_POLL_THRESHOLD)
     world.faults(create_500_before=1)
-    doubtful = letters(world, BATCH_POLL_THRESHOLD)
+    doubtful = submit_documents(world, BATCH_POLL_THRESHOLD)
     world.settle_simulator()
     assert SHARED_SEARCH.acquire(world.now())
     pass_time(world, 30)
@@ -171,8 +171,8 @@ def test_single_process_releases_the_unshared_lease_on_restart(world: World) -> 
 
 def test_large_group_is_postponed_for_longer(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "JOBS_PER_INTERVAL", 1)
-    letters(world, 1)
-    look(world)  # the hourly comparison, which would find them as well
+    submit_documents(world, 1)
+    run_scan(world)  # the hourly comparison, which would find them as well
     submitted = in_doubt(world, BATCH_POLL_THRESHOLD)
     assert SHARED_SEARCH.acquire(world.now())
     soonest = world.now() + timedelta(seconds=2 + BATCH_POLL_THRESHOLD * search.RETRY_INTERVAL_S)

@@ -22,7 +22,7 @@ from models.lifecycle import Environment, apply
 from models.ratelimit.limiter import Granted, Scheduled
 from models.tables import Job
 from tests.support.gateway_harness import worker_threads
-from tests.support.orphan_jobs import letters, made_and_never_listed
+from tests.support.orphan_jobs import create_unlisted_job, submit_documents
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.worker import working
 from tests.support.world import World
@@ -57,8 +57,8 @@ def check_ingested_soon(world: World, job: Job) -> None:
     assert records.get_job(job.job_id).state == JobState.COMPLETED
 
 
-def test_hint_is_kept_when_the_limiter_postpones_the_webhook(world: World, hands: ProxyHooks) -> None:
-    job, event = made_and_never_listed(world, hands)
+def test_hint_is_kept_when_the_limiter_postpones_the_webhook(world: World, hooks: ProxyHooks) -> None:
+    job, event = create_unlisted_job(world, hooks)
     with working(world) as worker:
         searching = worker.services.limiter.acquire(EndpointGroup.READ, job.job_id, job.job_id)
         assert isinstance(searching, Granted)
@@ -68,8 +68,8 @@ def test_hint_is_kept_when_the_limiter_postpones_the_webhook(world: World, hands
     check_paid_once(world, job)
 
 
-def test_hint_is_kept_when_the_limiter_fails(world: World, hands: ProxyHooks, monkeypatch: pytest.MonkeyPatch) -> None:
-    job, event = made_and_never_listed(world, hands)
+def test_hint_is_kept_when_the_limiter_fails(world: World, hooks: ProxyHooks, monkeypatch: pytest.MonkeyPatch) -> None:
+    job, event = create_unlisted_job(world, hooks)
     with working(world) as worker:
         monkeypatch.setattr(worker.services.limiter, "acquire", lambda *args: 1 / 0)
         worker.handle("ingest_result", job.job_id, provider_job_id=str(event.provider_job_id))
@@ -77,8 +77,8 @@ def test_hint_is_kept_when_the_limiter_fails(world: World, hands: ProxyHooks, mo
     check_paid_once(world, job)
 
 
-def test_embedded_publisher_commits_the_hint_before_responding(world: World, hands: ProxyHooks) -> None:
-    job, event = made_and_never_listed(world, hands)
+def test_embedded_publisher_commits_the_hint_before_responding(world: World, hooks: ProxyHooks) -> None:
+    job, event = create_unlisted_job(world, hooks)
     message = Message("ingest_result", event.model_dump(mode="json", exclude_none=True), str(uuid4()), 1)
     with worker_threads() as pool:
         asyncio.run(EmbeddedPublisher(lambda lost: None, pool, world.now).send(message))
@@ -87,8 +87,8 @@ def test_embedded_publisher_commits_the_hint_before_responding(world: World, han
 
 
 @pytest.mark.parametrize("is_true", [True, False], ids=["alone", "wrong, after the provider's own"])
-def test_003_event_can_supply_the_hint(world: World, hands: ProxyHooks, is_true: bool) -> None:
-    job, event = made_and_never_listed(world, hands)
+def test_003_event_can_supply_the_hint(world: World, hooks: ProxyHooks, is_true: bool) -> None:
+    job, event = create_unlisted_job(world, hooks)
     if not is_true:
         store_hint(event)
     named = event.provider_job_id if is_true else "pjb-other"
@@ -97,41 +97,41 @@ def test_003_event_can_supply_the_hint(world: World, hands: ProxyHooks, is_true:
     check_paid_once(world, job)
 
 
-def test_attempt_is_not_abandoned_if_a_hint_arrives_during_the_last_listing(world: World, hands: ProxyHooks) -> None:
+def test_attempt_is_not_abandoned_if_a_hint_arrives_during_the_last_listing(world: World, hooks: ProxyHooks) -> None:
     """Abandoning it would release budget that is already spent."""
-    job, event = made_and_never_listed(world, hands)
+    job, event = create_unlisted_job(world, hooks)
     world.ahead += PAST_DOUBT
-    hands.ask = once("GET", PARSE, lambda: store_hint(event))
+    hooks.on_request = once("GET", PARSE, lambda: store_hint(event))
     search_in_doubt(world.services, job.job_id)
     assert [attempt.state for attempt in attempts.for_job(job.job_id)] == [AttemptState.IN_DOUBT]
     check_paid_once(world, job)
 
 
-def test_attempt_is_not_abandoned_if_its_hint_lookup_is_rate_limited(world: World, hands: ProxyHooks) -> None:
-    job, event = made_and_never_listed(world, hands)
+def test_attempt_is_not_abandoned_if_its_hint_lookup_is_rate_limited(world: World, hooks: ProxyHooks) -> None:
+    job, event = create_unlisted_job(world, hooks)
     store_hint(event)
     world.ahead += timedelta(seconds=world.services.settings.stuck_after_seconds) + PAST_DOUBT
-    hands.ask = answering("GET", f"{PARSE}/{event.provider_job_id}", 429)
+    hooks.on_request = answering("GET", f"{PARSE}/{event.provider_job_id}", 429)
     search_in_doubt(world.services, job.job_id)
-    hands.ask = nothing
+    hooks.on_request = nothing
     check_paid_once(world, job)
 
 
-def test_hinted_job_is_found_while_the_list_is_unavailable(world: World, hands: ProxyHooks) -> None:
+def test_hinted_job_is_found_while_the_list_is_unavailable(world: World, hooks: ProxyHooks) -> None:
     def no_list(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", PARSE):
-            each.status, each.said = 400, {"detail": "no"}
+            each.status, each.response_json = 400, {"detail": "no"}
 
-    job, event = made_and_never_listed(world, hands)
+    job, event = create_unlisted_job(world, hooks)
     store_hint(event)
-    hands.ask, hands.tell = no_list, nothing
+    hooks.on_request, hooks.on_response = no_list, nothing
     check_paid_once(world, job)
 
 
 def test_abandoned_attempts_cost_is_booked_before_the_next_reservation_is_released(
-    world: World, hands: ProxyHooks
+    world: World, hooks: ProxyHooks
 ) -> None:
-    job, event = made_and_never_listed(world, hands)
+    job, event = create_unlisted_job(world, hooks)
     world.ahead += PAST_DOUBT
     search_in_doubt(world.services, job.job_id)
     store_hint(event)
@@ -141,31 +141,31 @@ def test_abandoned_attempts_cost_is_booked_before_the_next_reservation_is_releas
     assert ended.cost > 0
 
 
-def test_stale_poll_response_does_not_undo_a_postponed_webhook(world: World, hands: ProxyHooks) -> None:
+def test_stale_poll_response_does_not_undo_a_postponed_webhook(world: World, hooks: ProxyHooks) -> None:
     with_webhooks(world)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.settle_simulator()
     with working(world) as worker:
 
         def ends_meanwhile(each: Exchange) -> None:
-            each.said = {"job": {**each.said["job"], "status": "RUNNING"}}
+            each.response_json = {"job": {**each.response_json["job"], "status": "RUNNING"}}
             assert isinstance(worker.services.limiter.acquire(EndpointGroup.READ, job.job_id, job.job_id), Scheduled)
 
-        hands.tell = ends_meanwhile
+        hooks.on_response = ends_meanwhile
         worker.handle("ingest_result", job.job_id)
-        hands.tell = nothing
+        hooks.on_response = nothing
     check_ingested_soon(world, job)
 
 
-def test_create_response_does_not_undo_an_earlier_webhook(world: World, hands: ProxyHooks) -> None:
+def test_create_response_does_not_undo_an_earlier_webhook(world: World, hooks: ProxyHooks) -> None:
     with_webhooks(world)
 
     def ends_meanwhile(each: Exchange) -> None:
         if (each.method, each.path) == ("POST", PARSE):
-            store_hint(EventMessage(job_id=Job.get().job_id, provider_job_id=each.said["id"]))
+            store_hint(EventMessage(job_id=Job.get().job_id, provider_job_id=each.response_json["id"]))
 
-    hands.tell = ends_meanwhile
-    (job,) = letters(world, 1)
+    hooks.on_response = ends_meanwhile
+    (job,) = submit_documents(world, 1)
     world.settle_simulator()
     check_ingested_soon(world, job)
 
@@ -173,7 +173,7 @@ def test_create_response_does_not_undo_an_earlier_webhook(world: World, hands: P
 def test_completed_job_found_by_search_does_not_wait_for_a_webhook(world: World) -> None:
     with_webhooks(world)
     world.faults(create_500_after=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.settle_simulator()
     search_in_doubt(world.services, job.job_id)
     check_ingested_soon(world, job)

@@ -49,12 +49,12 @@ class Files:
         if not is_get(call) or call.status != 200:
             return
         if not self.has_job:
-            call.status, call.said = 404, {"detail": "Not found"}
+            call.status, call.response_json = 404, {"detail": "Not found"}
             return
         self.issue += 1
         job_id = call.path.removeprefix(f"{PARSE}/")
         images = [{"filename": name, "presigned_url": f"{self.url}/{job_id}/{self.issue}/{name}"} for name in COMPLETE]
-        call.said |= {"images_content_metadata": {"images": images}, "result_content_metadata": None}
+        call.response_json |= {"images_content_metadata": {"images": images}, "result_content_metadata": None}
 
     def serve(self, conversation):
         request = conversation.read()

@@ -19,7 +19,15 @@ from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
 from models.tables import Attempt, Drift
 from tests.support.database import KINDS
 from tests.support.provider.proxy import PARSE, nothing
-from tests.support.provider.scenarios import advance, delete, everything_stored, is_create, is_get, submit, world_behind
+from tests.support.provider.scenarios import (
+    advance,
+    delete,
+    everything_stored,
+    is_create,
+    is_get,
+    submit,
+    world_with_hooks,
+)
 from tests.support.world import KEY
 
 TEXT = "The same letter."
@@ -31,8 +39,8 @@ CREATORS = {
 
 
 @pytest.fixture
-def world(request, hands, simulator, tmp_path):
-    with world_behind(hands, simulator, tmp_path, getattr(request, "param", "sqlite")) as built:
+def world(request, hooks, simulator, tmp_path):
+    with world_with_hooks(hooks, simulator, tmp_path, getattr(request, "param", "sqlite")) as built:
         yield built
 
 
@@ -47,22 +55,25 @@ def create_directly(direct, metadata):
     return direct.create_job(ParseRequest(tier="cost_effective", file_id=file.id, user_metadata=metadata)).job.id
 
 
-def answer_with(world, hands, provider_job_id, *, always=False):
+def answer_with(world, hooks, provider_job_id, *, always=False):
     """Answer create calls with an earlier job in any status; unless `always`, only those that allow the cache."""
 
-    def twist(call):
-        if is_create(call) and (always or not call.asked.get("disable_cache")):
+    def change_response(call):
+        if is_create(call) and (always or not call.request_json.get("disable_cache")):
             url = f"{world.simulator.base_url}{PARSE}/{provider_job_id}"
-            call.status, call.said = 200, httpx.get(url, headers={"Authorization": f"Bearer {KEY}"}).json()["job"]
-            created_at = datetime.fromisoformat(call.said["created_at"]) - timedelta(seconds=10)
-            call.said["created_at"] = created_at.isoformat()
+            call.status, call.response_json = (
+                200,
+                httpx.get(url, headers={"Authorization": f"Bearer {KEY}"}).json()["job"],
+            )
+            created_at = datetime.fromisoformat(call.response_json["created_at"]) - timedelta(seconds=10)
+            call.response_json["created_at"] = created_at.isoformat()
 
-    hands.ask = twist
+    hooks.on_request = change_response
 
 
 def report_running(call):
     if is_create(call) or is_get(call):
-        call.said.get("job", call.said)["status"] = "RUNNING"
+        call.response_json.get("job", call.response_json)["status"] = "RUNNING"
 
 
 def outcome(job):
@@ -86,10 +97,10 @@ def test_own_earlier_job_completes_a_second_document_at_no_cost(world):
 
 
 @pytest.mark.parametrize("creator", CREATORS)
-def test_a_foreign_earlier_job_is_free_and_is_neither_shown_nor_deleted(world, hands, direct, creator):
+def test_a_foreign_earlier_job_is_free_and_is_neither_shown_nor_deleted(world, hooks, direct, creator):
     earlier = create_directly(direct, CREATORS[creator])
     world.wait_for_provider_completion()
-    answer_with(world, hands, earlier)
+    answer_with(world, hooks, earlier)
     job = world.run_until(submit(world, text=TEXT), rounds=20)
     assert outcome(job) == ("completed", "cached", 0)
     assert (Attempt.get().assumed, Drift.select().count()) == (False, 0)
@@ -100,22 +111,22 @@ def test_a_foreign_earlier_job_is_free_and_is_neither_shown_nor_deleted(world, h
 
 
 @pytest.mark.parametrize("creator", CREATORS)
-def test_an_earlier_job_that_is_still_running_is_awaited(world, hands, direct, creator):
-    answer_with(world, hands, create_directly(direct, CREATORS[creator]))
+def test_an_earlier_job_that_is_still_running_is_awaited(world, hooks, direct, creator):
+    answer_with(world, hooks, create_directly(direct, CREATORS[creator]))
     world.wait_for_provider_completion()
-    hands.tell = report_running
+    hooks.on_response = report_running
     job = world.run_until(submit(world, text=TEXT), JobState.PARSING, rounds=5)
     advance(world, 3, minutes=1)
     assert records.get_job(job.job_id).state == JobState.PARSING
-    hands.tell = nothing
+    hooks.on_response = nothing
     advance(world, minutes=5)
     assert outcome(records.get_job(job.job_id)) == ("completed", "cached", 0)
 
 
 @pytest.mark.parametrize("creator", CREATORS)
-def test_cancelling_leaves_the_earlier_job_running(world, hands, direct, creator):
+def test_cancelling_leaves_the_earlier_job_running(world, hooks, direct, creator):
     world.faults(job_stuck=1)
-    answer_with(world, hands, create_directly(direct, CREATORS[creator]))
+    answer_with(world, hooks, create_directly(direct, CREATORS[creator]))
     job = world.run_until(submit(world, text=TEXT), JobState.PARSING, rounds=5)
     world.cancel(job)
     advance(world, seconds=1)
@@ -124,11 +135,11 @@ def test_cancelling_leaves_the_earlier_job_running(world, hands, direct, creator
 
 
 @pytest.mark.parametrize("end", ["stuck", "cancelled", "deleted"])
-def test_an_earlier_job_without_a_result_is_left_alone_and_the_cache_is_bypassed(world, hands, direct, end):
+def test_an_earlier_job_without_a_result_is_left_alone_and_the_cache_is_bypassed(world, hooks, direct, end):
     world.faults(job_stuck=1)
     earlier = create_directly(direct, CREATORS["another installation"])
     world.faults(job_stuck=0)
-    answer_with(world, hands, earlier)
+    answer_with(world, hooks, earlier)
     job = world.run_until(submit(world, text=TEXT), JobState.PARSING, rounds=5)
     if end == "stuck":
         advance(world, hours=2)
@@ -141,9 +152,9 @@ def test_an_earlier_job_without_a_result_is_left_alone_and_the_cache_is_bypassed
     assert world.stats()["cancel_requests"] == (0 if end == "stuck" else 1)
 
 
-def test_a_provider_that_keeps_answering_with_a_failed_job_fails_the_document_without_its_text(world, hands, direct):
+def test_a_provider_that_keeps_answering_with_a_failed_job_fails_the_document_without_its_text(world, hooks, direct):
     world.faults(job_fails_free_text=1)
-    answer_with(world, hands, create_directly(direct, CREATORS["the SDK"]), always=True)
+    answer_with(world, hooks, create_directly(direct, CREATORS["the SDK"]), always=True)
     world.settle_simulator()
     job = world.run_until(submit(world, text=TEXT), rounds=20)
     advance(world, seconds=1)
@@ -161,24 +172,24 @@ def test_a_webhook_cannot_lend_a_job(world, direct):
     assert (records.get_job(job.job_id).state, Attempt.get().provider_job_id) == (JobState.IN_DOUBT, None)
 
 
-def test_our_job_for_other_bytes_is_no_cache_hit(world, hands):
+def test_our_job_for_other_bytes_is_no_cache_hit(world, hooks):
     world.run_until(submit(world, "a.txt"))
-    answer_with(world, hands, Attempt.get().provider_job_id)
+    answer_with(world, hooks, Attempt.get().provider_job_id)
     job = world.run_until(submit(world, "b.txt"), JobState.IN_DOUBT, rounds=5)
     assert attempts.for_job(job.job_id)[0].provider_job_id is None
 
 
-def test_a_job_from_a_lost_create_call_is_booked_although_the_next_attempt_borrows_it(world, hands):
+def test_a_job_from_a_lost_create_call_is_booked_although_the_next_attempt_borrows_it(world, hooks):
     def hide_from_list(call):
         if (call.method, call.path) == ("GET", PARSE):
-            call.said["items"] = []
+            call.response_json["items"] = []
 
-    hands.tell = hide_from_list
+    hooks.on_response = hide_from_list
     world.faults(cache_returns_earlier_job=1, create_answer_lost=1)
     job = world.run_until(submit(world), JobState.IN_DOUBT)
     world.faults(create_answer_lost=0)
     assert outcome(world.run_until(job, rounds=60)) == ("completed", "cached", 0)
-    hands.tell = nothing
+    hooks.on_response = nothing
     world.services.enqueue("reconcile")
     world.ahead += timedelta(minutes=30)
     advance(world, 2, minutes=1)
@@ -186,31 +197,31 @@ def test_a_job_from_a_lost_create_call_is_booked_although_the_next_attempt_borro
 
 
 @pytest.mark.parametrize("stripped", [["get"], ["create"], ["create", "get"]], ids="+".join)
-def test_our_job_without_metadata_is_still_ours(world, hands, stripped):
+def test_our_job_without_metadata_is_still_ours(world, hooks, stripped):
     def strip(call):
         if ("create" in stripped and is_create(call)) or ("get" in stripped and is_get(call)):
-            call.said.get("job", call.said).pop("user_metadata")
+            call.response_json.get("job", call.response_json).pop("user_metadata")
 
-    hands.tell = strip
+    hooks.on_response = strip
     job = world.run_until(submit(world), rounds=20)
     assert outcome(job) == ("completed", "real", 3000)
     delete(world, job)
     assert world.stats()["jobs_deleted"] == 1
 
 
-def test_a_get_corrects_what_a_create_response_without_metadata_suggested(world, hands, direct):
+def test_a_get_corrects_what_a_create_response_without_metadata_suggested(world, hooks, direct):
     def look_old(call):
         if is_create(call):
-            call.said |= {"user_metadata": None, "created_at": "2020-01-01T00:00:00Z"}
+            call.response_json |= {"user_metadata": None, "created_at": "2020-01-01T00:00:00Z"}
 
     def look_new(call):
         if is_create(call):
-            call.said |= {"user_metadata": None, "created_at": None, "status": "PENDING"}
+            call.response_json |= {"user_metadata": None, "created_at": None, "status": "PENDING"}
 
-    hands.tell = look_old
+    hooks.on_response = look_old
     assert outcome(world.run_until(submit(world), rounds=20)) == ("completed", "real", 3000)
-    answer_with(world, hands, create_directly(direct, CREATORS["another installation"]))
-    hands.tell = look_new
+    answer_with(world, hooks, create_directly(direct, CREATORS["another installation"]))
+    hooks.on_response = look_new
     assert outcome(world.run_until(submit(world, text=TEXT), rounds=20)) == ("completed", "cached", 0)
 
 

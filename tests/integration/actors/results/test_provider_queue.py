@@ -11,28 +11,28 @@ from models.jobs import attempts, records
 from models.tables import Job
 from tests.support.database import KINDS
 from tests.support.provider.proxy import PARSE
-from tests.support.provider.scenarios import advance, is_get, submit, world_behind
+from tests.support.provider.scenarios import advance, is_get, submit, world_with_hooks
 
 
 @pytest.fixture
-def statuses(hands):
+def statuses(hooks):
     """By provider job id, the status to report instead of the real one, until the job is cancelled."""
     reported = {}
 
-    def twist(call):
+    def change_response(call):
         if call.method == "POST" and call.path.endswith("/cancel"):
             reported[call.path.split("/")[-2]] = "CANCELLED"
         elif call.method == "GET" and call.path.startswith(PARSE) and call.status == 200:
-            for row in [call.said["job"]] if is_get(call) else call.said["items"]:
+            for row in [call.response_json["job"]] if is_get(call) else call.response_json["items"]:
                 row["status"] = reported.get(row["id"], row["status"])
 
-    hands.tell = twist
+    hooks.on_response = change_response
     return reported
 
 
 @pytest.fixture
-def world(request, hands, simulator, tmp_path):
-    with world_behind(hands, simulator, tmp_path, getattr(request, "param", "sqlite")) as built:
+def world(request, hooks, simulator, tmp_path):
+    with world_with_hooks(hooks, simulator, tmp_path, getattr(request, "param", "sqlite")) as built:
         yield built
 
 
@@ -78,17 +78,19 @@ def test_later_jobs_that_finish_do_not_excuse_a_pending_job(world, statuses):
     assert cancel_requests(world) == 1
 
 
-def test_a_job_behind_another_clients_running_job_waits_but_not_for_ever(world, hands, statuses):
+def test_a_job_behind_another_clients_running_job_waits_but_not_for_ever(world, hooks, statuses):
     _, ours = send(world, statuses, "ours.txt", "PENDING")
-    report = hands.tell
+    report = hooks.on_response
 
     def list_a_running_job(call):
         report(call)
         if (call.method, call.path) == ("GET", PARSE):
             now = datetime.now(UTC).isoformat()
-            call.said["items"].append({"id": "pjb-other", "project_id": "p", "status": "RUNNING", "updated_at": now})
+            call.response_json["items"].append(
+                {"id": "pjb-other", "project_id": "p", "status": "RUNNING", "updated_at": now}
+            )
 
-    hands.tell = list_a_running_job
+    hooks.on_response = list_a_running_job
     advance(world, 5, hours=2)
     assert statuses[ours] == "PENDING"
     advance(world, 8, hours=2)

@@ -47,7 +47,7 @@ class Site:
 
     def fail(self, exchange):
         if status_code := self.fails(parse_qs(exchange.query).get("expand", [])):
-            exchange.status, exchange.said = status_code, {"detail": "no"}
+            exchange.status, exchange.response_json = status_code, {"detail": "no"}
 
     def serve_file(self, conversation):
         waiting = self.answers.get(conversation.read().target.partition("?")[0], [picture()])
@@ -55,13 +55,16 @@ class Site:
 
     def enrich(self, exchange):
         if exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/") and exchange.status == 200:
-            exchange.said.pop("result_content_metadata", None)
+            exchange.response_json.pop("result_content_metadata", None)
             self.links_issued += 1
             images = [
                 {"filename": name, "index": index, "presigned_url": self.link(index)}
                 for index, name in enumerate(self.images)
             ]
-            exchange.said |= {"images_content_metadata": {"images": images, "total_count": len(images)}, **self.extra}
+            exchange.response_json |= {
+                "images_content_metadata": {"images": images, "total_count": len(images)},
+                **self.extra,
+            }
 
     def link(self, index):
         return f"{self.files.url}/{index}?issue={self.links_issued}&signature={SIGNATURE}"
@@ -159,13 +162,15 @@ def test_another_port_of_the_providers_host_is_refused(simulator, tmp_path):
 def test_a_redirect_from_the_provider_passes_the_guard(simulator, tmp_path):
     def redirect(exchange):
         if exchange.path == "/file":
-            exchange.status, exchange.told = 302, {"Location": f"{files.url}/0"}
+            exchange.status, exchange.response_headers = 302, {"Location": f"{files.url}/0"}
             redirected.append(exchange.headers)
 
     def link_to_itself(exchange):
         if exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/"):
-            exchange.said["result_content_metadata"] = {"xlsx": {"size_bytes": 1, "presigned_url": f"{url}/file"}}
-            exchange.said["images_content_metadata"] = None
+            exchange.response_json["result_content_metadata"] = {
+                "xlsx": {"size_bytes": 1, "presigned_url": f"{url}/file"}
+            }
+            exchange.response_json["images_content_metadata"] = None
 
     redirected = []
     with (

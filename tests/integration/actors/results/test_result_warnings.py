@@ -20,9 +20,9 @@ PAGES = ("One.", "Two.", "Three.")
 
 
 @pytest.fixture
-def site(simulator, hands, tmp_path):
+def site(simulator, hooks, tmp_path):
     with (
-        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
+        provider_proxy(simulator.base_url, hooks.before, hooks.after) as url,
         site_of(simulator, tmp_path, url) as built,
     ):
         yield built
@@ -55,8 +55,8 @@ def run(site, *arguments):
     ("fault", "truncated", "failed_pages"),
     [(drop_last_page, True, []), (fail_page_two, False, [2]), (break_image_link, False, [])],
 )
-def test_every_interface_reports_what_the_result_lacks(site, hands, fault, truncated, failed_pages):
-    hands.tell = changing_results(fault)
+def test_every_interface_reports_what_the_result_lacks(site, hooks, fault, truncated, failed_pages):
+    hooks.on_response = changing_results(fault)
     full_metadata = {f"key{number}": "value" for number in range(16)}
     job_id = site.parse(PAGES, request=EFFECTIVE, user_metadata=full_metadata)
     path = f"/v1/documents/{job_id}"
@@ -109,8 +109,8 @@ def test_a_complete_result_has_no_warning(site):
     assert run(site, "result", job_id).stderr == ""
 
 
-def test_a_failed_page_keeps_its_position(site, hands):
-    hands.tell = changing_results(fail_page_two)
+def test_a_failed_page_keeps_its_position(site, hooks):
+    hooks.on_response = changing_results(fail_page_two)
     job_id = site.parse(PAGES, request=EFFECTIVE)
     result = site.sdk.parsing.get(job_id, expand=["markdown"])
     assert result.job.user_metadata["parsegate_warning"] == result.job.warnings[0]
@@ -119,7 +119,7 @@ def test_a_failed_page_keeps_its_position(site, hands):
         assert [(page["page_number"], page["success"]) for page in shown["pages"]] == [(1, True), (2, False), (3, True)]
 
 
-def test_submit_warns_and_can_ask_for_the_missing_pages(site, hands, tmp_path):
+def test_submit_warns_and_can_ask_for_the_missing_pages(site, hooks, tmp_path):
     path = str(make_pdf(tmp_path / "three.pdf", PAGES))
 
     def submit(*options):
@@ -129,17 +129,17 @@ def test_submit_warns_and_can_ask_for_the_missing_pages(site, hands, tmp_path):
             site.wait(site.world.queue[0].kwargs["job_id"])
             return running.result()
 
-    hands.tell = changing_results(fail_page_two)
+    hooks.on_response = changing_results(fail_page_two)
     first = submit()
     assert json.loads(first.stdout)[0]["warnings"][0] in first.stderr
-    hands.tell = changing_results(lambda result: None)
+    hooks.on_response = changing_results(lambda result: None)
     (job,) = json.loads(submit("--target-pages", "2").stdout)
     assert site.http.get(f"/v1/documents/{job['job_id']}/result?format=text").text == "Two."
     assert json.loads(submit("--max-pages", "2").stdout)[0]["parsed_pages"] == 2
 
 
-def test_failed_pages_stored_by_the_first_release_still_warn(site, hands):
-    hands.tell = changing_results(fail_page_two)
+def test_failed_pages_stored_by_the_first_release_still_warn(site, hooks):
+    hooks.on_response = changing_results(fail_page_two)
     job_id = site.parse(PAGES, request=EFFECTIVE)
     Job.update(archive_bytes=None, failed_pages=None, warnings=None).execute()
     (job,) = site.http.get("/v1/documents").json()["items"]

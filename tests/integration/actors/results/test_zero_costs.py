@@ -10,14 +10,14 @@ from models.money import budgets
 from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
 from models.tables import FollowUp
 from tests.support.database import KINDS
-from tests.support.provider.scenarios import advance, is_create, is_get, submit, world_behind
+from tests.support.provider.scenarios import advance, is_create, is_get, submit, world_with_hooks
 
 TEXT = "The same letter."
 
 
 @pytest.fixture(params=KINDS)
-def world(request, hands, simulator, tmp_path):
-    with world_behind(hands, simulator, tmp_path, request.param) as built:
+def world(request, hooks, simulator, tmp_path):
+    with world_with_hooks(hooks, simulator, tmp_path, request.param) as built:
         built.faults(cache_hit_unmarked=1)
         yield built
 
@@ -26,8 +26,8 @@ def billing(credits):
     """A hook that makes the provider report this cost for every job."""
 
     def tell(call):
-        if is_get(call) and call.said["job"].get("usage") is not None:
-            call.said["job"]["usage"]["credits"] = credits
+        if is_get(call) and call.response_json["job"].get("usage") is not None:
+            call.response_json["job"]["usage"]["credits"] = credits
 
     return tell
 
@@ -43,32 +43,32 @@ def spent(world):
 
 
 @pytest.mark.parametrize("change", [{"tier": "fast"}, {"options": {"crop_box": {"top": 0.1}}}], ids=["tier", "options"])
-def test_a_zero_for_another_request_with_the_same_bytes_keeps_the_budget_until_it_is_corrected(world, hands, change):
+def test_a_zero_for_another_request_with_the_same_bytes_keeps_the_budget_until_it_is_corrected(world, hooks, change):
     first = world.run_until(submit(world, "a.txt", TEXT, **change))
-    hands.tell = billing(0)
+    hooks.on_response = billing(0)
     second = world.run_until(submit(world, "b.txt", TEXT))
     advance(world, 3, seconds=6)
     assert (second.provenance, spent(world)) == ("real", first.cost + second.estimate)
-    hands.tell = billing(2)
+    hooks.on_response = billing(2)
     advance(world, minutes=1)
     assert (get_job(second.job_id).cost, spent(world)) == (2000, first.cost + 2000)
 
 
-def test_a_lasting_zero_for_the_same_bytes_is_accepted_in_the_end(world, hands):
+def test_a_lasting_zero_for_the_same_bytes_is_accepted_in_the_end(world, hooks):
     world.run_until(submit(world, "a.txt", TEXT, tier="fast"))
-    hands.tell = billing(0)
+    hooks.on_response = billing(0)
     second = world.run_until(submit(world, "b.txt", TEXT))
     assert second.cost == second.estimate > 0
     advance(world, hours=25)
     assert get_job(second.job_id).cost == 0
 
 
-def test_a_zero_that_looked_like_a_cache_hit_is_corrected(world, hands):
+def test_a_zero_that_looked_like_a_cache_hit_is_corrected(world, hooks):
     world.run_until(submit(world, "a.txt", TEXT))
     second = world.run_until(submit(world, "b.txt", TEXT))
     advance(world, 3, seconds=6)
     assert (second.cost, second.provenance) == (0, "cached")
-    hands.tell = billing(3)
+    hooks.on_response = billing(3)
     advance(world, 2, minutes=1)
     second = get_job(second.job_id)
     assert (second.cost, second.provenance, spent(world), FollowUp.select().count()) == (3000, "real", 6000, 0)
@@ -82,7 +82,7 @@ def test_a_cache_hit_ends_at_zero_and_the_checks_stop(world):
     assert (get_job(second.job_id).cost, FollowUp.select().count()) == (0, 0)
 
 
-def test_a_failed_jobs_zero_is_corrected(world, hands):
+def test_a_failed_jobs_zero_is_corrected(world, hooks):
     world.faults(job_fails=1, failure_billed=1, usage_zero_once=1)
     job = world.run_until(submit(world))
     assert (job.state, job.cost) == ("failed", 0)
@@ -90,20 +90,20 @@ def test_a_failed_jobs_zero_is_corrected(world, hands):
     assert (get_job(job.job_id).cost, spent(world)) == (3000, 3000)
 
 
-def test_a_zero_after_a_timed_out_attempt_is_not_taken_for_a_cache_hit(world, hands):
+def test_a_zero_after_a_timed_out_attempt_is_not_taken_for_a_cache_hit(world, hooks):
     world.faults(job_timeout=1)
-    hands.tell = lambda call: is_create(call) and world.faults(job_timeout=0, usage_zero_once=1)
+    hooks.on_response = lambda call: is_create(call) and world.faults(job_timeout=0, usage_zero_once=1)
     job = world.run_until(submit(world))
     assert (job.provenance, job.cost) == ("real", 3000)
 
 
-def test_a_zero_for_a_job_that_was_cancelled_too_late_keeps_the_budget(world, hands):
+def test_a_zero_for_a_job_that_was_cancelled_too_late_keeps_the_budget(world, hooks):
     job = world.run_until(submit(world), JobState.PARSING)
     world.wait_for_provider_completion()
-    hands.tell = billing(0)
+    hooks.on_response = billing(0)
     world.cancel(job)
     advance(world, seconds=1)
     assert spent(world) == job.estimate > 0
-    hands.tell = billing(2)
+    hooks.on_response = billing(2)
     advance(world, seconds=6)
     assert (get_job(job.job_id).cost, spent(world)) == (2000, 2000)

@@ -18,7 +18,7 @@ from llamaparse.client import LlamaParseClient
 from models.service_tables import RateLimitState
 from models.storage import erasures
 from models.tables import Attempt, Job
-from tests.support.orphan_jobs import create_orphan, look
+from tests.support.orphan_jobs import create_orphan, run_scan
 from tests.support.provider.proxy import FILES, PARSE, Exchange, ProxyHooks, answering, nothing, once
 from tests.support.worker import working
 from tests.support.world import KEY, World
@@ -55,12 +55,12 @@ def outcomes(job: Job) -> dict[str, str]:
 
 
 @pytest.mark.parametrize(("method", "path"), [("DELETE", PARSE), ("DELETE", FILES), ("GET", FILES)])
-def test_deletion_rejected_by_the_provider_is_retried(world: World, hands: ProxyHooks, method: str, path: str) -> None:
+def test_deletion_rejected_by_the_provider_is_retried(world: World, hooks: ProxyHooks, method: str, path: str) -> None:
     job = parsed(world)
-    hands.ask = answering(method, path, 400, "not while it is in use")
+    hooks.on_request = answering(method, path, 400, "not while it is in use")
     delete(world, job)
     assert "not while it is in use" in waits_for(job)
-    hands.ask = nothing
+    hooks.on_request = nothing
     try_again(world)
     assert waits_for(job) == ""
     assert (world.stats()["jobs_deleted"], world.stats()["files"]) == (1, 0)
@@ -68,36 +68,38 @@ def test_deletion_rejected_by_the_provider_is_retried(world: World, hands: Proxy
 
 @pytest.mark.parametrize("status", [404, 405, 422])
 def test_deletion_finishes_and_records_when_uploads_cannot_be_listed(
-    world: World, hands: ProxyHooks, status: int
+    world: World, hooks: ProxyHooks, status: int
 ) -> None:
     """A server that speaks the provider's API may have no such list."""
     job = parsed(world)
-    hands.ask = answering("GET", FILES, status)
+    hooks.on_request = answering("GET", FILES, status)
     delete(world, job)
     sought = f"files?external_file_id={Attempt.get().attempt_id}"
     assert (waits_for(job), outcomes(job)[sought]) == ("", "given_up")
     assert sorted(outcomes(job).values()) == ["given_up", "removed", "removed"]
 
 
-def test_deletion_waits_while_the_list_still_shows_a_deleted_file(world: World, hands: ProxyHooks) -> None:
+def test_deletion_waits_while_the_list_still_shows_a_deleted_file(world: World, hooks: ProxyHooks) -> None:
     """The list may be stale."""
     job, ours = parsed(world), str(Attempt.get().attempt_id)
 
     def behind(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", FILES):
-            each.said["items"] = [{"id": "dfl-gone", "name": "a.pdf", "project_id": "p", "external_file_id": ours}]
+            each.response_json["items"] = [
+                {"id": "dfl-gone", "name": "a.pdf", "project_id": "p", "external_file_id": ours}
+            ]
 
-    hands.tell = behind
+    hooks.on_response = behind
     delete(world, job)
     assert "deleted" in waits_for(job)
-    hands.tell = nothing
+    hooks.on_response = nothing
     try_again(world)
     assert waits_for(job) == ""
 
 
 @pytest.mark.parametrize(("status", "is_done"), [(404, True), (400, False)])
 def test_already_deleted_upload_does_not_prevent_removing_others(
-    world: World, hands: ProxyHooks, status: int, is_done: bool
+    world: World, hooks: ProxyHooks, status: int, is_done: bool
 ) -> None:
     """The upload may have been removed since it was listed. A rejected deletion is retried."""
     job, ours = parsed(world), str(Attempt.get().attempt_id)
@@ -107,12 +109,12 @@ def test_already_deleted_upload_does_not_prevent_removing_others(
 
     def first(each: Exchange) -> None:
         if (each.method, each.path) == ("GET", FILES):
-            each.said["items"] = [*listed, *each.said["items"]]
+            each.response_json["items"] = [*listed, *each.response_json["items"]]
         if each.path == f"{FILES}/dfl-first":
             listed.clear()
-            each.status, each.said = status, {"detail": "no"}
+            each.status, each.response_json = status, {"detail": "no"}
 
-    hands.tell = first
+    hooks.on_response = first
     delete(world, job)
     assert (waits_for(job) == "", world.stats()["files"] == 0) == (is_done, is_done)
     try_again(world)
@@ -132,12 +134,12 @@ def test_deletion_at_another_provider_url_waits_and_is_eventually_abandoned(worl
     assert (waits_for(job), set(outcomes(job).values())) == ("", {"given_up"})
 
 
-def test_surplus_job_found_during_the_last_removal_is_removed_too(world: World, hands: ProxyHooks) -> None:
+def test_surplus_job_found_during_the_last_removal_is_removed_too(world: World, hooks: ProxyHooks) -> None:
     """Reconciliation can run at any time. The surplus job is settled before it is deleted."""
     job = parsed(world)
     create_orphan(world, job, parsegate_attempt=str(Attempt.get().attempt_id))
     world.settle_simulator()
-    hands.ask = once("GET", FILES, lambda: look(world))
+    hooks.on_request = once("GET", FILES, lambda: run_scan(world))
     delete(world, job)
     assert waits_for(job)
     assert world.stats()["jobs_deleted"] == 1

@@ -11,22 +11,34 @@ from models.storage.erasures import open_erasure
 from models.tables import Attempt, BudgetWindow, Drift
 from tests.support.database import KINDS
 from tests.support.provider.proxy import FILES, PARSE, answering, nothing
-from tests.support.provider.scenarios import advance, delete, everything_stored, is_create, is_get, submit, world_behind
+from tests.support.provider.scenarios import (
+    advance,
+    delete,
+    everything_stored,
+    is_create,
+    is_get,
+    submit,
+    world_with_hooks,
+)
 from tests.support.worker import working
 
 
 @pytest.fixture
-def world(request, hands, simulator, tmp_path):
-    with world_behind(hands, simulator, tmp_path, getattr(request, "param", "sqlite")) as built:
+def world(request, hooks, simulator, tmp_path):
+    with world_with_hooks(hooks, simulator, tmp_path, getattr(request, "param", "sqlite")) as built:
         yield built
 
 
 def failing(error_message, credits=None):
-    def twist(call):
+    def change_response(call):
         if is_get(call) and call.status == 200:
-            call.said["job"] |= {"status": "FAILED", "error_message": error_message, "usage": {"credits": credits}}
+            call.response_json["job"] |= {
+                "status": "FAILED",
+                "error_message": error_message,
+                "usage": {"credits": credits},
+            }
 
-    return twist
+    return change_response
 
 
 def stopped_routes(world):
@@ -43,8 +55,8 @@ def stopped_routes(world):
         ("The worker crashed on page 7", False),
     ],
 )
-def test_a_failure_without_usage_keeps_its_reservation_and_is_then_assumed(world, hands, error_message, is_free):
-    hands.tell = failing(error_message)
+def test_a_failure_without_usage_keeps_its_reservation_and_is_then_assumed(world, hooks, error_message, is_free):
+    hooks.on_response = failing(error_message)
     job = world.run_until(submit(world))
     advance(world, hours=23)
     reserved = Attempt.get().estimate
@@ -54,11 +66,11 @@ def test_a_failure_without_usage_keeps_its_reservation_and_is_then_assumed(world
 
 
 @pytest.mark.parametrize(("error_message", "credits"), [("PDF_IS_PROTECTED", 2), ("The worker crashed", 0)])
-def test_an_assumed_cost_of_a_failure_is_corrected_when_usage_arrives(world, hands, error_message, credits):
-    hands.tell = failing(error_message)
+def test_an_assumed_cost_of_a_failure_is_corrected_when_usage_arrives(world, hooks, error_message, credits):
+    hooks.on_response = failing(error_message)
     job = world.run_until(submit(world))
     advance(world, hours=25)
-    hands.tell = failing(error_message, credits)
+    hooks.on_response = failing(error_message, credits)
     advance(world, hours=6)
     assert (records.get_job(job.job_id).cost, Attempt.get().assumed) == (1000 * credits, False)
     assert Drift.get().explained_at is not None
@@ -71,74 +83,76 @@ def test_an_assumed_cost_of_a_failure_is_corrected_when_usage_arrives(world, han
         ("PDF_IS_BROKEN: the cross-reference table ends early", "PDF_IS_BROKEN"),
     ],
 )
-def test_failed_job_keeps_the_providers_error_message(world, hands, error_message, reason):
-    hands.tell = failing(error_message, 0)
+def test_failed_job_keeps_the_providers_error_message(world, hooks, error_message, reason):
+    hooks.on_response = failing(error_message, 0)
     job = world.run_until(submit(world))
     assert (job.state, job.reason, job.message) == (JobState.FAILED, reason, error_message)
 
 
 @pytest.mark.parametrize("path", [FILES, PARSE])
-def test_a_403_about_one_document_fails_only_that_document(world, hands, path):
-    hands.ask = answering("POST", path, 403, "This file belongs to another project")
+def test_a_403_about_one_document_fails_only_that_document(world, hooks, path):
+    hooks.on_request = answering("POST", path, 403, "This file belongs to another project")
     with working(world) as worker:
         forbidden = worker.run_until(submit(world, "forbidden.txt"), rounds=15)
         assert (forbidden.state, forbidden.reason, forbidden.cost) == (JobState.FAILED, "http_403", 0)
         assert stopped_routes(world) == []
-        hands.ask = nothing
+        hooks.on_request = nothing
         assert worker.run_until(submit(world, "allowed.txt"), rounds=15).state == JobState.COMPLETED
 
 
-def test_a_403_about_one_result_does_not_stop_other_documents(world, hands):
+def test_a_403_about_one_result_does_not_stop_other_documents(world, hooks):
     with working(world) as worker:
         forbidden = worker.run_until(submit(world, "forbidden.txt"), JobState.PARSING)
-        hands.ask = answering("GET", f"{PARSE}/{Attempt.get().provider_job_id}", 403)
+        hooks.on_request = answering("GET", f"{PARSE}/{Attempt.get().provider_job_id}", 403)
         worker.handle("ingest_result", forbidden.job_id)
         assert stopped_routes(world) == []
         assert worker.run_until(submit(world, "allowed.txt"), rounds=15).state == JobState.COMPLETED
 
 
 @pytest.mark.parametrize("status", [401, 403])
-def test_a_refused_key_stops_sending_and_loses_no_document(world, hands, status):
+def test_a_refused_key_stops_sending_and_loses_no_document(world, hooks, status):
     def refuse(call):
-        call.status, call.said = status, {"detail": "This project is disabled"}
+        call.status, call.response_json = status, {"detail": "This project is disabled"}
 
-    hands.ask = refuse
+    hooks.on_request = refuse
     with working(world) as worker:
         job = submit(world)
         worker.drain()
         assert (len(stopped_routes(world)), records.get_job(job.job_id).state) == (3, JobState.RESERVED)
-        hands.ask = nothing
+        hooks.on_request = nothing
         assert worker.run_until(job).state == JobState.COMPLETED
 
 
-def test_a_key_that_may_read_but_not_parse_does_not_fail_the_whole_backlog(world, hands):
-    hands.ask = answering("POST", FILES, 403)
+def test_a_key_that_may_read_but_not_parse_does_not_fail_the_whole_backlog(world, hooks):
+    hooks.on_request = answering("POST", FILES, 403)
     with working(world) as worker:
         backlog = [submit(world, f"{number}.txt") for number in range(7)]
         worker.drain()
         waiting = [job for job in backlog if records.get_job(job.job_id).state != JobState.FAILED]
         assert len(waiting) == 2
-        hands.ask = nothing
+        hooks.on_request = nothing
         assert [worker.run_until(job).state for job in waiting] == [JobState.COMPLETED] * 2
 
 
 @pytest.mark.parametrize("world", KINDS, indirect=True)
 @pytest.mark.parametrize("quoted_by", ["failed job", "refused upload", "refused create", "create after the deletion"])
-def test_deleting_a_document_removes_its_name_from_every_error(world, hands, quoted_by):
+def test_deleting_a_document_removes_its_name_from_every_error(world, hooks, quoted_by):
     name = "jane-doe-diagnosis"
     job = submit(world, f"{name}.txt", "Some text.")
 
     def delete_during_create(call):
         if is_create(call):
             open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=True)
-            call.status, call.said = 422, {"detail": f"Cannot read {name}.txt"}
+            call.status, call.response_json = 422, {"detail": f"Cannot read {name}.txt"}
 
     if quoted_by == "failed job":
-        hands.tell = failing(f"Cannot read {name}.txt", 0)
+        hooks.on_response = failing(f"Cannot read {name}.txt", 0)
     elif quoted_by == "create after the deletion":
-        hands.ask = delete_during_create
+        hooks.on_request = delete_during_create
     else:
-        hands.ask = answering("POST", FILES if quoted_by == "refused upload" else PARSE, 422, f"Cannot read {name}.txt")
+        hooks.on_request = answering(
+            "POST", FILES if quoted_by == "refused upload" else PARSE, 422, f"Cannot read {name}.txt"
+        )
     world.run_until(job)
     assert any(name in step.why for step in records.history(job.job_id))
     delete(world, job)

@@ -6,20 +6,20 @@ import pytest
 
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.provider.proxy import FILES
-from tests.support.provider.scenarios import is_create, submit, world_behind
+from tests.support.provider.scenarios import is_create, submit, world_with_hooks
 
 MINUTES = (sample_path(SAMPLES[0]).parent / "minutes.docx").read_bytes()
 
 
 @pytest.fixture
-def world(hands, simulator, tmp_path):
-    with world_behind(hands, simulator, tmp_path) as built:
+def world(hooks, simulator, tmp_path):
+    with world_with_hooks(hooks, simulator, tmp_path) as built:
         yield built
 
 
 @pytest.fixture
-def calls(hands):
-    hands.ask = (recorded := []).append
+def calls(hooks):
+    hooks.on_request = (recorded := []).append
     return recorded
 
 
@@ -27,7 +27,7 @@ def sent_options(world, calls, options):
     job = world.run_until(submit(world, options=options))
     assert (job.state, job.options) == ("completed", options)
     (create,) = filter(is_create, calls)
-    return create.asked
+    return create.request_json
 
 
 @pytest.mark.parametrize(
@@ -81,13 +81,13 @@ def test_values_are_sent_in_their_proper_types(world, calls):
 
 
 @pytest.mark.parametrize("recovers", [True, False])
-def test_an_expired_job_is_sent_once_more(world, hands, recovers):
+def test_an_expired_job_is_sent_once_more(world, hooks, recovers):
     def recover(call):
         if is_create(call) and recovers:
             world.faults(job_expires=0)
 
     world.faults(job_expires=1)
-    hands.tell = recover
+    hooks.on_response = recover
     job = world.run_until(submit(world))
     assert (job.state, job.reason) == (("completed", None) if recovers else ("failed", "JOB_EXPIRE"))
     assert world.stats()["jobs_created"] == 2

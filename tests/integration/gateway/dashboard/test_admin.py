@@ -17,7 +17,7 @@ from models.money.budgets import get_balance, list_balances
 from models.tables import Delivery, Endpoint, Token
 from tests.browser.day import BERLIN, NOON, delivery
 from tests.integration.gateway.dashboard.test_access import detail_of
-from tests.support.money import a_job
+from tests.support.money import create_job
 
 
 def balance(key):
@@ -134,7 +134,11 @@ def listed(page):
 
 def test_deliveries_are_listed_and_resent_only_for_their_owner(site):
     own, colleague, foreign = (
-        str(delivery(a_job(NOON, tenant=tenant, user_id=user), "https://a.example/hook?key=hunter2", error="HTTP 500"))
+        str(
+            delivery(
+                create_job(NOON, tenant=tenant, user_id=user), "https://a.example/hook?key=hunter2", error="HTTP 500"
+            )
+        )
         for tenant, user in (("acme", "ada"), ("acme", "bob"), ("other", "ada"))
     )
     ada, reader = (
@@ -148,13 +152,13 @@ def test_deliveries_are_listed_and_resent_only_for_their_owner(site):
     assert [ada.send("deliveries", delivery=one).status_code for one in (colleague, foreign, "x")] == [404, 404, 400]
     first, second = (ada.send("deliveries", delivery=own) for _ in range(2))
     assert (first.status_code, second.status_code, bool(detail_of(second))) == (303, 422, True)
-    assert [message.actor_name for message in site.publisher.nudged] == ["notify"]
+    assert [message.actor_name for message in site.publisher.enqueued] == ["notify"]
     assert [str(row.delivery_id) for row in Delivery.select().where(Delivery.due_at.is_null(False))] == [own]
     assert (list_changes(1)[0].what, list_changes(1)[0].who) == ("delivery.sent_again", "ada")
 
 
 def test_every_delivery_is_on_one_page(site):
-    job = a_job(NOON)
+    job = create_job(NOON)
     made = [delivery(job, f"https://a.example/{n}", NOON - timedelta(minutes=n // 30)) for n in range(PAGE_SIZE + 5)]
     admin = site.log_in()
     first = admin.get("deliveries").text

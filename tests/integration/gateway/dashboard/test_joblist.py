@@ -16,7 +16,7 @@ from models.tables import Job
 from tests.browser.day import NOON, failed_job
 from tests.integration.gateway.dashboard.test_access import detail_of
 from tests.support import arrange
-from tests.support.money import a_job
+from tests.support.money import create_job
 
 
 def ticked(*jobs):
@@ -42,7 +42,12 @@ def send_files(session, files, **fields):
 
 
 def test_review_shows_the_cost_and_changes_nothing(site):
-    jobs = failed_job(pages=4, tier="agentic"), failed_job(pages=2, tier="fast"), failed_job(pages=None), a_job(NOON)
+    jobs = (
+        failed_job(pages=4, tier="agentic"),
+        failed_job(pages=2, tier="fast"),
+        failed_job(pages=None),
+        create_job(NOON),
+    )
     review = site.log_in(TokenScope.SUBMIT).send("jobs/bulk", do="retry", **ticked(*jobs))
     cost = re.search(r'<p id="cost">.*?</p>', review.text, re.DOTALL)[0]
     assert ("42 credits" in cost, "plus 1 job " in cost) == (True, True)
@@ -82,8 +87,11 @@ def test_repeating_an_action_on_all_matches_reaches_the_rest(site, monkeypatch):
 
 
 def test_each_job_has_its_own_outcome(site):
-    own, ended = a_job(NOON, user_id="ada"), failed_job(user_id="ada")
-    colleague, foreign = a_job(NOON, user_id="bob", filename="bob.pdf"), a_job(NOON, tenant="x", filename="x.pdf")
+    own, ended = create_job(NOON, user_id="ada"), failed_job(user_id="ada")
+    colleague, foreign = (
+        create_job(NOON, user_id="bob", filename="bob.pdf"),
+        create_job(NOON, tenant="x", filename="x.pdf"),
+    )
     unknown = {f"job-{uuid4()}": "on" for _ in range(bulk.MAX_JOBS - 4)}
     ada, jobs = site.log_in(TokenScope.SUBMIT, user_id="ada"), (colleague, foreign, ended, own)
     answer = ada.send("jobs/bulk", do="cancel", confirmed="yes", **ticked(*jobs), **unknown)

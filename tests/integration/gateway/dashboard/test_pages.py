@@ -27,7 +27,7 @@ from models.tables import Job
 from tests.integration.gateway.dashboard.test_access import Visitor, detail_of, notice_of, visit
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, settings_of
-from tests.support.money import a_job, hold, limit
+from tests.support.money import create_job, limit, reserve_credits
 
 JOBS: Final = "/dashboard/jobs"
 
@@ -74,7 +74,7 @@ def test_resubmitted_form_creates_one_job(gateway: Gateway, visitor: Visitor, pu
     (job,) = Job.select()
     assert {answer.headers["location"] for answer in (first, again)} == {f"{JOBS}/{job.job_id}?done=ordered"}
     assert (str(job.document_id), job.tier, job.document.filename) == (document_id, "fast", "letter.txt")
-    assert {message.actor_name for message in publisher.nudged} == {"check_budget"}
+    assert {message.actor_name for message in publisher.enqueued} == {"check_budget"}
     assert notice_of(visitor.http.get(first.headers["location"]).text) == NOTICES["ordered"]
 
 
@@ -95,8 +95,8 @@ def test_page_shows_why_an_upload_was_rejected(gateway: Gateway, visitor: Visito
 def test_every_job_is_on_one_page_of_the_list(gateway: Gateway, visitor: Visitor) -> None:
     """Newest first, and a filter holds for the older ones too."""
     now = host_now()
-    jobs = [str(a_job(now - timedelta(minutes=number), tenant="acme").job_id) for number in range(PAGE_SIZE + 2)]
-    a_job(now, tenant="other")
+    jobs = [str(create_job(now - timedelta(minutes=number), tenant="acme").job_id) for number in range(PAGE_SIZE + 2)]
+    create_job(now, tenant="other")
     visitor.log_in(gateway.token(TokenScope.ADMIN))
     first = visitor.http.get(JOBS, params={"tenant": "acme", "state": "received"}).text
     (older,) = re.findall(r'rel="next" href="([^"]+)"', first)
@@ -116,7 +116,7 @@ def test_every_job_is_on_one_page_of_the_list(gateway: Gateway, visitor: Visitor
 def test_job_list_shows_best_known_page_count(
     gateway: Gateway, visitor: Visitor, known: dict[str, Any], words: str
 ) -> None:
-    job = a_job(host_now())
+    job = create_job(host_now())
     if known:
         Job.update(known).where(Job.job_id == job.job_id).execute()
     visitor.log_in(gateway.token(TokenScope.READ))
@@ -124,7 +124,7 @@ def test_job_list_shows_best_known_page_count(
 
 
 def test_job_can_be_cancelled_and_retried(gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher) -> None:
-    job, foreign = a_job(host_now()), a_job(host_now(), tenant="other")
+    job, foreign = create_job(host_now()), create_job(host_now(), tenant="other")
     visitor.log_in(gateway.token(TokenScope.SUBMIT))
     key = {"form_key": visitor.form_key()}
     cancelled = visitor.post(f"{JOBS}/{job.job_id}/cancel", key)
@@ -194,7 +194,7 @@ def test_dead_letter_form_accepts_only_replay_and_drop(gateway: Gateway, visitor
 
 def test_money_fragment_has_figures_without_navigation(gateway: Gateway, visitor: Visitor) -> None:
     visitor.log_in(gateway.token(TokenScope.READ))
-    hold(7)
+    reserve_credits(7)
     part = visitor.http.get("/dashboard/money").text
     assert "7 credits" in part
     assert "<nav" not in part

@@ -24,7 +24,7 @@ from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import settings_of
-from tests.support.money import a_job
+from tests.support.money import create_job
 from tests.support.world import world_of
 
 
@@ -81,7 +81,7 @@ def test_redundant_webhook_appears_once(simulator: RunningSimulator, tmp_path: P
 def test_timeline_shows_pending_calls_and_delivery_outcomes(tmp_path: Path) -> None:
     now, settings = host_now(), settings_of()
     with state_of("sqlite", tmp_path):
-        job = a_job(now)
+        job = create_job(now)
         RateLimiter(configured_limits(settings), server_now).acquire(EndpointGroup.CREATE, uuid4(), job.job_id)
         targets = (deliveries.EVENTS, "https://deaf.example/hook?token=hush", "https://slow.example/hook")
         delivered, failed, _ = deliveries.add_deliveries(

@@ -80,11 +80,11 @@ def reader(simulator, receiver, pdf, tmp_path):
 
     def override(exchange):
         if exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/") and exchange.status == 200:
-            exchange.said |= overrides
+            exchange.response_json |= overrides
 
     allowed = {"PARSEGATE_PRIVATE_HOSTS": "127.0.0.1"}
     with (
-        provider_proxy(simulator.base_url, tell=override) as url,
+        provider_proxy(simulator.base_url, on_response=override) as url,
         state_of("sqlite", tmp_path),
         world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=url, **allowed) as world,
         running_gateway(

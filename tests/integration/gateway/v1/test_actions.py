@@ -75,7 +75,7 @@ def test_retry_returns_and_enqueues_new_job(
     body = answer.json()
     assert (answer.status_code, body["redoes"], body["state"]) == (202, job_id, "received")
     assert answer.headers["location"] == f"/v1/documents/{body['job_id']}"
-    assert [(one.actor_name, one.kwargs) for one in publisher.nudged] == [(actor, {"job_id": body["job_id"]})]
+    assert [(one.actor_name, one.kwargs) for one in publisher.enqueued] == [(actor, {"job_id": body["job_id"]})]
     assert gateway.client(TokenScope.SUBMIT).post(path).json() == body
     shown = gateway.client(TokenScope.READ).get(answer.headers["location"]).json()
     assert shown["redoes"] == job_id

@@ -16,7 +16,7 @@ from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
-from tests.support.money import a_job, defer, hold, limit, tomorrow
+from tests.support.money import create_job, defer, limit, reserve_credits, tomorrow
 
 JSON = {"Content-Type": "application/json"}
 
@@ -39,8 +39,8 @@ def gateway(kind: str, tmp_path: Path, publisher: RecordingPublisher) -> Iterato
 
 def test_budget_shows_spent_and_reserved_amounts(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 8000)
-    hold(100, settle=80)
-    hold(40)
+    reserve_credits(100, settle=80)
+    reserve_credits(40)
     body = gateway.client(TokenScope.READ).get("/v1/budget").json()
     assert (body["daily_limit_usd"], body["spent_usd"], body["reserved_usd"], body["free_usd"]) == (10, 0.1, 0.05, 9.85)
     assert parse_utc(body["window"]["ends_at"]) == tomorrow()
@@ -77,8 +77,8 @@ def test_a_limit_is_set_and_shown(gateway: Gateway) -> None:
 
 def test_limit_below_current_spend_is_accepted_with_note(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 8000)
-    hold(4000, settle=4000)
-    hold(800)
+    reserve_credits(4000, settle=4000)
+    reserve_credits(800)
     body = gateway.client(TokenScope.ADMIN).put("/v1/budget", json={"daily_limit_usd": 2}).json()
     assert (body["daily_limit_usd"], body["spent_usd"], body["reserved_usd"], body["free_usd"]) == (2, 5, 1, 0)
     resumes = f"{tomorrow():%Y-%m-%d %H:%M}"
@@ -108,7 +108,7 @@ def test_a_temporary_increase_counts_until_it_ends(gateway: Gateway) -> None:
 def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: RecordingPublisher) -> None:
     limit(GLOBAL_DAY, 800)
     now, far = host_now(), host_now() + timedelta(hours=9)
-    first, second, other = (a_job(now, document_id=UUID(int=number)) for number in range(3))
+    first, second, other = (create_job(now, document_id=UUID(int=number)) for number in range(3))
     defer(second, far, turn=2)
     defer(first, far, turn=1)
     Job.update(due_at=far).where(Job.job_id == other.job_id).execute()
@@ -122,9 +122,9 @@ def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: 
     for lower in (0.5, 0.5, 0.25):
         http.put("/v1/budget", json={"daily_limit_usd": lower})
     http.put("/v1/budget", json={"budget": "tenant:default", "limit_usd": 50})
-    assert (publisher.nudged, due(first)) == ([], False)
+    assert (publisher.enqueued, due(first)) == ([], False)
     http.put("/v1/budget", json={"daily_limit_usd": 20})
-    assert [(message.actor_name, dict(message.kwargs)) for message in publisher.nudged] == [
+    assert [(message.actor_name, dict(message.kwargs)) for message in publisher.enqueued] == [
         ("check_budget", {"job_id": str(first.job_id)})
     ]
     assert (due(first), due(second), due(other)) == (True, True, False)
@@ -135,7 +135,7 @@ def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: 
     defer(first, far)
     http.put("/v1/budget", json={"daily_limit_usd": "unlimited"})
     assert due(first)
-    assert len(publisher.nudged) == 3
+    assert len(publisher.enqueued) == 3
 
 
 def test_token_sees_own_tenant_and_global_budgets(gateway: Gateway) -> None:

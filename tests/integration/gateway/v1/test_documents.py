@@ -136,7 +136,7 @@ def test_upload_is_stored_before_202_is_returned(either: Gateway, publisher: Rec
     assert (document.raw_path, document.raw_sha256, document.raw_bytes) == (path, sha256(PDF).hexdigest(), len(PDF))
     assert (job.tier, job.tags, job.priority, document.filename) == ("agentic", ["a", "b"], -3, "policy.pdf")
     assert job.due_at == job.created_at + FIRST_CHECK_DELAY == job.created_at + timedelta(seconds=60)
-    [message] = publisher.nudged
+    [message] = publisher.enqueued
     assert message.actor_name == "check_budget"
     assert check_payload(ACTORS["check_budget"], dict(message.kwargs)) == {"job_id": str(job.job_id)}
     assert message.headers == {
@@ -152,7 +152,7 @@ def test_source_url_is_to_be_fetched(either: Gateway, publisher: RecordingPublis
     job = job_of(submit_url(either.client(), "https://example.com/x/report.pdf?token=1", options=options, tags=["a"]))
     assert (job.document.source, job.document.filename) == ("https://example.com/x/report.pdf?token=1", "report.pdf")
     assert (job.document.raw_sha256, job.options, job.tags) == (None, options, ["a"])
-    [message] = publisher.nudged
+    [message] = publisher.enqueued
     assert message.actor_name == "fetch_source"
     check_payload(ACTORS["fetch_source"], dict(message.kwargs))
 
@@ -252,7 +252,7 @@ def test_refused_form_leaves_nothing_behind(
     status, word, body = REFUSED_FORMS[case]
     answer = post_form(gateway.client(), with_decoys(body))
     assert (answer.status_code, reason(answer)) == (status, word)
-    assert (gateway.files(), publisher.nudged, Document.select().count()) == (set(), [], 0)
+    assert (gateway.files(), publisher.enqueued, Document.select().count()) == (set(), [], 0)
 
 
 REFUSED_JSON: dict[str, tuple[int, str, str]] = {
@@ -286,7 +286,7 @@ def test_refused_json_leaves_nothing_behind(
         "/v1/documents", content=with_decoys(body.encode()), headers={"Content-Type": "application/json; charset=utf-8"}
     )
     assert (answer.status_code, reason(answer)) == (status, word)
-    assert (publisher.nudged, Document.select().count()) == ([], 0)
+    assert (publisher.enqueued, Document.select().count()) == ([], 0)
 
 
 @pytest.mark.parametrize("content_type", ["application/pdf", "application/x-www-form-urlencoded", "text/json", None])
@@ -350,7 +350,7 @@ def test_broken_connection_leaves_nothing_behind(gateway: Gateway, publisher: Re
             )
             until(lambda: any("staging" in name for name in gateway.files()), 10)
         until(lambda: gateway.files() == set(), 10)
-    assert (publisher.nudged, Document.select().count()) == ([], 0)
+    assert (publisher.enqueued, Document.select().count()) == ([], 0)
 
 
 def test_identical_resubmission_returns_same_job(either: Gateway, publisher: RecordingPublisher) -> None:
@@ -359,7 +359,7 @@ def test_identical_resubmission_returns_same_job(either: Gateway, publisher: Rec
     first, second = (upload(http, document_id=DOCUMENT, correlation_id=str(uuid4())) for _ in range(2))
     assert first.json() == second.json()
     assert second.status_code == 202
-    assert (len(either.files()), Job.select().count(), len(publisher.nudged)) == (1, 1, 1)
+    assert (len(either.files()), Job.select().count(), len(publisher.enqueued)) == (1, 1, 1)
 
 
 @pytest.mark.parametrize("other", [{"content": b"other"}, {"tier": "fast"}, {"filename": "other.pdf"}])

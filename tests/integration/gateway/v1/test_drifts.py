@@ -22,7 +22,7 @@ from models.tables import Attempt, Delivery, LedgerEntry
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
-from tests.support.money import ZONE, hold, limit
+from tests.support.money import ZONE, limit, reserve_credits
 
 
 @pytest.fixture(params=KINDS)
@@ -34,7 +34,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 def assumed(tenant: str = "default") -> Attempt:
     """Create an attempt with an implausible bill of zero, settled at its 30-credit reservation."""
-    attempt = hold(30, tenant=tenant)
+    attempt = reserve_credits(30, tenant=tenant)
     now = host_now()
     arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
     assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
@@ -169,7 +169,7 @@ def test_a_malformed_parameter_is_400(gateway: Gateway, query: str) -> None:
 
 
 def test_drift_event_is_published_once(gateway: Gateway) -> None:
-    attempt, events = hold(30), ServiceEvents("test-instance", exchange=True)
+    attempt, events = reserve_credits(30), ServiceEvents("test-instance", exchange=True)
     reported = [
         events.report_drift(attempt, DriftKind.OVER_PRICE, Millicredits(40_000), now=host_now()) for _ in range(2)
     ]

@@ -57,7 +57,7 @@ def test_delete_requires_submit_scope_and_removes_files(gateway: Gateway, publis
     assert erasure["why"]
     assert erasure["finished_at"] is None
     assert erasure["asked_by"].startswith("submit-")
-    last = publisher.nudged[-1]
+    last = publisher.enqueued[-1]
     assert (last.actor_name, last.kwargs) == ("erase_document", {"document_id": erasure["document_id"]})
     assert gateway.client(TokenScope.READ).get(f"{path}/erasure").json() == erasure
     assert gateway.client(TokenScope.ADMIN).delete(path).json() == erasure, "asked again, the same"
@@ -90,6 +90,6 @@ def test_deleting_again_after_erasure_enqueues_nothing(gateway: Gateway, publish
     client = gateway.client(TokenScope.SUBMIT)
     document_id = client.delete(path).raise_for_status().json()["document_id"]
     assert finish_erasure(UUID(document_id), host_now())
-    publisher.nudged.clear()
+    publisher.enqueued.clear()
     assert client.delete(path).raise_for_status().json()["finished_at"] is not None
-    assert publisher.nudged == []
+    assert publisher.enqueued == []

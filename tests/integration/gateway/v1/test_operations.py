@@ -23,7 +23,7 @@ from models.jobs.records import get_job
 from models.service_tables import Token
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, stop_endpoint
-from tests.support.money import a_job, defer
+from tests.support.money import create_job, defer
 
 ROUTES = {
     ("POST", "/v1/documents"): TokenScope.SUBMIT,
@@ -162,7 +162,7 @@ def test_mode_is_read_and_switched(gateway: Gateway) -> None:
 
 def test_switch_to_mock_mode_wakes_deferred_jobs(gateway: Gateway) -> None:
     now = host_now()
-    job = a_job(now)
+    job = create_job(now)
     defer(job, now + timedelta(hours=1))
     gateway.client(TokenScope.ADMIN).put("/v1/mode", json={"mode": "mock"}).raise_for_status()
     due_at = get_job(job.job_id).due_at

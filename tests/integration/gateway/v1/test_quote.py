@@ -26,7 +26,7 @@ from models.tables import Document, Job
 from parsegate.cli.commands.money import MAX_FILES_PER_REQUEST, quote
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
-from tests.support.money import ZONE, hold, limit, pdf, tomorrow
+from tests.support.money import ZONE, limit, pdf, reserve_credits, tomorrow
 
 JSON = {"Content-Type": "application/json"}
 
@@ -80,8 +80,8 @@ def test_a_quote_says_pages_price_and_whether_it_fits(gateway: Gateway) -> None:
 
 def test_over_budget_quote_reports_earliest_start(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 100)
-    hold(60, settle=20)
-    hold(30)
+    reserve_credits(60, settle=20)
+    reserve_credits(30)
     http = gateway.client(TokenScope.SUBMIT)
     result = quoted(http, *[(f"{pages}.pdf", pdf(pages)) for pages in (4, 5, 1, 11)], tier="agentic")
     assert [file["fits"] for file in result["files"]] == [True, False, True, False]
@@ -252,7 +252,7 @@ def test_a_file_without_a_price_is_named_and_the_others_are_quoted(gateway: Gate
 
 def test_a_quote_shows_the_headroom_that_the_budget_allows(gateway: Gateway) -> None:
     limit(GLOBAL_DAY, 100)
-    hold(60)
+    reserve_credits(60)
     options = '{"page_ranges": {"max_pages": 1000000}}'
     (file,) = quoted(gateway.client(), ("a.txt", b"page\f" * 10), tier="fast", options=options)["files"]
     assert (file["estimated_pages"], file["pages"], file["credits"], file["fits"]) == (10, 40, 40, True)

@@ -13,7 +13,7 @@ from models.admin.tokens import TokenScope
 from parsegate.cli.commands import money
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway, settings_of
-from tests.support.money import hold, limit, pdf
+from tests.support.money import limit, pdf, reserve_credits
 from tests.support.plan import DEFAULT_PLAN
 
 NOTES = b"A short note."
@@ -65,7 +65,7 @@ def test_pages_that_routing_keeps_local_may_be_paid_for_after_all(gateway):
 
 
 def test_a_waiting_document_may_start_after_a_price_change(gateway):
-    hold(99)
+    reserve_credits(99)
     assert quoted(gateway, "a.pdf", pdf(2), tier="agentic")["is_upper_bound"] is False
 
 

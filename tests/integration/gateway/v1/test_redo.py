@@ -75,7 +75,7 @@ def test_a_redo_of_estimated_pages_can_cost_more_unless_they_are_limited(gateway
 def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -> None:
     for _ in range(3):
         mocked(gateway, tier="agentic")
-    publisher.nudged.clear()
+    publisher.enqueued.clear()
     result = redo(gateway, dry_run=True)
     assert result.status_code == 200
     assert result.json() == {
@@ -92,12 +92,12 @@ def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -
         "fits": True,
     }
     assert Job.select().count() == 3
-    assert publisher.nudged == []
+    assert publisher.enqueued == []
 
 
 def test_redo_resubmits_each_mock_result_once(gateway: Gateway, publisher: RecordingPublisher) -> None:
     first, other = mocked(gateway), str(submit_document(gateway).json()["job_id"])
-    publisher.nudged.clear()
+    publisher.enqueued.clear()
     result = redo(gateway)
     assert result.status_code == 202
     (made,) = result.json()["jobs"]
@@ -106,7 +106,7 @@ def test_redo_resubmits_each_mock_result_once(gateway: Gateway, publisher: Recor
     assert (job.mode, job.document_id, job.redoes) == ("real", get_job(UUID(first)).document_id, UUID(first))
     [step] = history(job.job_id)
     assert first in step.why
-    assert [(message.actor_name, message.kwargs["job_id"]) for message in publisher.nudged] == [
+    assert [(message.actor_name, message.kwargs["job_id"]) for message in publisher.enqueued] == [
         ("check_budget", made["job_id"])
     ]
     assert redo(gateway).json()["documents"] == 0

@@ -22,13 +22,13 @@ from tests.support.system.raw_server import RawServer, reply
 
 
 @pytest.fixture
-def site(simulator, hands, tmp_path):
+def site(simulator, hooks, tmp_path):
     with (
-        provider_proxy(simulator.base_url, hands.before, hands.after) as url,
+        provider_proxy(simulator.base_url, hooks.before, hooks.after) as url,
         site_of(simulator, tmp_path, url) as built,
     ):
         yield built
-    assert hands.failed == []
+    assert hooks.failed == []
 
 
 def image_link(site, job_id):
@@ -37,14 +37,14 @@ def image_link(site, job_id):
     )
 
 
-def parse_with_image(site, hands, filename, content, content_type):
+def parse_with_image(site, hooks, filename, content, content_type):
     def serve_file(conversation):
         conversation.read()
         conversation.send(reply(200, content, content_type, {"Connection": "close"}))
 
     with RawServer(serve_file) as files:
         images = {"images": [{"filename": filename, "index": 0, "presigned_url": f"{files.url}/0"}], "total_count": 1}
-        hands.tell = changing_results(lambda result: result.update(images_content_metadata=images))
+        hooks.on_response = changing_results(lambda result: result.update(images_content_metadata=images))
         return site.parse(request=EFFECTIVE)
 
 
@@ -128,8 +128,8 @@ def test_a_result_and_a_link_of_the_first_release_still_open(site):
 
 
 @pytest.mark.parametrize("content_type", ["text/html", "image/svg+xml"])
-def test_active_content_is_served_as_a_plain_download(site, hands, content_type):
-    job_id = parse_with_image(site, hands, '../Größe "1".html', b"<script>alert(1)</script>", content_type)
+def test_active_content_is_served_as_a_plain_download(site, hooks, content_type):
+    job_id = parse_with_image(site, hooks, '../Größe "1".html', b"<script>alert(1)</script>", content_type)
     (entry,) = [
         each
         for each in site.http.get(f"/v1/documents/{job_id}/artifacts").json()["artifacts"]
@@ -143,9 +143,9 @@ def test_active_content_is_served_as_a_plain_download(site, hands, content_type)
         assert "/" not in response.headers["Content-Disposition"]
 
 
-def test_damage_late_in_a_download_aborts_it_and_the_file_is_fetched_again(site, hands):
+def test_damage_late_in_a_download_aborts_it_and_the_file_is_fetched_again(site, hooks):
     content = random.Random(1).randbytes(3 * CHUNK_BYTES)
-    job_id = parse_with_image(site, hands, "large.png", content, "image/png")
+    job_id = parse_with_image(site, hooks, "large.png", content, "image/png")
     link, stored = image_link(site, job_id), site.archive_file().read_bytes()
     assert httpx.get(link).content == content
     site.archive_file().write_bytes(stored.replace(content[-40:-20], bytes(20)))
@@ -164,7 +164,7 @@ def test_a_lost_archive_leaves_the_status_readable_and_is_fetched_again(site):
     assert site.http.get(path).content.startswith(b"\x89PNG")
 
 
-def test_nothing_about_another_job_or_parsegates_own_request_is_shown(site, hands):
+def test_nothing_about_another_job_or_parsegates_own_request_is_shown(site, hooks):
     echo = {
         "name": "private.pdf",
         "fileName": "private.pdf",
@@ -174,7 +174,7 @@ def test_nothing_about_another_job_or_parsegates_own_request_is_shown(site, hand
         "model": {"name": "vision"},
     }
     extra = {"job_metadata": echo, "raw_parameters": echo, "user_metadata": {"a": "private"}, "later": {"name": "kept"}}
-    hands.tell = changing_results(lambda result: result.update(extra))
+    hooks.on_response = changing_results(lambda result: result.update(extra))
     job_id = site.parse(request=EFFECTIVE)
     response = site.http.get(f"/api/v2/parse/{job_id}?expand=job_metadata")
     assert "private" not in response.text

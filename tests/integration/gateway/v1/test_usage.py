@@ -15,7 +15,7 @@ from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
-from tests.support.money import hold, limit
+from tests.support.money import limit, reserve_credits
 
 JSON = {"Content-Type": "application/json"}
 
@@ -34,9 +34,9 @@ def gateway(kind: str, tmp_path: Path) -> Iterator[Gateway]:
 @pytest.fixture
 def spending(gateway: Gateway) -> Gateway:
     limit(GLOBAL_DAY, None)
-    hold(10, settle=8, tenant="acme", tags=["=cmd|' /C calc'!A0", "q4"], tier="agentic")
-    hold(10, settle=2, tenant="other", tags=["q4"], tier="fast")
-    hold(10, tenant="other")
+    reserve_credits(10, settle=8, tenant="acme", tags=["=cmd|' /C calc'!A0", "q4"], tier="agentic")
+    reserve_credits(10, settle=2, tenant="other", tags=["q4"], tier="fast")
+    reserve_credits(10, tenant="other")
     return gateway
 
 
@@ -75,7 +75,7 @@ def test_a_token_sees_its_own_tenants_usage(spending: Gateway) -> None:
 
 def test_csv_escapes_spreadsheet_formulas(spending: Gateway) -> None:
     for tag in ("+1", "-1", "@SUM(A1)", "\t=1", "  =1", "fine", 'a,b"c'):
-        hold(1, settle=1, tags=[tag])
+        reserve_credits(1, settle=1, tags=[tag])
     answer = spending.client(TokenScope.ADMIN).get("/v1/usage", params={"by": "tag", "format": "csv"})
     assert answer.headers["Content-Type"] == "text/csv; charset=utf-8"
     head, *rows = list(csv.reader(io.StringIO(answer.text)))

@@ -29,7 +29,7 @@ from models.tables import Job
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
-from tests.support.money import attempt_of
+from tests.support.money import add_attempt
 from tests.support.system.processes import Program
 
 SETTINGS = {"PARSEGATE_PARSE_LIMIT": "50/10,200/60", "PARSEGATE_HOURLY_LIMIT": "1000/3600"}
@@ -124,7 +124,7 @@ def test_override_applies_to_every_process_immediately_and_can_be_reset(gateway:
 
 def test_in_flight_limit_reports_when_it_is_reached(gateway: Gateway) -> None:
     http, now = gateway.client(TokenScope.ADMIN), server_now()
-    attempt = attempt_of(records.get_job(a_job("t")), 3000, now)
+    attempt = add_attempt(records.get_job(a_job("t")), 3000, now)
     arrange.set_attempt(
         attempt, state=AttemptState.SENT, submitted_at=now, provider_job_id="pjb-1", base_url="http://p"
     )

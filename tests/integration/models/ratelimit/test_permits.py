@@ -19,7 +19,7 @@ from models.service_tables import Permit
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import end
-from tests.support.money import a_job, attempt_of
+from tests.support.money import add_attempt, create_job
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 WINDOW = timedelta(seconds=10)
@@ -116,9 +116,9 @@ def test_job_calls_are_archived_after_leaving_every_window(kind: str, tmp_path: 
 @pytest.mark.parametrize("kind", KINDS)
 def test_overlapping_cost_poll_of_a_finished_job_is_rescheduled(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path):
-        job, holder = a_job(NOW), uuid4()
+        job, holder = create_job(NOW), uuid4()
         end(job, JobState.RECEIVED, JobState.CANCELLED)
-        attempt = attempt_of(job, 3000, NOW)
+        attempt = add_attempt(job, 3000, NOW)
         Attempt.update(due_at=NOW).execute()
         limiter = RateLimiter(Limits({group: (Rate(50, 10),) for group in EndpointGroup}), lambda: NOW)
         first = limiter.acquire(EndpointGroup.READ, holder, job.job_id)

@@ -17,7 +17,7 @@ from domain.wire.messages import EventMessage
 from llamaparse.simulator import RunningSimulator
 from models.jobs import attempts, records
 from tests.support.database import state_of
-from tests.support.orphan_jobs import letters
+from tests.support.orphan_jobs import submit_documents
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing
 from tests.support.worker import working
 from tests.support.world import World, world_of
@@ -31,7 +31,7 @@ def test_read_after_a_listing_waits_for_its_permit(simulator: RunningSimulator, 
             world.ahead += timedelta(seconds=seconds)
 
         world.faults(create_500_before=1)
-        (job,) = letters(world, 1)
+        (job,) = submit_documents(world, 1)
         apply(world.services, job.job_id, Hinted(provider_job_id="pjb-nobodys"))
         world.ahead += timedelta(minutes=20)
         with working(world) as worker:
@@ -41,37 +41,37 @@ def test_read_after_a_listing_waits_for_its_permit(simulator: RunningSimulator, 
         assert attempts.for_job(job.job_id)[0].state == AttemptState.NEVER_MADE
 
 
-def test_result_is_fetched_before_the_cost_of_an_earlier_attempt(world: World, hands: ProxyHooks) -> None:
+def test_result_is_fetched_before_the_cost_of_an_earlier_attempt(world: World, hooks: ProxyHooks) -> None:
     """Only a message's first call is guaranteed a permit."""
     world.faults(job_timeout=1, usage_never=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.settle_simulator()
     world.faults(job_timeout=0, usage_never=0)
-    hands.tell = _without_cost
+    hooks.on_response = _without_cost
     world.handle_event(EventMessage(job_id=job.job_id))
     world.drain()
     world.settle_simulator()
     first, second = attempts.for_job(job.job_id)
     asked = list[str]()
-    hands.ask = lambda each: asked.append(each.path)
+    hooks.on_request = lambda each: asked.append(each.path)
     world.handle_event(EventMessage(job_id=job.job_id))
     assert asked == [f"{PARSE}/{second.provider_job_id}", f"{PARSE}/{first.provider_job_id}"]
 
 
 def _without_cost(each: Exchange) -> None:
     if each.method == "GET":
-        each.said["job"]["usage"] = {"credits": None}
+        each.response_json["job"]["usage"] = {"credits": None}
 
 
-def test_cost_is_not_assumed_while_rate_limited(world: World, hands: ProxyHooks) -> None:
-    hands.tell = _without_cost
+def test_cost_is_not_assumed_while_rate_limited(world: World, hooks: ProxyHooks) -> None:
+    hooks.on_response = _without_cost
     job = world.run_until(world.submit_sample())
-    hands.ask, hands.tell = answering("GET", PARSE, 429), nothing
+    hooks.on_request, hooks.on_response = answering("GET", PARSE, 429), nothing
     world.ahead += timedelta(seconds=world.services.settings.usage_wait_seconds)
     sweep(world.services)
     world.drain()
     assert not attempts.is_settled(job.job_id)
-    hands.ask = nothing
+    hooks.on_request = nothing
     world.ahead += timedelta(minutes=10)
     sweep(world.services)
     world.drain()
@@ -83,7 +83,7 @@ def test_stuck_job_is_resubmitted_despite_a_long_poll_interval(world: World, pol
     overrides = {"public_url": "https://parsegate.example", "poll_after_seconds": poll_s, "stuck_after_seconds": 7200}
     world.services = replace(world.services, settings=world.services.settings.model_copy(update=overrides))
     world.faults(job_stuck=1)
-    (job,) = letters(world, 1)
+    (job,) = submit_documents(world, 1)
     world.faults(job_stuck=0)
     while (due_at := records.get_job(job.job_id).due_at) is not None:
         world.ahead += due_at - world.now()
