@@ -24,7 +24,7 @@ from llamaparse.provider import Download, DownloadFailed, Missing, ProviderResul
 from models.jobs import follow_ups, provider_history, records
 from models.storage.archive_updates import owns_result, replace_archive, replace_warnings
 from models.storage.result_archive import ResultArchive, open_archive
-from models.tables import FollowUp, Job
+from models.tables import Document, FollowUp, Job
 
 
 def fetch_missing_files(context: Context, job_id: UUID) -> None:
@@ -52,6 +52,16 @@ def fetch_missing_files(context: Context, job_id: UUID) -> None:
 def knows_origins(archive: ResultArchive) -> bool:
     """False for an incomplete archive from an earlier release, which only `refetch_result` can complete."""
     return all(artifact.is_stored or artifact.origin is not None for artifact in archive.artifacts.values())
+
+
+def provider_jobs_still_needed(context: Context, document: Document) -> set[str]:
+    """The provider jobs from which other documents with the same bytes still have files to download."""
+    needed: set[str] = set()
+    for job in filter(owns_result, follow_ups.jobs_missing_files(document.raw_sha256)):
+        with suppress(ResultLost), open_archive(context.store, job) as archive:
+            files = [] if archive is None else archive.artifacts.values()
+            needed.update(file.origin[0] for file in files if file.origin is not None and not file.is_stored)
+    return needed
 
 
 def _schedule_next(context: Context, follow_up: FollowUp) -> None:

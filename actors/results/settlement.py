@@ -14,17 +14,20 @@ from domain.errors import FAILURES_BEFORE_PARSING, Misconfigured, ProviderBusy, 
 from domain.job.events import Cost, CostCorrected, CostPending, CostReported
 from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
+from domain.money.budgets import parse_budget_key
 from domain.money.pricing import has_mixed_prices
 from domain.money.settlement import Bill, decide_settlement
 from llamaparse.provider import JobStatus, Provider, ProviderJob
 from models.jobs import attempts
 from models.jobs.snapshot import Snapshot, locked
-from models.money import drifts
+from models.money import budgets, drifts, ledger
 from models.money.price_history import past_prices
 from models.tables import Attempt
 
 STOP_POLLING_AFTER: Final = timedelta(days=30)
 """After this, failed requests count towards a drift's limit too: the provider job may be gone for good."""
+CONFIRM_ZERO_AFTER: Final = timedelta(seconds=5)
+"""A failed or cancelled job's 0 is read again this much later, before it frees a budget: billing may lag."""
 
 
 def read_bill(provider_job: ProviderJob, *, parsed_pages: int | None = None, price_varies: bool = False) -> Bill:
@@ -74,7 +77,18 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
         why = "cached result"
     is_reported_zero = attempt.provider_job_id is not None and settled.amount == ZERO and not settled.assumed
     may_be_corrected = is_reported_zero and not bill.is_certainly_free
+    has_just_ended = attempt.state not in ATTEMPT_FINAL
+    if may_be_corrected and has_just_ended and not bill.cached and _is_under_a_limit(context, attempt):
+        return CostPending(now + CONFIRM_ZERO_AFTER)
     return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported, may_be_corrected)
+
+
+def _is_under_a_limit(context: Context, attempt: Attempt) -> bool:
+    """True if the attempt has an amount reserved in a budget that has a limit."""
+    reservations = ledger.open_reservations(attempt.attempt_id) if attempt.estimate else []
+    keys = [parse_budget_key(reservation.budget) for reservation in reservations]
+    balances = budgets.find_balances(keys, context.clock(), context.settings.budget_timezone)
+    return any(balance.amount is not None for balance in balances)
 
 
 def settle_late(context: Context, snapshot: Snapshot) -> None:

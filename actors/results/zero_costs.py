@@ -3,19 +3,26 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
 from uuid import UUID, uuid5
 
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
 from actors.results.settlement import fetch_cost
+from actors.steps.finish import replace_files
 from actors.transitions import apply
-from domain.errors import ProviderBusy
+from domain.errors import ProviderBusy, ResultLost
+from domain.job.documents import ParsedDocument
 from domain.job.events import CostCorrected
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay
-from domain.job.states import Provenance
+from domain.job.page_sets import PageSet
+from domain.job.states import JobState, Provenance
+from domain.result.stored import pages_of
 from models.jobs import follow_ups
 from models.jobs.snapshot import get_snapshot
-from models.tables import Attempt
+from models.storage.archive_updates import owns_result
+from models.storage.results import read_pages
+from models.tables import Attempt, Job
 
 
 def recheck_zero_costs(context: Context, job_id: UUID) -> None:
@@ -35,6 +42,7 @@ def recheck_zero_costs(context: Context, job_id: UUID) -> None:
                 attempt_id=attempt.attempt_id, billed=provider_job.cost, why="cost reported by the provider", again=True
             )
             snapshot = apply(context, snapshot, event).snapshot
+            _mark_pages_as_paid(context, snapshot.job, attempt)
     now = context.clock()
     age = now - follow_up.started_at
     # A deletion removes the provider's job, and with it the bill.
@@ -43,6 +51,22 @@ def recheck_zero_costs(context: Context, job_id: UUID) -> None:
         follow_ups.finish(follow_up)
     else:
         follow_ups.postpone(follow_up, now + cost_check_delay(age))
+
+
+def _mark_pages_as_paid(context: Context, job: Job, attempt: Attempt) -> None:
+    """Correct the provenance of the pages whose zero was taken for a hit in the provider's cache."""
+    if job.state != JobState.COMPLETED or not attempt.parsed_pages or not owns_result(job):
+        return
+    try:
+        stored = pages_of(read_pages(context.store, job))
+    except ResultLost:
+        return
+    bought = PageSet.parse(attempt.target_pages)
+    pages = []
+    for page in stored.pages:
+        was_bought = page.provenance == Provenance.CACHED and (not bought or page.page_number in bought)
+        pages.append(replace(page, provenance=Provenance.REAL) if was_bought else page)
+    replace_files(context, job, ParsedDocument(tuple(pages)))
 
 
 def _was_reported_free(attempt: Attempt) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from uuid import UUID
 
 from actors.context import Context, log
+from actors.results.missing_files import provider_jobs_still_needed
 from domain.errors import Misconfigured, ProviderRejected, Transient
 from llamaparse.provider import Unsearchable
 from models.storage import erasures
@@ -49,7 +50,11 @@ def _remove_at_provider(context: Context, erasure: Erasure) -> str | None:
     if erasures.has_unsettled_attempts(document_id):
         return "Waiting for the provider to report the outcome and cost of the document's attempts."
     blocker = None
+    still_needed = provider_jobs_still_needed(context, erasure.document)
     for resource in erasures.remaining_at_provider(document_id):
+        if resource.resource_id in still_needed:
+            blocker = f"{resource.url}: a duplicate of the document is still downloading this job's files."
+            continue
         if resource.may_be_uploading and context.clock() < erasure.asked_at + MAX_UPLOAD_DURATION:
             blocker = f"{resource.url}: an upload may still be in progress."
             continue

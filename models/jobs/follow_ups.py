@@ -9,7 +9,7 @@ from peewee import fn
 
 from domain.job.follow_ups import FIRST_DELAY, FollowUpKind
 from models.db.database import reading, writing
-from models.tables import FollowUp, Job
+from models.tables import Document, FollowUp, Job
 
 
 def start(job_id: UUID, kind: FollowUpKind, now: datetime) -> None:
@@ -44,6 +44,22 @@ def wake_copies(job_id: UUID, now: datetime) -> None:
     is_copy = Job.select().where(Job.job_id == FollowUp.job, Job.reused_from == job_id)
     with writing():
         FollowUp.update(due_at=now).where(FollowUp.kind == FollowUpKind.MISSING_FILES, fn.EXISTS(is_copy)).execute()
+
+
+def jobs_missing_files(raw_sha256: str | None) -> list[Job]:
+    """The jobs of undeleted documents with these bytes that are still downloading result files."""
+    query = (
+        Job.select(Job, Document)
+        .join(Document)
+        .join_from(Job, FollowUp)
+        .where(
+            FollowUp.kind == FollowUpKind.MISSING_FILES,
+            Document.raw_sha256 == raw_sha256,
+            Document.deleted_at.is_null(),
+        )
+    )
+    with reading():
+        return list(query)
 
 
 def _unchanged(follow_up: FollowUp) -> tuple[object, ...]:

@@ -11,6 +11,7 @@ from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
 from tests.support.provider.proxy import PARSE
+from tests.support.provider.scenarios import advance
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
@@ -76,6 +77,7 @@ def test_a_failed_range_leaves_the_earlier_ones_readable(site, asked):
     next_day(site)
     assert (run(site, job_id)["state"], page_numbers(site, job_id)) == ("failed", [1, 2, 3, 4])
     site.world.faults(job_fails=0)
+    advance(site.world, seconds=6)  # The failed range keeps its reservation until its bill of 0 is confirmed.
     assert run(site, retry(site, job_id))["state"] == "completed"
     assert asked == ["1-4", "5-7", "5-7"]
 
@@ -86,6 +88,8 @@ def test_a_range_of_blank_pages_does_not_end_the_job(site):
     job_id = submit(site, content, split="true")
     run(site, job_id)
     next_day(site)
+    run(site, job_id)
+    advance(site.world, seconds=6)  # The blank range keeps its reservation until its bill of 0 is confirmed.
     job = run(site, job_id)
     assert (job["state"], job["failed_pages"], job["parsed_pages"]) == ("completed", [3, 4], 5)
 

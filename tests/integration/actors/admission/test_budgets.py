@@ -498,6 +498,7 @@ def test_a_failed_job_is_settled_at_what_was_billed(make: WorldFactory) -> None:
     assert (job.state, job.cost, billed(world)) == (JobState.FAILED, CREDITS, CREDITS)
     world.faults(job_fails=1, failure_billed=0)
     assert world.run_until(submit(world, "b")).cost == 0
+    run_on(world, lambda: not budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).reserved)
     budget = budgets.get_balance(GLOBAL_DAY, world.now(), ZONE)
     assert (budget.reserved, budget.spent) == (0, CREDITS)
     assert not Drift.select().exists()
@@ -524,6 +525,7 @@ def test_job_cancelled_at_provider_keeps_its_reservation_until_polled(make: Worl
     assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).reserved == CREDITS
     ended = world.run_until(job)
     assert (ended.state, ended.reason, ended.cost) == (JobState.FAILED, "cancelled_at_provider", 0)
+    run_on(world, lambda: not budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).reserved)
     assert (Attempt.get().state, Attempt.get().billed) == (AttemptState.CANCELLED, 0)
     assert budgets.get_balance(GLOBAL_DAY, world.now(), ZONE).remaining == CREDITS
 

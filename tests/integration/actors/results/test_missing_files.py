@@ -17,7 +17,7 @@ from models.db.database import database
 from models.jobs.records import get_job
 from models.migrations import steps
 from models.money.budgets import set_budget
-from models.storage import archive_format
+from models.storage import archive_format, erasures
 from models.storage.result_archive import open_archive
 from models.tables import FollowUp, Result
 from tests.support.database import KINDS, state_of
@@ -214,6 +214,18 @@ def test_deletion_stops_the_downloads(files):
     delete(files.world, job)
     stored = [path for path in (files.world.folder / "store").rglob("*") if path.is_file()]
     assert (files.requests, stored, FollowUp.select().count()) == ([], [], 0)
+
+
+def test_deleting_an_original_leaves_the_providers_job_until_its_duplicate_has_the_files(files):
+    original, copy = incomplete(files), incomplete(files)
+    world = files.world
+    erasures.open_erasure(original.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=True)
+    advance(world, 2, minutes=1)
+    assert not world.services.store.exists(original.parsed_path)
+    recover(files)
+    assert files.stored(copy) == COMPLETE
+    delete(world, original)
+    assert "provider_job" in {removal.what for removal in erasures.list_removals(original.document_id)}
 
 
 @pytest.mark.parametrize("recovers_after_range", [1, 2])

@@ -6,8 +6,10 @@ from domain.job.states import JobState
 from domain.job.submission import NO_USER
 from domain.money.budgets import applicable_budgets
 from models.jobs.records import get_job
+from models.jobs.snapshot import get_snapshot
 from models.money import budgets
 from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
+from models.storage.results import is_intact, read_pages
 from models.tables import FollowUp
 from tests.support.database import KINDS
 from tests.support.provider.scenarios import advance, is_create, is_get, submit, world_with_hooks
@@ -72,6 +74,8 @@ def test_a_zero_that_looked_like_a_cache_hit_is_corrected(world, hooks):
     advance(world, 2, minutes=1)
     second = get_job(second.job_id)
     assert (second.cost, second.provenance, spent(world), FollowUp.select().count()) == (3000, "real", 6000, 0)
+    store = world.services.store
+    assert (read_pages(store, second)["provenance"], is_intact(store, second)) == ("real", True)
 
 
 def test_a_cache_hit_ends_at_zero_and_the_checks_stop(world):
@@ -87,6 +91,28 @@ def test_a_failed_jobs_zero_is_corrected(world, hooks):
     job = world.run_until(submit(world))
     assert (job.state, job.cost) == ("failed", 0)
     advance(world, seconds=6)
+    assert (get_job(job.job_id).cost, spent(world)) == (3000, 3000)
+
+
+def test_a_failed_jobs_first_zero_does_not_free_its_budget(world):
+    key = applicable_budgets("default", NO_USER, None)[0]
+    budgets.set_budget(key, 6000, who="test", now=world.now(), zone=world.services.settings.budget_timezone)
+    world.faults(job_fails=1, failure_billed=1, usage_zero_once=1)
+    world.run_until(submit(world))
+    world.faults(job_fails=0, usage_zero_once=0)
+    second = submit(world, "b.txt")
+    advance(world, 3, seconds=6)
+    assert (get_job(second.job_id).state, spent(world), world.stats()["jobs_created"]) == ("deferred", 3000, 1)
+
+
+def test_a_failed_jobs_zero_is_corrected_after_it_was_accepted(world, hooks):
+    world.faults(job_fails=1)
+    hooks.on_response = billing(0)
+    job = world.run_until(submit(world))
+    advance(world, 2, seconds=6)
+    assert get_snapshot(job.job_id).attempts[0].billed == 0
+    hooks.on_response = billing(3)
+    advance(world, minutes=1)
     assert (get_job(job.job_id).cost, spent(world)) == (3000, 3000)
 
 
