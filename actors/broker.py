@@ -27,7 +27,7 @@ from actors.consumer_status import ConsumerStatus
 from domain.backoff import backoff_s
 from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import EventQueueFull, StoreUnavailable
-from domain.wire.dead_letters import REASON_HEADER, string_headers
+from domain.wire.dead_letters import DATA_HEADER, REASON_HEADER, string_headers
 from domain.wire.messages import (
     EVENTS_EXCHANGE,
     MAX_BODY_BYTES,
@@ -39,6 +39,7 @@ from domain.wire.messages import (
     validate_message,
 )
 from models.admin.pika_patch import ignore_undecodable_headers
+from models.trial.open_data import open_data_set
 
 PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0
@@ -317,7 +318,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
         kept = {name: value for name, value in string_headers(headers or {}).items() if not name.startswith("x-death")}
         dead_letters = f"{self.queue_name.removesuffix('.DQ')}.XQ"
         try:
-            headers_with_reason = {**kept, REASON_HEADER: reason[:1000]}
+            headers_with_reason = {**kept, REASON_HEADER: reason[:1000], DATA_HEADER: open_data_set().value}
             self.broker.publish("", dead_letters, body, headers_with_reason, timestamp=int(time.time()))
         except StoreUnavailable as error:
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]

@@ -26,6 +26,8 @@ from domain.wire.messages import QUEUES, Message, MessageRefused, validate_messa
 from domain.wire.strict_json import parse_json
 
 REASON_HEADER: Final = "x-parsegate-reason"
+DATA_HEADER: Final = "x-parsegate-data"
+"""``live`` or ``trial``: the data of the worker that dead-lettered the message."""
 DEAD_SUBMISSION: Final = "dead_letter"
 """The reason code of a failed job that represents a submission dead-lettered before it was accepted."""
 MALFORMED_SUBMISSION: Final = MessageRefused.reason

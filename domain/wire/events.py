@@ -75,6 +75,7 @@ class ThresholdData(TypedDict):
     spent_usd: float
     reserved_credits: float
     reserved_usd: float
+    simulated: bool
 
 
 class ExhaustedData(TypedDict, total=False):
@@ -92,6 +93,7 @@ class ExhaustedData(TypedDict, total=False):
     free_usd: float
     until: str
     why: str
+    simulated: Required[bool]
 
 
 class DriftData(TypedDict):
@@ -104,6 +106,7 @@ class DriftData(TypedDict):
     priced_credits: float
     billed_credits: float | None
     explanation: str | None
+    simulated: bool
 
 
 class DegradedData(TypedDict):
@@ -116,6 +119,7 @@ class DegradedData(TypedDict):
     why: str
     cause: str
     next_try_at: str | None
+    simulated: bool
 
 
 class RecoveredData(TypedDict):
@@ -124,6 +128,7 @@ class RecoveredData(TypedDict):
     endpoint: str
     why: str
     seconds: float
+    simulated: bool
 
 
 class BatchData(TypedDict):
@@ -137,6 +142,7 @@ class BatchData(TypedDict):
     pages: int
     credits: float
     settled: bool
+    simulated: bool
 
 
 class ReceiverData(TypedDict):
@@ -148,6 +154,7 @@ class ReceiverData(TypedDict):
     failing_since: str
     failures: int
     last_error: str | None
+    simulated: bool
 
 
 EVENT_DATA_TYPES: Final[Mapping[EventType, type]] = {

@@ -7,7 +7,8 @@ see a part, so readers take a lock.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final
@@ -18,9 +19,11 @@ from pika.exceptions import AMQPError, ChannelClosedByBroker
 
 from domain.config.servers import build_amqp_url, classify_broker_error
 from domain.errors import NotFound, StoreUnavailable
-from domain.wire.dead_letters import DeadLetter, dead_letter_queue, read_dead_letter
+from domain.wire.dead_letters import DATA_HEADER, DeadLetter, dead_letter_queue, read_dead_letter
 from domain.wire.messages import QUEUES, dead_letter_arguments
 from models.admin.pika_patch import ignore_undecodable_headers
+from models.trial.marker import DataSet
+from models.trial.open_data import open_data_set
 
 LOCK_QUEUE: Final = "parsegate.dead-letters"
 """An empty exclusive queue that serves as the lock. It disappears with its connection."""
@@ -38,13 +41,20 @@ class UnackedLetter:
 
 
 class DeadLetters:
-    """Access to the dead letters while the lock is held. See `open_dead_letters`."""
+    """Access to the dead letters while the lock is held. See `open_dead_letters`.
+
+    A trial and live data share the queues, and each skips the other's letters: a replay would move work between them.
+
+    Attributes:
+        skipped: how many of the other data's letters `take` has passed, by queue.
+    """
 
     def __init__(self, channel: Any) -> None:
         self._channel = channel
+        self.skipped: Counter[str] = Counter()
 
     def count(self, queue: str) -> int:
-        """Count a queue's dead letters. Call it before taking any."""
+        """Count a queue's dead letters, the other data's too. Call it before taking any."""
         return int(self._channel.queue_declare(f"{queue}.XQ", passive=True).method.message_count)
 
     def take(self, queue: str) -> Iterator[UnackedLetter]:
@@ -53,6 +63,9 @@ class DeadLetters:
             method, properties, body = self._channel.basic_get(f"{queue}.XQ")
             if method is None:
                 return
+            if _is_of_other_data(properties.headers or {}):
+                self.skipped[queue] += 1
+                continue
             yield UnackedLetter(
                 read_dead_letter(queue, body, properties.headers, properties.timestamp), method.delivery_tag
             )
@@ -100,6 +113,11 @@ def open_dead_letters(url: str) -> Iterator[DeadLetters]:
                 connection.close()
     except (AMQPError, AMQPConnectorException, OSError) as error:
         raise classify_broker_error(error) from error
+
+
+def _is_of_other_data(headers: Mapping[str, Any]) -> bool:
+    owner = headers.get(DATA_HEADER)
+    return owner in tuple(DataSet) and owner != open_data_set()
 
 
 def _acquire_lock(connection: Any) -> Any:

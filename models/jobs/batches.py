@@ -24,6 +24,7 @@ from models.jobs.records import accept_submission
 from models.outbox.deliveries import EventSubject, add_deliveries, targets_of
 from models.storage.usage import check_not_full
 from models.tables import Attempt, Batch, Document, Job
+from models.trial.open_data import is_trial
 
 
 @dataclass(frozen=True)
@@ -234,4 +235,5 @@ def _event_data(batch: Batch) -> dict[str, Any]:
         "pages": totals.pages,
         "credits": float(to_credits(totals.cost)),
         "settled": totals.settled,
+        "simulated": is_trial(),
     }

@@ -21,6 +21,7 @@ from models.outbox import deliveries
 from models.ratelimit.breakers import BreakerChange
 from models.service_tables import Endpoint
 from models.tables import Attempt
+from models.trial.open_data import is_trial
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -44,6 +45,7 @@ class ServiceEvents:
     def publish(self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime) -> None:
         """Add an event to the outbox, for the scheduler to send."""
         if self.exchange:
+            data = {**data, "simulated": is_trial()}
             event = cloud_event(event_type, subject, data, instance=self.instance, now=now)
             deliveries.add_deliveries(
                 deliveries.EventSubject(), event_type, {deliveries.EVENTS: encode_event(event)}, now

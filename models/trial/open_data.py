@@ -8,6 +8,7 @@ from peewee import Database
 
 from models.db.database import database
 from models.tables import Job
+from models.trial.marker import DataSet
 
 
 @dataclass(frozen=True)
@@ -28,6 +29,11 @@ def note_trial(*, is_aside: bool) -> None:
 def is_trial() -> bool:
     """Whether the open database is a trial's. It makes no query."""
     return _open_trial is not None and _open_trial.database is database.obj
+
+
+def open_data_set() -> DataSet:
+    """Whose data the open database holds. It makes no query."""
+    return DataSet.TRIAL if is_trial() else DataSet.LIVE
 
 
 def is_simulated(job: Job) -> bool:

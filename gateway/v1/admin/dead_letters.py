@@ -124,6 +124,7 @@ class DeadLetterService(Service):
                 summaries += [
                     LetterSummary.from_letter(delivery.letter) for delivery in islice(letters.take(queue), limit)
                 ]
+                counts[queue] -= letters.skipped[queue]
         summaries.sort(key=lambda summary: summary.at or _EARLIEST, reverse=True)
         return {"counts": counts, "items": [self._serialize(summary) for summary in summaries]}
 

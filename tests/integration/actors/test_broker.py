@@ -26,7 +26,7 @@ from actors.middleware.correlation import Correlation
 from actors.middleware.failures import MAX_DELIVERIES, FailureHandler
 from actors.registry import declare_actors
 from domain.errors import StoreRefused, StoreUnavailable
-from domain.wire.dead_letters import REASON_HEADER
+from domain.wire.dead_letters import DATA_HEADER, REASON_HEADER
 from domain.wire.messages import (
     MAX_BODY_BYTES,
     QUEUES,
@@ -36,6 +36,8 @@ from domain.wire.messages import (
     queue_arguments,
 )
 from models.admin.dead_letters import open_dead_letters
+from models.db.database import database
+from models.trial import open_data
 from tests.support.system.tcp_proxy import proxy_to
 from tests.support.waiting import until
 
@@ -115,6 +117,7 @@ def test_message_headers_identify_the_job_correlation_id_and_tenant(fresh_amqp_u
         until(lambda: count(channel, "budget-check.XQ"), what="a dead letter")
     headers = channel.basic_get("budget-check.XQ", auto_ack=True)[1].headers
     assert headers.pop(REASON_HEADER)
+    assert headers.pop(DATA_HEADER) == "live"
     assert headers.items() >= {"job_id": message.kwargs["job_id"], **labels}.items()
     broker.close()
 
@@ -399,6 +402,30 @@ def test_deleted_dead_letter_queue_does_not_stop_the_worker(fresh_amqp_url: str,
     with open_dead_letters(fresh_amqp_url) as letters:
         assert [letters.count(queue) for queue in QUEUES] == [0] * len(QUEUES)
     broker.close()
+
+
+def test_a_trial_and_live_data_each_see_only_their_own_dead_letters(fresh_amqp_url, channel, monkeypatch):
+    def use_trial(is_trial):
+        monkeypatch.setattr(open_data, "_open_trial", open_data._OpenTrial(database.obj, False) if is_trial else None)
+
+    def visible():
+        with open_dead_letters(fresh_amqp_url) as letters:
+            return sorted(taken.letter.body for taken in letters.take("submit"))
+
+    broker = rabbit(fresh_amqp_url, never)
+    with working(broker):
+        use_trial(True)
+        channel.basic_publish("", "submit", b"trial")
+        until(lambda: count(channel, "submit.XQ") == 1, what="the trial's dead letter")
+        use_trial(False)
+        channel.basic_publish("", "submit", b"live")
+        until(lambda: count(channel, "submit.XQ") == 2, what="the live dead letter")
+    broker.close()
+    channel.basic_publish("", "submit.XQ", b"unmarked")
+    until(lambda: count(channel, "submit.XQ") == 3, what="the dead letter of an earlier release")
+    assert visible() == [b"live", b"unmarked"]
+    use_trial(True)
+    assert visible() == [b"trial", b"unmarked"]
 
 
 def open_connections() -> int:

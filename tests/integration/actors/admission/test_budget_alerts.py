@@ -21,6 +21,7 @@ from domain.settings import read_settings
 from llamaparse.simulator import RunningSimulator
 from models.money.budgets import set_budget
 from models.tables import BudgetWindow, Delivery
+from models.trial.open_data import note_trial
 from tests.support.database import KINDS, state_of
 from tests.support.samples.documents import new_pdf
 from tests.support.time_zone import noon_zone
@@ -51,6 +52,13 @@ def submit(world: World, pages: int, **fields: Any) -> Any:
 def published(kind: str = "budget.threshold") -> list[dict[str, Any]]:
     found = Delivery.select().where(Delivery.event_type == kind).order_by(Delivery.created_at, Delivery.delivery_id)
     return [json.loads(delivery.body)["data"] for delivery in found]
+
+
+def test_a_trials_alert_says_that_it_is_simulated(world: World) -> None:
+    note_trial(is_aside=False)
+    world.run_until(submit(world, 5))
+    report_thresholds(world.services)
+    assert [event["simulated"] for event in published()] == [True]
 
 
 def test_each_threshold_is_reported_once(world: World) -> None:

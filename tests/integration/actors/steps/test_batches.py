@@ -102,6 +102,7 @@ def test_one_event_is_published_when_the_whole_batch_finishes(world: World) -> N
         "pages": 3,
         "credits": 9.0,
         "settled": True,
+        "simulated": False,
     }
     assert [key for key, _ in world.events].count(EventType.BATCH_COMPLETED) == 1
     assert [key for key, _ in world.events].count(EventType.PARSED) == 3, "each document's own"
