@@ -27,6 +27,7 @@ _REASONS: Final = {
     Doubt.WRONG_CHARACTERS: PageReason.GARBLED,
     Doubt.UNCLEAR_TEXT: PageReason.LAYOUT,
     Doubt.TURNED_TEXT: PageReason.LAYOUT,
+    Doubt.LINE_END: PageReason.LAYOUT,
     Doubt.READING_ORDER: PageReason.LAYOUT,
 }
 _MOST_TELLING_FIRST: Final = (
@@ -94,11 +95,14 @@ class _Classifier:
                 if PageClass(number, self.reasons[number]).is_easy:
                     candidates[number] = draft, graphics
         for number, (draft, graphics) in candidates.items():
+            self.steps.begin([number])
+            page = draft.write(number, self._vocabulary)
             if not self._logos.are_running(graphics.logos):
                 self.reasons[number] = PageReason.PICTURE
+            elif draft.doubts:
+                self.reasons[number] = PageReason.LAYOUT
             elif self._with_text:
-                self.steps.begin([number])
-                self.parsed[number] = draft.write(number, self._vocabulary)
+                self.parsed[number] = page
 
 
 def _reason(evidence: Evidence, draft: Draft, graphics: Graphics) -> PageReason:

@@ -10,7 +10,8 @@ class Doubt(Enum):
 
     OCR_LAYER = "its text comes from an earlier OCR, and was not compared with the picture"
     WRONG_CHARACTERS = "some characters do not match their printed shapes"
-    UNCLEAR_TEXT = "some text is faint, cut off, crossed or printed over other text"
+    UNCLEAR_TEXT = "some text is faint, cut off, crossed, overprinted or mixed with drawn signs"
     TURNED_TEXT = "it has sideways or right-to-left text"
     READING_ORDER = "it has text side by side, in an uncertain order"
+    LINE_END = "a word or web address at the end of a line could be joined in two ways"
     TABLE = "it has a table whose cells could not be verified"

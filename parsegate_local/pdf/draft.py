@@ -16,12 +16,13 @@ from parsegate_local.pdf.ink.examine import Evidence
 from parsegate_local.pdf.ink.glyphs import Glyph
 from parsegate_local.pdf.layout.arrange import arrange
 from parsegate_local.pdf.layout.blocks import Block, Table
-from parsegate_local.pdf.layout.drawn_bullets import with_drawn_bullets
+from parsegate_local.pdf.layout.drawn_signs import with_drawn_signs
 from parsegate_local.pdf.layout.grids import find_grids
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.words import Word, build_words
 from parsegate_local.pdf.output.hyphens import Vocabulary
+from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.page import write_page
 
 _RIGHT_TO_LEFT: Final = re.compile(r"[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
@@ -65,8 +66,12 @@ class Draft:
         self.doubts |= arrangement.doubts
 
     def write(self, number: int, vocabulary: Vocabulary) -> ParsedPage:
-        """Return the page of the result."""
-        return write_page(number, self.parts, self.page, vocabulary, self.notes)
+        """Return the page of the result. This may add a doubt."""
+        joiner = Joiner(vocabulary)
+        page = write_page(number, self.parts, self.page, joiner, self.notes)
+        if joiner.has_guessed:
+            self.doubts.add(Doubt.LINE_END)
+        return page
 
 
 def draft_page(evidence: Evidence) -> Draft:
@@ -86,7 +91,9 @@ def draft_page(evidence: Evidence) -> Draft:
         draft.words = steady_words(draft.words)
     if len(upright) < len(glyphs):
         _add_turned_text(draft, [glyph for glyph in glyphs if glyph.style.angle])
-    draft.words = with_drawn_bullets(draft.words, evidence.marks)
+    draft.words, has_stray_stroke = with_drawn_signs(draft.words, evidence.marks)
+    if has_stray_stroke:
+        draft.doubts.add(Doubt.UNCLEAR_TEXT)
     grids = find_grids(evidence.marks, draft.words)
     if not all(grid.is_verified for grid in grids):
         draft.doubts.add(Doubt.TABLE)

@@ -114,7 +114,7 @@ class PageReader:
         for number, draft in drafts.items():
             self.steps.begin([number])
             pages[number] = draft.write(number, self._vocabulary)
-            for doubt in draft.doubts:
+            for doubt in draft.doubts - {Doubt.LINE_END}:  # too slight for a warning
                 self._doubted[doubt].append(number)
         return pages
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from ctypes import c_float, cast
 from dataclasses import dataclass
 from itertools import repeat
 from math import atan2, degrees, hypot, isfinite
@@ -22,6 +23,7 @@ _LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", 0xAD: "-"}
 """PDFium's marks for a hyphen at the end of a line. A soft hyphen that is not printed has no ink, and is dropped."""
 _INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
 _MIN_INK_EM: Final = 0.15
+_MAX_OVERHANG_EM: Final = 0.22
 _MIN_SLANT: Final = 0.1
 _MAX_SKEW_DEGREES: Final = 2
 _CAP_HEIGHT_EM: Final = 0.7
@@ -103,6 +105,7 @@ def read_glyphs(page: pdfium.PdfPage, text: pdfium.PdfTextPage) -> list[Glyph]:
             )
             glyphs.append(last)
             follows_space = False
+    _correct_overhangs(glyphs)
     _measure_unnamed_fonts(glyphs)
     _tidy_long_texts(glyphs)
     return glyphs
@@ -188,6 +191,26 @@ def _style(font: Font, nominal_size: float, mode: int, matrix: pdfium.PdfMatrix)
         angle=angle % 360 if abs(angle) > _MAX_SKEW_DEGREES else 0,
         is_invisible=mode in _INVISIBLE_MODES,
     )
+
+
+def _correct_overhangs(glyphs: list[Glyph]) -> None:
+    """PDFium widens a glyph's room to its ink, which hides the space after an "f". Ask the font for the true room."""
+    advances: dict[tuple[Style, str], float] = {}
+    for glyph in glyphs:
+        if glyph.right >= glyph.end - 0.001 and len(glyph.text) == 1 and not glyph.style.angle:
+            key = glyph.style, glyph.text
+            if key not in advances:
+                advances[key] = _advance(glyph)
+            if 0.4 * (glyph.end - glyph.start) < advances[key] < glyph.end - glyph.start:
+                glyph.end = glyph.start + advances[key]
+
+
+def _advance(glyph: Glyph) -> float:
+    """0 if the font has another glyph for the same character, whose width would be the wrong one."""
+    font = cast(bulk.object_font(glyph.source), pdfium_c.FPDF_FONT)
+    width = c_float()
+    pdfium_c.FPDFFont_GetGlyphWidth(font, ord(glyph.text), glyph.style.size, width)
+    return width.value if glyph.end - glyph.start - width.value < _MAX_OVERHANG_EM * glyph.style.size else 0.0
 
 
 def _measure_unnamed_fonts(glyphs: list[Glyph]) -> None:

@@ -11,7 +11,7 @@ from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.columns import Column, reading_order
 from parsegate_local.pdf.layout.contents import contents_blocks, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
-from parsegate_local.pdf.layout.headings import mark_headings, mark_list_depths
+from parsegate_local.pdf.layout.headings import body_size, mark_headings, mark_list_depths
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.margins import split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues
@@ -47,8 +47,9 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arran
 
     top = _parts(_margin_columns(header), stand_ins, is_typewritten=True)
     bottom = _parts(_margin_columns(footer), stand_ins, is_typewritten=True)
-    if len(rows_of(header)) >= len(top):  # a running header has parts side by side, and a title does not
-        mark_headings([part for part in top if isinstance(part, Block)], every_line)
+    # In the margin, only its size tells a title from a running header.
+    size = body_size(every_line)
+    mark_headings([part for part in top if isinstance(part, Block) and part.lines[0].size > 1.1 * size], every_line)
     result.parts = [*top, *main, *bottom]
     mark_list_depths([part for part in result.parts if isinstance(part, Block)])
     return result

@@ -72,9 +72,10 @@ def _gap_doubts(row: Line, above: Line | None, below: Line | None) -> set[Doubt]
     if len(open_gaps) > 1:
         return {Doubt.TABLE}
     for left, right in open_gaps:
-        left_wraps = below is not None and below.right < right.left and abs(below.size - left.size) < 1
+        left_wraps = below is not None and below.right < right.left
         right_began_above = above is not None and above.left > left.right
-        if left_wraps or right_began_above:
+        is_drawn_apart = right.first_drawn > left.last_drawn + 1
+        if left_wraps or right_began_above or is_drawn_apart:
             return {Doubt.READING_ORDER}
     return set()
 

@@ -72,9 +72,23 @@ def split_margins(lines: list[Line], page: Box) -> tuple[list[Line], list[Line],
     upwards = rows[in_header:][::-1]
     near_foot = [around(row).bottom > page.bottom - margin for row in upwards[:_MAX_MARGIN_ROWS]]
     in_footer = _count_set_apart(upwards, near_foot)
+    drawn = sorted(line.first_drawn for line in lines)
+    if _is_drawn_amid(rows[:in_header], drawn):
+        in_header = 0
+    if _is_drawn_amid(upwards[:in_footer], drawn):
+        in_footer = 0
     parts = (rows[:in_header], rows[in_header : len(rows) - in_footer], rows[len(rows) - in_footer :])
     header, body, footer = ([line for row in part for line in row] for part in parts)
     return header, body, footer
+
+
+def _is_drawn_amid(rows: list[list[Line]], drawn: list[int]) -> bool:
+    """Whether texts side by side are drawn far apart, one of them in the middle of the page's: they head columns."""
+    lines = [line for row in rows for line in row]
+    if len(lines) < 2 or len(drawn) < 10:
+        return False
+    early, late = drawn[len(drawn) // 5], drawn[-len(drawn) // 5]
+    return any(early < line.first_drawn < late and not _FIGURE.fullmatch(line.text) for line in lines)
 
 
 def _count_set_apart(rows: list[list[Line]], is_in_margin: list[bool]) -> int:

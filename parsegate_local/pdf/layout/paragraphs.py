@@ -11,7 +11,7 @@ from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
 
 _SENTENCE_END: Final = re.compile(r"[.!?:。！？：][\"'”’)\]]*[\d,*†–-]{0,7}$")
-_CLAUSE_END: Final = re.compile(r"(?:[;,]|[;,] (?:and|or|und|oder|et|ou|y|o))$")
+_CLAUSE_END: Final = re.compile(r"(?:[;,—]|[;,] (?:and|or|und|oder|et|ou|y|o))$")
 _INITIAL: Final = re.compile(r"[A-Z]\.")
 _CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$")
 _USUAL_PITCH_EM: Final = 1.4
@@ -83,6 +83,9 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
     wraps = [(upper, _pitch_em(upper, lower)) for upper, lower in pairwise(rows) if _wraps(upper, lower, right)]
     groups = [[lines[0]]]
     for upper, lower in pairwise(lines):
+        if _is_split_word(upper, lower):
+            groups[-1].append(lower)
+            continue
         usual = _usual_pitch(upper, wraps, rows)
         is_spaced = _pitch_em(upper, lower) > 1.08 * usual + 0.08
         is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < 2
@@ -94,6 +97,11 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
             groups.append([])
         groups[-1].append(lower)
     return groups
+
+
+def _is_split_word(upper: Line, lower: Line) -> bool:
+    is_hyphenated = upper.text.endswith("-") and upper.text[-2:-1].isalpha() and lower.text[0].islower()
+    return is_hyphenated and not lower.marker and _pitch_em(upper, lower) < _MAX_WRAP_PITCH_EM
 
 
 def _pitch_em(upper: Line, lower: Line) -> float:
@@ -198,6 +206,8 @@ def _is_flush(line: Line, nearby: list[Line]) -> bool:
 def _begins_block(block: Block, line: Line, following: Line | None, *, is_short: bool) -> bool:
     last = block.lines[-1]
     has_ended = ends_sentence(last)
+    if _is_split_word(last, line):
+        return False
     if is_number(last.text) and len(block.lines) == 1 and not list_marker(line):
         return False  # a number on a line of its own
     if _begins_item(block, line, is_short=is_short):
@@ -224,7 +234,13 @@ def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
     if _INITIAL.fullmatch(marker) and not is_short and not ends_sentence(last) and last.text[-1] != ";":
         return _INITIAL.fullmatch(list_marker(block.lines[0])) is not None and len(block.lines) == 1
     if is_short or ends_sentence(last) or _CLAUSE_END.search(last.text[-8:]):
-        return is_short or block.kind is Kind.LIST_ITEM or is_note or last.text.endswith(":") or line.left != last.left
+        return (
+            is_short
+            or block.kind is Kind.LIST_ITEM
+            or is_note
+            or last.text.endswith((":", "—"))
+            or line.left != last.left
+        )
     is_level = abs(line.left - block.lines[0].left) < line.size and line.left < last.left - 0.3 * line.size
     is_bulleted = is_bullet(marker) and marker == list_marker(block.lines[0])
     return is_note or is_bulleted or (block.kind is Kind.LIST_ITEM and (is_level or len(block.lines) == 1))

@@ -40,6 +40,7 @@ _ACCENTS: Final = {
 }
 _NARROW: Final = frozenset("il.,")
 _WIDE: Final = frozenset("nuomNO")
+_ACCENT_REACH: Final = 120
 _DOTTED: Final = str.maketrans("ıȷ", "ij")
 
 
@@ -115,10 +116,10 @@ def _is_space(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
         return True
     if not glyph.follows_space or tracking:
         return glyph.follows_space and extra > MIN_SPACE_EM / 1.5
-    # PDFium's box ends with the ink where that overhangs, as an italic "f" does, so the gap seems narrower.
+    # For a ligature, the room may include ink that overhangs, so the gap seems narrower.
     if last.text.endswith("f"):
-        return extra > -MIN_SPACE_EM if last.style.is_italic else extra > 0
-    return extra > _MIN_NAMED_SPACE_EM or (last.style.is_italic and extra > 0.01)
+        return extra > -MIN_SPACE_EM if last.style.is_italic or len(last.text) > 1 else extra > 0.01
+    return extra > _MIN_NAMED_SPACE_EM
 
 
 def is_unspaced(before: str, after: str) -> bool:
@@ -160,12 +161,12 @@ def _word(glyphs: list[Glyph], order: int, *, is_attached: bool) -> Word:
 
 
 def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
-    """TeX and others print an accent as a glyph of its own, just before or after its letter."""
+    """TeX and others print an accent as a glyph of its own, which PDFium lists somewhere in the same line."""
     combined = set()
     for index, accent in enumerate(glyphs):
         if accent.text not in _ACCENTS and not "\u0300" <= accent.text <= "\u036f":
             continue
-        nearby = glyphs[max(index - 2, 0) : index + 3]
+        nearby = glyphs[max(index - _ACCENT_REACH, 0) : index + _ACCENT_REACH]
         letter = next((glyph for glyph in nearby if _carries(glyph, accent)), None)
         if letter is not None:
             mark = _ACCENTS.get(accent.text, accent.text)
@@ -178,9 +179,10 @@ def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
 
 
 def _carries(letter: Glyph, accent: Glyph) -> bool:
-    is_near = abs(letter.middle - accent.middle) < 0.8 * letter.style.size
-    is_letter = letter.text.isalpha() and letter.text not in _ACCENTS
-    return is_letter and is_near and letter.start < accent.centre < letter.end
+    is_near = abs(letter.baseline - accent.baseline) < 0.4 * letter.style.size
+    return (
+        is_near and letter.start < accent.centre < letter.end and letter.text.isalpha() and letter.text not in _ACCENTS
+    )
 
 
 def _find_monospaced_fonts(glyphs: list[Glyph]) -> None:

@@ -16,14 +16,18 @@ HYPHENS: Final = ("-", "\u2010")
 _WORD: Final = re.compile(r"[^\W\d_]+(?:-[^\W\d_]+)*")
 _LAST_PART: Final = re.compile(r"[^\W\d_]+$")
 _FIRST_PART: Final = re.compile(r"[^\W\d_]+")
-_ADDRESS: Final = re.compile(r"://|www\.|@|\w\.\w+/")
+_ADDRESS: Final = re.compile(r"@|\w\.\w+/")
 _CONJUNCTIONS: Final = frozenset({"and", "or", "to", "und", "oder", "bzw", "sowie", "bis", "en", "och", "og"})
 _SYLLABLE: Final = re.compile(
     "ings?|e[dmnrsx]|ers|ly|a[bdln]|ics?|is[tm]s?|ions?|ian|ity|ness|ments?|able|ate|[ae]nt|ize|[lt]er|[ts]on|man|ley"
     "|co[mn]|dis?|de|un|im|p[ae]r|[clmnrst][ai]"
 )
 """The word lists have these too, but they are far more often parts of a name or a rare word."""
-_PREFIXES: Final = frozenset({"anti", "multi", "non", "post", "pre", "semi", "sub"})
+_PREFIXES: Final = frozenset({"anti", "micro", "multi", "non", "post", "pre", "semi", "sub"})
+_HYPHENATED_FIRSTS: Final = frozenset({
+    "self", "well", "long", "short", "high", "low", "full", "part", "cross", "real", "large", "small", "first",
+    "second", "third", "one", "two", "three", "four", "five",
+})  # fmt: skip
 _MIN_LINES_TO_JUDGE: Final = 60
 _MAX_WORDS: Final = 100_000
 
@@ -33,6 +37,8 @@ class Hyphen(Enum):
 
     DROPPED = auto()
     KEPT = auto()
+    UNSURE = auto()
+    """Kept, although the word may also be written as one."""
     SUSPENDED = auto()
     """Kept and followed by a space, as in "pre- and post-war"."""
 
@@ -82,19 +88,29 @@ class Vocabulary:
             return Hyphen.KEPT if is_compound and self._never_splits_words(language) else Hyphen.DROPPED
         if second in _CONJUNCTIONS and after.rstrip(".") == second:
             return Hyphen.SUSPENDED
-        if is_compound or len(first) == 1:
+        if len(first) == 1 or self._never_splits_words(language):
             return Hyphen.KEPT
-        return Hyphen.KEPT if self._never_splits_words(language) else Hyphen.DROPPED
+        if not is_compound:
+            return Hyphen.DROPPED
+        return (
+            Hyphen.KEPT if _is_usually_hyphenated(first, second) or not self._splits_words(language) else Hyphen.UNSURE
+        )
 
     def _never_splits_words(self, language: str) -> bool:
         """Most word processors and browsers break a line only at a hyphen that is already there."""
-        if self._line_count < _MIN_LINES_TO_JUDGE or not has_word_list(language):
-            return False
-        return not any(
+        return self._line_count >= _MIN_LINES_TO_JUDGE and has_word_list(language) and not self._splits_words(language)
+
+    def _splits_words(self, language: str) -> bool:
+        return any(
             (self._counts[first + second] or is_word(first + second, language))
             and not _are_words(first, second, language)
             for first, second in self._splits
         )
+
+
+def _is_usually_hyphenated(first: str, second: str) -> bool:
+    """As in "long-term" and "tax-related", but not in "data-set" or "multi-brand", which are also written as one."""
+    return first in _HYPHENATED_FIRSTS or (first not in _PREFIXES and len(second) > 4 and second.endswith("ed"))
 
 
 def _changes_case(first: str, second: str) -> bool:

@@ -10,16 +10,17 @@ from typing import Final
 
 from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
 from parsegate_local.pdf.layout.lines import Line, is_spaced
-from parsegate_local.pdf.layout.words import Word, is_unspaced
-from parsegate_local.pdf.output.hyphens import HYPHENS, Hyphen, Vocabulary
+from parsegate_local.pdf.layout.words import Word
+from parsegate_local.pdf.output.line_ends import Joiner, Joint
 
 _WRAP: Final = "\r"
 """A line end that only wraps: a space in running text."""
 _CLOSE_WRAP: Final = "\v"
 """The same in a script without spaces."""
 _SPECIAL: Final = re.compile(r"[*`]|\\(?=\W|$)|(?<![^\W_])_|_(?![^\W_])|<(?=[A-Za-z/!?])|~(?=~)|&(?=#?\w+;)|\](?=\()")
-_OPEN_ADDRESS: Final = re.compile(r"(?:://|www\.|^https?:)\S*$")
-_ADDRESS_PART: Final = re.compile(r"[\w%~#?=&-]*[/_=%#]|[a-z0-9-]+\.[a-z0-9]|[a-z]{2,4}[.,)]*$")
+_SEPARATORS: Final = {Joint.SPACE: _WRAP, Joint.UNSPACED: _CLOSE_WRAP, Joint.NOTHING: "", Joint.SPLIT_WORD: ""}
+_MAX_FULL_SLACK: Final = 0.15
+_MAX_WORD_PIECES: Final = 30
 _NEVER_SCRIPT: Final = re.compile(r"[®™©°²³¹'’\"”′″.•●■▪█_]+")
 _MIN_SHIFT_EM: Final = 0.2
 _MIN_SMALL_SHIFT_EM: Final = 0.08
@@ -38,26 +39,31 @@ class _Piece:
 class RunningText:
     """The text of some lines that belong together."""
 
-    def __init__(self, lines: list[Line], vocabulary: Vocabulary, breaks: Collection[Line] = ()) -> None:
+    def __init__(self, lines: list[Line], joiner: Joiner, breaks: Collection[Line] = ()) -> None:
         self._pieces = _pieces_of(lines[0]) if lines else []
+        right = max((line.right for line in lines), default=0.0)
         for upper, lower in pairwise(lines):
             following = _pieces_of(lower)
-            following[0].separator = "\n" if upper in breaks else self._join(upper, lower, vocabulary)
+            if upper in breaks and not upper.text.endswith(("-", "_", "://")):
+                following[0].separator = "\n"
+            elif following[0].marks.script and not self._pieces[-1].marks.script:
+                following[0].separator = _WRAP
+            else:
+                is_full = right - upper.right < _MAX_FULL_SLACK * upper.width
+                joint = joiner.judge(self._last_word(), lower.text.partition(" ")[0], is_line_full=is_full)
+                following[0].separator = _SEPARATORS[joint]
+                if joint is Joint.SPLIT_WORD:
+                    self._pieces[-1].text = self._pieces[-1].text[:-1]
             self._pieces += following
 
-    def _join(self, upper: Line, lower: Line, vocabulary: Vocabulary) -> str:
-        before = upper.text.rpartition(" ")[2]
-        after = lower.text.partition(" ")[0]
-        if before.endswith(HYPHENS) and len(before) > 1:
-            verdict = vocabulary.judge(before[:-1], after)
-            if verdict is Hyphen.DROPPED:
-                self._pieces[-1].text = self._pieces[-1].text[:-1]
-            return _WRAP if verdict is Hyphen.SUSPENDED else ""
-        if _is_split_address(before, after) or (before[-1:] in ("–", "—", "/") and len(before) > 1):
-            return ""
-        if after[:1] == "—" and len(after) > 1:
-            return ""
-        return _CLOSE_WRAP if is_unspaced(before[-1:], after) else _WRAP
+    def _last_word(self) -> str:
+        """The text since the last space, which may have begun several lines ago."""
+        word = ""
+        for piece in reversed(self._pieces[-_MAX_WORD_PIECES:]):
+            word = piece.text + word
+            if piece.separator:
+                break
+        return word
 
     def plain(self, *, keep_lines: bool = False) -> str:
         """Return it without markup. With `keep_lines`, lines end where they do on the page, but split no word."""
@@ -78,14 +84,6 @@ class RunningText:
         return _unwrapped(marks_to_markdown(_emphasized(escaped)))
 
 
-def _is_split_address(before: str, after: str) -> bool:
-    if not _OPEN_ADDRESS.search(before[-300:]) or after.startswith(("http", "www.")):
-        return False
-    return before.endswith(("://", "www.", "_", "=", "?", "&")) or (
-        before[-1] not in ",;)" and _ADDRESS_PART.match(after) is not None and not after.isalpha()
-    )
-
-
 def _unwrapped(text: str) -> str:
     return text.replace(_WRAP, " ").replace(_CLOSE_WRAP, "")
 
@@ -95,6 +93,8 @@ def _pieces_of(line: Line) -> list[_Piece]:
     last = None
     for word in line.words:
         separator = " " if last is not None and is_spaced(last, word) else ""
+        if last is not None and last.text.endswith(("http:", "https:")) and word.text.startswith("//"):
+            separator = ""  # LaTeX stretches an address there
         marks = Marks(_script(word, line), word.is_struck)
         pieces.append(_Piece(separator, word.text, marks, "*" * (2 * word.style.is_bold + word.style.is_italic)))
         last = word

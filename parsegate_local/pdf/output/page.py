@@ -17,8 +17,8 @@ from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.lines import Line, line_of
 from parsegate_local.pdf.layout.markers import is_bullet
 from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
-from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.output.inline import RunningText
+from parsegate_local.pdf.output.line_ends import Joiner
 
 _MARKDOWN_NUMBER: Final = re.compile(r"\d{1,3}[.)]")
 _MAX_CODE_COLUMNS: Final = 200
@@ -38,10 +38,10 @@ class _Written:
 
 
 def write_page(
-    number: int, parts: Sequence[Block | Table], page: Box, vocabulary: Vocabulary, notes: Sequence[str] = ()
+    number: int, parts: Sequence[Block | Table], page: Box, joiner: Joiner, notes: Sequence[str] = ()
 ) -> ParsedPage:
     """Write the parts, and after them `notes`: plain texts that have no place on the page."""
-    written = [_write(part, vocabulary) for part in parts]
+    written = [_write(part, joiner) for part in parts]
     written += map(_note, notes)
     items: list[dict[str, Any]] = []
     for is_list, group in groupby(written, key=lambda block: block.is_ordered is not None):
@@ -65,33 +65,33 @@ def _escaped(markdown: str) -> str:
     return "\n".join(map(escape_markdown_line, markdown.split("\n")))
 
 
-def _write(part: Block | Table, vocabulary: Vocabulary) -> _Written:
+def _write(part: Block | Table, joiner: Joiner) -> _Written:
     if isinstance(part, Table):
-        return _table(part, vocabulary)
+        return _table(part, joiner)
     if part.kind is Kind.CODE:
         return _code(part)
     if part.kind is Kind.LIST_ITEM:
-        return _entry(part, vocabulary)
+        return _entry(part, joiner)
     if part.kind is Kind.HEADING:
-        text = RunningText(part.lines, vocabulary)
+        text = RunningText(part.lines, joiner)
         markdown = f"{'#' * part.level} {text.markdown(with_emphasis=False)}"
         item = {"type": "heading", "md": markdown, "level": part.level, "value": text.plain()}
     else:
-        text = RunningText(part.lines, vocabulary, part.breaks)
+        text = RunningText(part.lines, joiner, part.breaks)
         item = {"type": "text", "md": _escaped(text.markdown()), "value": text.plain()}
     return _Written({**item, "bbox": _boxes(part.lines)}, text.plain(keep_lines=True))
 
 
-def _entry(block: Block, vocabulary: Vocabulary) -> _Written:
+def _entry(block: Block, joiner: Joiner) -> _Written:
     """A bullet or "3." begins an entry of a Markdown list. Any other marker, such as "(b)", begins a paragraph."""
     first, *others = block.lines
     marker = list_marker(first)
     is_ordered = _MARKDOWN_NUMBER.fullmatch(marker) is not None
     rest = _without_marker(first, marker)
     if rest is None or not (is_ordered or is_bullet(marker) or marker == "o") or marker in ("*", "−"):
-        return _write(Block(Kind.PARAGRAPH, block.lines, breaks=block.breaks), vocabulary)
+        return _write(Block(Kind.PARAGRAPH, block.lines, breaks=block.breaks), joiner)
     breaks = {rest if line is first else line for line in block.breaks}
-    text = RunningText([rest, *others], vocabulary, breaks)
+    text = RunningText([rest, *others], joiner, breaks)
     start = f"{'   ' * block.level}{marker if is_ordered else '-'} "
     markdown = start + _escaped(text.markdown()).replace("\n", "\n" + " " * len(start))
     item = {"type": "text", "md": markdown, "value": text.plain(), "bbox": _boxes(block.lines)}
@@ -149,8 +149,8 @@ def _code_line(line: Line, left: float, column_width: float) -> str:
     return text
 
 
-def _table(table: Table, vocabulary: Vocabulary) -> _Written:
-    cells = [[RunningText(cell, vocabulary, _cell_breaks(cell)) for cell in row] for row in table.rows]
+def _table(table: Table, joiner: Joiner) -> _Written:
+    cells = [[RunningText(cell, joiner, _cell_breaks(cell)) for cell in row] for row in table.rows]
     rows = [[cell.plain() for cell in row] for row in cells]
     markdown = markdown_table([[cell.markdown(with_emphasis=False) for cell in row] for row in cells])
     text = "\n".join(" ".join(filter(None, row)) for row in rows)

@@ -91,12 +91,32 @@ def test_the_numbers_of_a_list_are_not_taken_for_line_numbers():
         ("is written in the anti-", "Jacobin style", "anti-Jacobin"),
         ("both the pre-", "and the post-war rules", "pre- and the"),
         ("see https://example.org/annual-", "report for more", "example.org/annual-report for"),
+        ("see https://example.org/reports/an", "nual/2026.html today", "example.org/reports/annual/2026.html today"),
+        ("see https://example.org/reports/", "Pages: 12 to 14", "example.org/reports/ Pages:"),
     ],
 )
 def test_a_hyphen_or_dash_at_the_end_of_a_line(first, second, expected):
     page = kept(pdf(lines(60, 200, [first, second])))
     assert expected in page.markdown
     assert expected in page.text.replace("\n", " ")
+
+
+@pytest.mark.parametrize(
+    "texts",
+    [
+        ["The tenant has paid for the yearly inspec-", "tion, and the owner has kept the whole rule-", "set of it."],
+        ["The rules are at https://example.org/rules/", "current and may be changed."],
+    ],
+    ids=["compound", "address"],
+)
+def test_a_line_end_that_could_be_joined_in_two_ways_is_paid_for(texts):
+    assert reasons(pdf(lines(60, 200, texts))) == ["layout"]
+
+
+def test_the_heading_of_a_second_column_is_not_taken_for_a_running_header():
+    left = text(60, 60, "The rooms", font="B") + paragraph(60, 90, f"{LEASE} {LEASE}", width=42)
+    right = text(320, 60, "The rent", font="B") + paragraph(320, 90, f"{RENT} {RENT}", width=42)
+    assert blocks(left + right) == ["### The rooms", f"{LEASE} {LEASE}", "### The rent", f"{RENT} {RENT}"]
 
 
 @pytest.mark.parametrize("pitch", [13, 26], ids=["single", "double"])

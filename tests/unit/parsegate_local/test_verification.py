@@ -117,6 +117,12 @@ def test_a_loose_accent_joins_its_letter():
     assert kept(pdf(BODY + drawing)).markdown.endswith("The café is closed")
 
 
+def test_an_underscore_that_is_drawn_as_a_rule_is_read_and_any_other_stroke_is_paid_for():
+    words = BODY + text(60, 300, "call open", font="M", size=10) + text(119, 300, "file now", font="M", size=10)
+    assert kept(pdf(words + box(114.5, 299.6, 4, 0.4))).text.endswith("call open_file now")
+    assert reasons(pdf(words + box(114.5, 297, 4, 0.4))) == ["layout"]
+
+
 def test_the_second_of_two_overlapping_letters_is_not_lost():
     italic = b"/Subtype/Type1/BaseFont/Times-BoldItalic"
     letters = zip("Offer", (60, 68.7, 72.2, 76.2, 81.5), strict=True)

@@ -1,0 +1,42 @@
+"""Decide whether a web address at the end of a line goes on in the next one."""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+from typing import Final
+
+_ADDRESS: Final = re.compile(r"://|www\.|^\W?https?:$|^\W?doi\.org|\b10\.\d{4,5}/")
+_NEW_ADDRESS: Final = re.compile(r"\W?(?:https?:|www\.)")
+_UNFINISHED: Final = ("://", "www.", "http:", "https:", "_", "=", "?", "&", "%", "#", "-")
+_FINISHED: Final = re.compile(r"[,;)\]>”\"]\.?$")
+_PLAIN_WORD: Final = re.compile(r"[(\[“\"]?[^\W\d_]+(?:[’'-][^\W\d_]+)?[)\]”\".,:;]*|[(\[].*|\W{1,2}")
+_ADDRESS_PART: Final = re.compile(r"[/_=%#]|\w\.[a-z]|[a-z]\d|\d[a-z]|\w-\w+-\w|[a-z]-\d")
+_ENDINGS: Final = frozenset({"com", "org", "net", "edu", "gov", "pdf", "htm", "html", "php", "aspx"})
+
+
+class Continuation(Enum):
+    """Whether the first word of a line is the rest of an address."""
+
+    YES = auto()
+    NO = auto()
+    UNSURE = auto()
+
+
+def is_address(text: str) -> bool:
+    """Whether a text without spaces is, or begins, a web address."""
+    return _ADDRESS.search(text[:500]) is not None
+
+
+def continues_address(address: str, after: str, *, is_line_full: bool) -> Continuation:
+    """Judge the word `after`, which begins the next line."""
+    if address.endswith(_UNFINISHED):
+        return Continuation.YES
+    if _FINISHED.search(address) or _NEW_ADDRESS.match(after):
+        return Continuation.NO
+    if _ADDRESS_PART.search(after) or (address.endswith(".") and after.rstrip(".,)") in _ENDINGS):
+        is_likely = is_line_full or (address.endswith((".", "/")) and after[0].islower())
+        return Continuation.YES if is_likely else Continuation.UNSURE
+    if not is_line_full or (_PLAIN_WORD.fullmatch(after) and not after.islower()):
+        return Continuation.NO
+    return Continuation.UNSURE
