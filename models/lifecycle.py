@@ -24,9 +24,10 @@ from domain.job.transitions import decide
 from domain.money.budgets import applicable_budgets
 from domain.settings import Settings
 from models.db.database import Base, database, savepoint, transaction
+from models.db.rows import build_row, columns_of, fields_of
 from models.db.write_batch import Write, insert, update, write_batch
 from models.jobs import follow_ups, queue
-from models.jobs.snapshot import Snapshot, build_row, get_snapshot
+from models.jobs.snapshot import Snapshot, get_snapshot
 from models.money import ledger
 from models.outbox import job_events, job_webhooks
 from models.outbox.service_events import ServiceEvents
@@ -147,9 +148,9 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
 
 
 def _changed(before: Snapshot, change: Change) -> Snapshot:
-    document = build_row(Document, before.job.document.__data__ | change.document)
-    job = build_row(Job, before.job.__data__ | change.job, document=document)
-    attempts = {attempt.attempt_id: attempt.__data__ for attempt in before.attempts}
+    document = build_row(Document, columns_of(before.job.document) | change.document)
+    job = build_row(Job, columns_of(before.job) | change.job, document=document)
+    attempts = {attempt.attempt_id: columns_of(attempt) for attempt in before.attempts}
     for attempt_id, columns in change.attempts.items():
         row = attempts.get(attempt_id) or _with_defaults(Attempt, {"attempt_id": attempt_id, "job": job.job_id})
         attempts[attempt_id] = row | columns
@@ -166,7 +167,7 @@ def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write
         writes.append(update(Document, change.document, document_id=job.document_id))
     for attempt in after.attempts:
         if attempt.attempt_id not in known:
-            writes.append(insert(Attempt, attempt.__data__))
+            writes.append(insert(Attempt, columns_of(attempt)))
         elif attempt.attempt_id in change.attempts:
             writes.append(update(Attempt, change.attempts[attempt.attempt_id], attempt_id=attempt.attempt_id))
     if change.result:
@@ -182,7 +183,7 @@ def _insert_history(job_id: UUID, entries: list[HistoryEntry], now: datetime) ->
 
 
 def _with_defaults(model: type[Base], columns: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: field.default for name, field in model._meta.fields.items()} | dict(columns)
+    return {name: field.default for name, field in fields_of(model).items()} | dict(columns)
 
 
 def _publish(after: Snapshot, change: Change, environment: Environment) -> None:

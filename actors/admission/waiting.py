@@ -19,8 +19,9 @@ from domain.job.engines import Engine
 from domain.job.states import WAITING, Provenance
 from domain.money.amounts import Millicredits
 from domain.settings import Mode
+from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
-from models.jobs.snapshot import Snapshot, build_row, get_snapshot, locked
+from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import NoBudget
 from models.money.budgets import find_balances
 from models.tables import Job
@@ -31,7 +32,7 @@ SECONDS_PER_JOB: Final = 0.2
 
 def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
     """Admit a job whose pages were just counted, or queue it, or reject it if it can never fit in a budget."""
-    job = build_row(Job, snapshot.job.__data__ | asdict(pricing), document=snapshot.job.document)
+    job = build_row(Job, columns_of(snapshot.job) | asdict(pricing), document=snapshot.job.document)
     if runs_in_ranges(job):
         job.estimate = min_reservation(context, job)
         pricing = replace(pricing, estimate=Millicredits(job.estimate))

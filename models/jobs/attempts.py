@@ -13,6 +13,7 @@ from domain.errors import NotFound
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
+from models.db.rows import refresh_row
 from models.tables import Attempt, History, Job
 
 _BATCH_SIZE: Final = 500
@@ -103,7 +104,7 @@ def set_attempt(attempt: Attempt, **columns: Unpack[Bookkeeping]) -> None:
     """Set columns of an attempt, in the database and on the object. A settled attempt's row does not change."""
     with writing():
         _UNSETTLED.run(columns, attempt.attempt_id)
-    attempt.__data__.update(columns)
+    refresh_row(attempt, columns)
 
 
 def creator_of(provider_job_id: str, *, besides: Attempt) -> Attempt | None:

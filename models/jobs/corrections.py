@@ -19,6 +19,7 @@ from domain.job.duplicates import effective_options
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.job.submission import Submission, extension, pending_path
 from models.db.database import reading
+from models.db.rows import refresh_row
 from models.tables import Attempt, Document, Job, ReplacedSubmission
 
 
@@ -64,7 +65,7 @@ def expect_new_file(document: Document, **columns: Any) -> None:
     """Make a locked document's next job fetch its file. The old one counts towards the quota until then."""
     changes = {"raw_sha256": None, "raw_bytes": None, "pending_bytes": document.counted_bytes} | columns
     Document.update(**changes).where(Document.document_id == document.document_id).execute()
-    document.__data__.update(changes)
+    refresh_row(document, changes)
 
 
 def clear_pending_bytes(document: Document) -> None:

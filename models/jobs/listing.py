@@ -14,6 +14,7 @@ from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
 from domain.job.states import JobState
 from models.db.database import reading, without_plan_cache
+from models.db.rows import fields_of
 from models.tables import Document, Job
 
 
@@ -51,7 +52,7 @@ class JobCursor:
 
 
 # Options can be large, and a page can hold a thousand jobs.
-_LISTED_FIELDS: Final = tuple(field for field in Job._meta.sorted_fields if field is not Job.options)
+_LISTED_FIELDS: Final = tuple(field for field in fields_of(Job).values() if field is not Job.options)
 
 
 def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) -> Sequence[Job]:

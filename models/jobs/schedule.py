@@ -14,6 +14,7 @@ from peewee import Case, IntegerField, Select, fn
 from domain.job.states import AttemptState, JobState
 from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import database, is_postgres, reading, transaction, writing
+from models.db.rows import primary_key_of
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, FollowUp, Job
 
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure, FollowUp)
@@ -107,7 +108,7 @@ def _claim(table: Any, until: datetime, rows: Sequence[tuple[Any]]) -> list[Any]
 
 @cache
 def _by_keys(table: Any, count: int) -> PreparedUpdate:
-    key = table._meta.primary_key
+    key = primary_key_of(table)
     return PreparedUpdate(table, lambda *keys: key.in_(keys), *[key] * count)
 
 

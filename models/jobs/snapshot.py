@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import UUID
 
 from peewee import JOIN
@@ -13,10 +13,9 @@ from peewee import JOIN
 from domain.errors import NotFound
 from domain.job.states import ATTEMPT_FINAL
 from models.db.compiled_queries import Prepared
-from models.db.database import Base, is_postgres, reading, transaction
+from models.db.database import is_postgres, reading, transaction
+from models.db.rows import build_row, fields_of
 from models.tables import Attempt, Document, Job
-
-_Model = TypeVar("_Model", bound=Base)
 
 
 @dataclass(frozen=True)
@@ -84,14 +83,6 @@ def locked(target: Snapshot | UUID) -> Iterator[Snapshot]:
             yield get_snapshot(job_id)
 
 
-def build_row(model: type[_Model], columns: Mapping[str, Any], **related: Base) -> _Model:
-    """A model instance with these columns and related rows. Peewee's constructor takes as long as the query."""
-    row: Any = model(__no_default__=True)
-    row.__data__ = dict(columns)
-    row.__rel__.update(related)
-    return row  # type: ignore[no-any-return]
-
-
 def _load(job_id: Any) -> Any:
     query = Job.select(Document, Job, Attempt).join(Document).switch(Job).join(Attempt, JOIN.LEFT_OUTER)
     return query.where(Job.job_id == job_id).order_by(Attempt.number).tuples()
@@ -102,7 +93,7 @@ def _lock(job_id: Any) -> Any:
     return query.for_update() if is_postgres() else query
 
 
-_DOCUMENT, _JOB, _ATTEMPT = (model._meta.sorted_field_names for model in (Document, Job, Attempt))
+_DOCUMENT, _JOB, _ATTEMPT = (list(fields_of(model)) for model in (Document, Job, Attempt))
 _COMPARED: Final = (Job.version, Job.state, Job.due_at, Job.tries, Job.erased_at)
 _LOAD: Final[Prepared[tuple[Any, ...]]] = Prepared(_load, Job.job_id)
 _LOCK: Final[Prepared[tuple[Any, ...]]] = Prepared(_lock, Job.job_id)

@@ -7,6 +7,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from models.db.database import reading, transaction
+from models.db.rows import fields_of
 from models.service_tables import PastCall, Permit
 
 LATE_WEBHOOK: Final = "webhook"
@@ -37,7 +38,7 @@ def record_late_webhook(job_id: UUID, event_type: str, body_sha256: str, now: da
 
 def archive_calls(before: datetime) -> None:
     """Delete the permits of calls that ended by `before`, and copy those that belong to a job to the log."""
-    columns = list(PastCall._meta.fields)
+    columns = list(fields_of(PastCall))
     ended = Permit.select(*(getattr(Permit, name) for name in columns)).where(Permit.done_at <= before)
     with transaction():
         # The conflict is with another scheduler that does the same.

@@ -31,6 +31,7 @@ from domain.ratelimit.policy import (
 from domain.settings import Rate
 from models.db.compiled_queries import Prepared, PreparedUpdate, create
 from models.db.database import is_postgres, reading, server_now, transaction, writing
+from models.db.rows import refresh_row
 from models.ratelimit import breakers, fast_path, permits, waiters
 from models.ratelimit.breakers import BreakerChange
 from models.ratelimit.call_log import archive_calls
@@ -394,7 +395,7 @@ def _last_seen(rows: Rows, default: datetime) -> datetime:
 def _update_row(rows: Rows, name: str, columns: dict[str, Any]) -> None:
     if columns:
         _UPDATE_ROW.run(columns, name)
-        rows[name].__data__.update(columns)
+        refresh_row(rows[name], columns)
 
 
 def _postpone_duplicate(group: EndpointGroup, job_id: UUID | None, now: datetime) -> Scheduled:

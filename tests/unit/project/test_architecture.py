@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sysconfig
 from pathlib import Path
@@ -46,3 +47,9 @@ def test_imports_are_at_module_level(path: Path) -> None:
         if isinstance(node, ast.Import | ast.ImportFrom)
     ]
     assert not inner
+
+
+def test_only_models_db_uses_peewees_private_api() -> None:
+    private = re.compile(r"\._meta\b|__data__|__rel__|__no_default__")
+    outside = [path for path in SOURCES if not path.is_relative_to(ROOT / "models" / "db")]
+    assert [str(path.relative_to(ROOT)) for path in outside if private.search(path.read_text())] == []
