@@ -40,6 +40,7 @@ def read_bill(provider_job: ProviderJob, *, parsed_pages: int | None = None, pri
         completed=provider_job.status is JobStatus.COMPLETED,
         price_varies=price_varies,
         failed_before_parsing=error is not None and error.reason in FAILURES_BEFORE_PARSING,
+        found_no_content=error is not None and error.reason == "NO_DATA_FOUND_IN_FILE",
     )
 
 
@@ -78,7 +79,7 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     is_reported_zero = attempt.provider_job_id is not None and settled.amount == ZERO and not settled.assumed
     may_be_corrected = is_reported_zero and not bill.is_certainly_free
     has_just_ended = attempt.state not in ATTEMPT_FINAL
-    if may_be_corrected and has_just_ended and not bill.cached and _is_under_a_limit(context, attempt):
+    if may_be_corrected and has_just_ended and not bill.explains_zero and _is_under_a_limit(context, attempt):
         return CostPending(now + CONFIRM_ZERO_AFTER)
     return Cost(settled.amount, why, settled.assumed, settled.drift, bill.reported, may_be_corrected)
 

@@ -33,6 +33,7 @@ class Bill:
         failed_before_parsing: the job failed before any page was parsed, for example on a password.
         completed: the provider's job completed, even if its result was never read.
         cache_inferred: the provider did not say that the result was cached.
+        found_no_content: the job failed because its pages are blank.
     """
 
     reported: Millicredits | None
@@ -42,11 +43,17 @@ class Bill:
     failed_before_parsing: bool = False
     completed: bool = False
     cache_inferred: bool = False
+    found_no_content: bool = False
 
     @property
     def has_pages(self) -> bool:
         """True if the provider parsed pages, as far as is known."""
         return self.completed if self.parsed_pages is None else self.parsed_pages > 0
+
+    @property
+    def explains_zero(self) -> bool:
+        """True if there is a reason for a cost of 0, even one that may turn out wrong."""
+        return self.cached or self.found_no_content
 
     @property
     def is_certainly_free(self) -> bool:

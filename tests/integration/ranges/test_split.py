@@ -88,8 +88,6 @@ def test_a_range_of_blank_pages_does_not_end_the_job(site):
     job_id = submit(site, content, split="true")
     run(site, job_id)
     next_day(site)
-    run(site, job_id)
-    advance(site.world, seconds=6)  # The blank range keeps its reservation until its bill of 0 is confirmed.
     job = run(site, job_id)
     assert (job["state"], job["failed_pages"], job["parsed_pages"]) == ("completed", [3, 4], 5)
 
