@@ -123,6 +123,11 @@ class Job(Base):
     price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
     says the same in words. `local_version` is the version of the local parser that made the local and fallback pages.
 
+    `own_pages` is the `PageSet` that other jobs may copy page by page: the provider's pages that this document paid for
+    on this tier. `copied_pages` counts its other provider pages, and `reuse_saved` is the price of those that this job
+    copied from other documents. `absent_from` is the first page that an estimated document is known not to have.
+    `has_old_work_key` marks the rows whose work key has yet to be upgraded.
+
     `replaced_by` is the job of the corrected submission that replaced this job's.
 
     `simulated` marks a trial's job that an earlier release left in live data; see `models.trial.open_data`.
@@ -191,6 +196,11 @@ class Job(Base):
     routing_saved = BigIntegerField(default=0)
     simulated = BooleanField(default=False)
     replaced_by = UUIDField(null=True)
+    own_pages = TextField(default="")
+    absent_from = IntegerField(null=True)
+    copied_pages = IntegerField(default=0)
+    reuse_saved = BigIntegerField(default=0)
+    has_old_work_key = BooleanField(default=False)
 
 
 class Attempt(Base):
@@ -253,12 +263,15 @@ class Attempt(Base):
 
 
 class Result(Base):
-    """A completed job's result. The content is in the store; `stored_bytes` is the size of all its files."""
+    """A completed job's result. The content is in the store; `stored_bytes` is the size of all its files.
+
+    `attempt` is the one that completed the job. It is None if the job's last pages needed no parser.
+    """
 
     job_id: UUID
-    attempt_id: UUID
+    attempt_id: UUID | None
     job = ForeignKeyField(Job, column_name="job_id", primary_key=True, on_delete="RESTRICT")
-    attempt = ForeignKeyField(Attempt, column_name="attempt_id", on_delete="RESTRICT")
+    attempt = ForeignKeyField(Attempt, column_name="attempt_id", on_delete="RESTRICT", null=True)
     provenance = TextField()
     markdown_path = TextField()
     markdown_sha256 = TextField()

@@ -64,6 +64,10 @@ class JobRow(Protocol):
     local_pages: int
     local_version: int
     routing_saved: int
+    own_pages: str
+    absent_from: int | None
+    copied_pages: int
+    reuse_saved: int
     simulated: bool
     replaced_by: UUID | None
 
