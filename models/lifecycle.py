@@ -118,7 +118,7 @@ def _scope(snapshot: Snapshot, change: Change, *, abort: bool) -> AbstractContex
     if may_be_refused and not abort and database.transaction_depth():
         return savepoint()
     effects = (change.postings, change.drifts, change.publishes, change.wakes_queue, change.wakes_duplicates)
-    if any(effects) or change.follow_ups or snapshot.job.has_webhooks:
+    if any(effects) or change.follow_ups or change.next_check or snapshot.job.has_webhooks:
         return transaction()
     return nullcontext()
 
@@ -138,6 +138,8 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
         write_batch([update(Job, {"due_at": now, "leader_job_id": None}, leader_job_id=job.job_id)])
     for kind in change.follow_ups:
         follow_ups.start(job.job_id, kind, now)
+    if change.next_check is not None:
+        follow_ups.schedule_next(job.job_id, change.next_check)
     _publish(after, change, environment)
     if change.wakes_queue:
         queue.wake_next(now)

@@ -13,8 +13,8 @@ from actors.steps.finish import replace_files
 from actors.transitions import apply
 from domain.errors import ProviderBusy, ResultLost
 from domain.job.documents import ParsedDocument
-from domain.job.events import CostCorrected
-from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay
+from domain.job.events import CostCorrected, ZeroCostsChecked
+from domain.job.follow_ups import FollowUpKind, was_reported_free
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.result.stored import pages_of
@@ -31,7 +31,7 @@ def recheck_zero_costs(context: Context, job_id: UUID) -> None:
     if follow_up is None:
         return
     snapshot = get_snapshot(job_id)  # It must be newer than the follow-up, which a settlement starts again.
-    for attempt in filter(_was_reported_free, snapshot.attempts):
+    for attempt in filter(was_reported_free, snapshot.attempts):
         take_permit(uuid5(job_id, "zero cost"))
         provider_job = None
         with suppress(ProviderBusy):
@@ -43,14 +43,7 @@ def recheck_zero_costs(context: Context, job_id: UUID) -> None:
             )
             snapshot = apply(context, snapshot, event).snapshot
             _mark_pages_as_paid(context, snapshot.job, attempt)
-    now = context.clock()
-    age = now - follow_up.started_at
-    # A deletion removes the provider's job, and with it the bill.
-    is_over = age >= STOP_COST_CHECKS_AFTER or snapshot.job.erased_at is not None
-    if is_over or not any(map(_was_reported_free, snapshot.attempts)):
-        follow_ups.finish(follow_up)
-    else:
-        follow_ups.postpone(follow_up, now + cost_check_delay(age))
+    apply(context, snapshot, ZeroCostsChecked(started_at=follow_up.started_at))
 
 
 def _mark_pages_as_paid(context: Context, job: Job, attempt: Attempt) -> None:
@@ -67,8 +60,3 @@ def _mark_pages_as_paid(context: Context, job: Job, attempt: Attempt) -> None:
         was_bought = page.provenance == Provenance.CACHED and (not bought or page.page_number in bought)
         pages.append(replace(page, provenance=Provenance.REAL) if was_bought else page)
     replace_files(context, job, ParsedDocument(tuple(pages)))
-
-
-def _was_reported_free(attempt: Attempt) -> bool:
-    has_own_job = attempt.provenance == Provenance.REAL and attempt.provider_job_id is not None and not attempt.borrowed
-    return has_own_job and attempt.billed == 0 and not attempt.assumed

@@ -70,6 +70,14 @@ class Drift(NamedTuple):
     explanation: str | None = None
 
 
+class NextCheck(NamedTuple):
+    """When the follow-up that began at `started_at` runs again. It ends if `due_at` is None."""
+
+    kind: FollowUpKind
+    started_at: datetime
+    due_at: datetime | None
+
+
 @dataclass
 class Change:
     """Everything that one event changes, to be written in one transaction.
@@ -88,6 +96,7 @@ class Change:
     postings: list[Posting] = field(default_factory=list)
     drifts: list[Drift] = field(default_factory=list)
     follow_ups: list[FollowUpKind] = field(default_factory=list)
+    next_check: NextCheck | None = None
     publishes: EventType | None = None
     queue: Literal["front", "back"] | None = None
     wakes_queue: bool = False

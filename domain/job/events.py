@@ -335,6 +335,12 @@ class CostCorrected(Event):
     again: bool = False
 
 
+class ZeroCostsChecked(Event):
+    """The provider was asked again about the job's free attempts. `started_at` is when these checks began."""
+
+    started_at: datetime
+
+
 # Recovery
 
 

@@ -9,6 +9,9 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Final
 
+from domain.job.rows import AttemptRow
+from domain.job.states import Provenance
+
 FIRST_DELAY: Final = timedelta(seconds=5)
 FREQUENT_DOWNLOADS_FOR: Final = timedelta(minutes=5)
 MAX_DOWNLOAD_DELAY: Final = timedelta(hours=1)
@@ -31,6 +34,13 @@ def download_delay(age: timedelta) -> timedelta:
     if age < FREQUENT_DOWNLOADS_FOR:
         return FIRST_DELAY
     return min(age / 10, MAX_DOWNLOAD_DELAY)
+
+
+def was_reported_free(attempt: AttemptRow) -> bool:
+    """True if an attempt's own provider job was settled at a reported cost of 0."""
+    if attempt.provenance != Provenance.REAL or attempt.provider_job_id is None or attempt.borrowed:
+        return False
+    return attempt.billed == 0 and not attempt.assumed
 
 
 def cost_check_delay(age: timedelta) -> timedelta:

@@ -13,9 +13,9 @@ from uuid import UUID
 
 from domain.errors import ParsegateError
 from domain.job import events
-from domain.job.change import Change, Drift, HistoryEntry, Posting, PostingKind, Snapshot, Stale
+from domain.job.change import Change, Drift, HistoryEntry, NextCheck, Posting, PostingKind, Snapshot, Stale
 from domain.job.columns import AttemptColumns
-from domain.job.follow_ups import FollowUpKind
+from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
 from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
@@ -361,6 +361,18 @@ def _cost_corrected(event: events.CostCorrected, change: Change) -> None:
         change.job["provenance"] = Provenance.REAL  # Its zero was taken for a hit in the provider's cache.
     if event.billed > attempt.estimate:
         change.drifts.append(Drift(event.attempt_id, DriftKind.OVER_RESERVATION, event.billed))
+
+
+@_rule.register
+def _zero_costs_checked(event: events.ZeroCostsChecked, change: Change) -> None:
+    age = change.now - event.started_at
+    has_free_attempts = any(was_reported_free(attempt) for attempt in change.snapshot.attempts)
+    # A deletion removes the provider's job, and with it the bill.
+    is_erased = change.snapshot.job.erased_at is not None
+    due_at = None
+    if has_free_attempts and not is_erased and age < STOP_COST_CHECKS_AFTER:
+        due_at = change.now + cost_check_delay(age)
+    change.next_check = NextCheck(FollowUpKind.ZERO_COST, event.started_at, due_at)
 
 
 # Recovery

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from peewee import fn
 
+from domain.job.change import NextCheck
 from domain.job.follow_ups import FIRST_DELAY, FollowUpKind
 from models.db.database import reading, writing
 from models.tables import Document, FollowUp, Job
@@ -37,6 +38,16 @@ def finish(follow_up: FollowUp) -> None:
     """Delete a follow-up, unless it was started again since it was read."""
     with writing():
         FollowUp.delete().where(*_unchanged(follow_up)).execute()
+
+
+def schedule_next(job_id: UUID, check: NextCheck) -> None:
+    """Postpone or end a follow-up as an event decided, unless it was started again."""
+    unchanged = (FollowUp.job == job_id, FollowUp.kind == check.kind, FollowUp.started_at == check.started_at)
+    with writing():
+        if check.due_at is None:
+            FollowUp.delete().where(*unchanged).execute()
+        else:
+            FollowUp.update(due_at=check.due_at).where(*unchanged).execute()
 
 
 def wake_copies(job_id: UUID, now: datetime) -> None:

@@ -161,6 +161,7 @@ TABLE = [
     ),
     (e.OriginCorrected(attempt_id=A, borrowed=True), {"parsing": "", "cancelled_sent": ""}),
     (e.OriginCorrected(attempt_id=A, borrowed=False), {}),
+    (e.ZeroCostsChecked(started_at=NOW), dict.fromkeys(SITUATIONS, "")),
     (
         e.CreateFailed(attempt_id=A, error=ERROR),
         {"submitting": "reserved :open", "cancelled_submitting": ":never_made $release"},
@@ -353,3 +354,18 @@ def test_a_correction_above_the_reservation_is_reported_and_adds_the_difference(
 def test_the_ledger_never_quotes_an_error():
     for event, _ in TABLE:
         assert not any(str(ERROR) in posting.why for change in changes(event).values() for posting in change.postings)
+
+
+@pytest.mark.parametrize(
+    ("columns", "age", "continues"),
+    [
+        ({"billed": 0}, timedelta(hours=1), True),
+        ({"billed": 0}, timedelta(days=3), False),
+        ({"billed": 3000}, timedelta(hours=1), False),
+        ({"billed": 0, "borrowed": True}, timedelta(hours=1), False),
+    ],
+)
+def test_a_zero_cost_is_checked_again_only_while_it_may_be_corrected(columns, age, continues):
+    situation = snapshot("completed", "completed", settled_at=NOW - age, **columns)
+    change = decide(situation, e.ZeroCostsChecked(started_at=NOW - age), NOW)
+    assert (change.next_check.due_at is not None) is continues
