@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from math import isfinite
+from statistics import median
 from typing import Final
 
 from liteparse.types import AnnotationRect, LayoutBlock
@@ -19,6 +20,7 @@ from parsegate_local.pdf.layout.rough_words import words_from_boxes
 from parsegate_local.pdf.layout.words import Word
 
 _MAX_LABEL_WORDS: Final = 6
+_MIN_TITLE_RATIO: Final = 1.6
 _PASSWORD_FIELD: Final = 1 << 13
 
 
@@ -49,16 +51,23 @@ def _filled(block: LayoutBlock, words: list[Word]) -> Table | None:
     row_boxes = {y: around(filter(None, row)) for y, row in enumerate(rows) if any(row)}
     column_boxes = {x: around(box for place, box in places.items() if place[1] == x) for _, x in places}
     cells: list[list[list[Word]]] = [[[] for _ in range(max(map(len, rows)))] for _ in rows]
-    for word in filter(area.holds, words):
+    for word in _without_title(list(filter(area.holds, words))):
         y = min(row_boxes, key=lambda y: _apart(word.middle, row_boxes[y].top, row_boxes[y].bottom))
         own = {x: box for x, box in enumerate(rows[y]) if box is not None and box.holds(word)} or column_boxes
         x = min(own, key=lambda x: _apart(word.centre, own[x].left, own[x].right))
         cells[y][x].append(word)
     _add_missed_labels(cells, row_boxes, area, words)
     filled = divide_rows([list(map(cell_lines, row)) for row in cells if any(row)])
-    area = around([area, *(word for row in cells for cell in row for word in cell)])
+    area = around([word for row in cells for cell in row for word in cell] or [area])
     table = Table(area.left, area.top, area.right, area.bottom, filled)
     return table if len(filled) > 1 and not _is_list(table) else None
+
+
+def _without_title(words: list[Word]) -> list[Word]:
+    """liteparse may begin a table with the title above it, which is far larger than any cell's text."""
+    usual = median([word.size for word in words] or [0.0])
+    first_cell = min((word.top for word in words if word.size < _MIN_TITLE_RATIO * usual), default=0.0)
+    return [word for word in words if word.bottom > first_cell]
 
 
 def _add_missed_labels(cells: list[list[list[Word]]], rows: dict[int, Box], area: Box, words: list[Word]) -> None:

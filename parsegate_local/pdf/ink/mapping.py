@@ -160,14 +160,16 @@ def _is_ligature(text: str, shapes: list[Shape]) -> bool:
 
 
 def _likeliest_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]) -> str:
-    """The ligatures look much alike, so prefer the one that makes the most English words."""
+    """They look much alike, so take the one that makes the most English words, or else keep the claim."""
     contexts = [_letters_around(glyphs, index) for index in indexes[:10]]
 
     def rank(ligature: str) -> tuple[int, float]:
         words = sum(is_word(before + ligature + after, "en") for before, after in contexts)
         return -words, _distance(shapes, ligature)
 
-    return min(LIGATURES, key=rank)
+    best = min(LIGATURES, key=rank)
+    makes_words = rank(best)[0] < 0
+    return best if makes_words else glyphs[indexes[0]].text
 
 
 def _letters_around(glyphs: list[Glyph], index: int) -> tuple[str, str]:

@@ -11,7 +11,7 @@ from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.columns import Column, reading_order
 from parsegate_local.pdf.layout.contents import contents_blocks, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
-from parsegate_local.pdf.layout.headings import body_size, mark_headings, mark_list_depths
+from parsegate_local.pdf.layout.headings import body_size, join_numbered_headings, mark_headings, mark_list_depths
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.margins import split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues
@@ -47,10 +47,11 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arran
 
     top = _parts(_margin_columns(header), stand_ins, is_typewritten=True)
     bottom = _parts(_margin_columns(footer), stand_ins, is_typewritten=True)
-    # In the margin, only its size tells a title from a running header.
+    # A title in the margin is larger than the text, and has nothing beside it. A running header is neither.
     size = body_size(every_line)
-    mark_headings([part for part in top if isinstance(part, Block) and part.lines[0].size > 1.1 * size], every_line)
-    result.parts = [*top, *main, *bottom]
+    if len(rows_of(header)) == len(header):
+        mark_headings([part for part in top if isinstance(part, Block) and part.lines[0].size > 1.1 * size], every_line)
+    result.parts = join_numbered_headings([*top, *main, *bottom])
     mark_list_depths([part for part in result.parts if isinstance(part, Block)])
     return result
 

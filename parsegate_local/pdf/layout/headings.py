@@ -6,9 +6,9 @@ import re
 from collections import Counter
 from typing import Final
 
-from parsegate_local.pdf.layout.blocks import Block, Kind
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.lines import Line
-from parsegate_local.pdf.layout.markers import is_bullet
+from parsegate_local.pdf.layout.markers import is_bullet, is_number
 from parsegate_local.pdf.layout.paragraphs import list_marker
 
 _MIN_SIZE_RATIO: Final = 1.15
@@ -38,6 +38,22 @@ def mark_headings(blocks: list[Block], lines: list[Line]) -> None:
         if block.kind is not Kind.CODE and _stands_out(block, size, is_bold_rare=is_bold_rare):
             block.kind = Kind.HEADING
             block.level = _level(block.lines[0].size / size)
+
+
+def join_numbered_headings(parts: list[Block | Table]) -> list[Block | Table]:
+    """Join each heading that is only a number, such as "III.", to the heading after it."""
+    joined: list[Block | Table] = []
+    for part in parts:
+        last = joined[-1] if joined else None
+        if isinstance(last, Block) and isinstance(part, Block) and _is_number_of(last, part):
+            last.lines += part.lines
+        else:
+            joined.append(part)
+    return joined
+
+
+def _is_number_of(first: Block, second: Block) -> bool:
+    return first.kind is second.kind is Kind.HEADING and len(first.lines) == 1 and is_number(first.lines[0].text)
 
 
 def _stands_out(block: Block, size: float, *, is_bold_rare: bool) -> bool:

@@ -10,7 +10,9 @@ _COUNTER: Final = r"(?:\d{1,3}|[a-zA-Z]|[ivx]{1,6}|[IVX]{1,6})"
 _NUMBER: Final = re.compile(
     rf"{_COUNTER}[.)]|\({_COUNTER}\)|\(([a-z])\1\)|\[\w{{1,8}}\]|(?:\d{{1,3}}|[A-Z])(?:\.\d{{1,3}})+\.?|[①-⑳]"
 )
-_LABEL: Final = re.compile(r"(?:[A-Z][^\W\d_]{2,11}\.? ?|§ ?)(?:\d{1,3}(?:\.\d{1,3})*[A-Za-z]?|[IVX]{1,6}|[A-Z])[.:]?")
+_LABEL: Final = re.compile(
+    r"(?:[A-Z][^\W\d_]{2,11}\.? ?|[§¶] ?)(?:\d{1,3}(?:\.\d{1,3})*[A-Za-z]?|[IVX]{1,6}|[A-Z])[.:]?"
+)
 _SHORT_MARK: Final = re.compile(r"\d{1,3}|[^\w\s]{1,3}|o")
 
 

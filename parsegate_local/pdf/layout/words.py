@@ -17,7 +17,7 @@ from parsegate_local.pdf.style import Font, Style
 MIN_SPACE_EM: Final = 0.14
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15
-_MIN_NAMED_SPACE_EM: Final = 0.04
+_MIN_NAMED_SPACE_EM: Final = 0.07
 """A narrower gap is enough where the file has a space character."""
 _MIN_UNSPACED_GAP_EM: Final = 0.45
 _UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3001-\u30ff\u3400-\u9fff\uff01-\uff60]")
@@ -117,8 +117,8 @@ def _is_space(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
     if not glyph.follows_space or tracking:
         return glyph.follows_space and extra > MIN_SPACE_EM / 1.5
     # For a ligature, the room may include ink that overhangs, so the gap seems narrower.
-    if last.text.endswith("f"):
-        return extra > -MIN_SPACE_EM if last.style.is_italic or len(last.text) > 1 else extra > 0.01
+    if last.text.endswith("f") and (last.style.is_italic or len(last.text) > 1):
+        return extra > -MIN_SPACE_EM
     return extra > _MIN_NAMED_SPACE_EM
 
 

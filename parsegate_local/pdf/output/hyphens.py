@@ -17,7 +17,7 @@ _WORD: Final = re.compile(r"[^\W\d_]+(?:-[^\W\d_]+)*")
 _LAST_PART: Final = re.compile(r"[^\W\d_]+$")
 _FIRST_PART: Final = re.compile(r"[^\W\d_]+")
 _ADDRESS: Final = re.compile(r"@|\w\.\w+/")
-_CONJUNCTIONS: Final = frozenset({"and", "or", "to", "und", "oder", "bzw", "sowie", "bis", "en", "och", "og"})
+_CONJUNCTIONS: Final = {"en": {"and", "or", "to"}, "de": {"und", "oder", "bzw", "sowie", "bis"}}
 _SYLLABLE: Final = re.compile(
     "ings?|e[dmnrsx]|ers|ly|a[bdln]|ics?|is[tm]s?|ions?|ian|ity|ness|ments?|able|ate|[ae]nt|ize|[lt]er|[ts]on|man|ley"
     "|co[mn]|dis?|de|un|im|p[ae]r|[clmnrst][ai]"
@@ -86,7 +86,7 @@ class Vocabulary:
         is_compound = _are_words(first, second, language)
         if is_word(first + second, language):
             return Hyphen.KEPT if is_compound and self._never_splits_words(language) else Hyphen.DROPPED
-        if second in _CONJUNCTIONS and after.rstrip(".") == second:
+        if second in _CONJUNCTIONS.get(language, ()) and after.rstrip(".") == second:
             return Hyphen.SUSPENDED
         if len(first) == 1 or self._never_splits_words(language):
             return Hyphen.KEPT
