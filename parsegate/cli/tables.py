@@ -40,8 +40,7 @@ def print_job_list(jobs: Sequence[Job]) -> None:
         for job in jobs
     ]
     headings = [heading for heading in rows[0] if heading != "reason" or any(job["reason"] for job in jobs)]
-    table = _rows_table(rows, headings, {"file"})
-    if Measurement.get(console, console.options.update_width(10_000), table).maximum > console.width:
+    if not _fits(_rows_table(rows, headings, {"file"}), console):
         short_ids = [job["job_id"][:SHORT_ID_CHARS] for job in jobs]
         # A script reads full ids from a pipe, unless it asked for a width.
         if len(set(short_ids)) == len(jobs) and (console.is_terminal or "COLUMNS" in os.environ):
@@ -61,14 +60,8 @@ def print_jobs(jobs: Sequence[Job]) -> None:
 
 def job_table(jobs: Sequence[Job], console: Console) -> Table:
     """Build the widest job table that fits the console, wrapping file names as a last resort."""
-    headings = list(_COLUMNS)
-    table = _job_table(jobs, headings)
-    for dropped in ("seconds", "tier", "dollars", "provenance", "credits"):
-        if Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width:
-            break
-        headings.remove(dropped)
-        table = _job_table(jobs, headings)
-    return table
+    choices = _column_choices(_COLUMNS, optional=("seconds", "tier", "dollars", "provenance", "credits"))
+    return _first_that_fits((_job_table(jobs, headings) for headings in choices), console)
 
 
 def job_notes(jobs: Sequence[Job]) -> Iterator[str]:
@@ -94,11 +87,8 @@ def print_table(table: Table) -> None:
 
 def print_widest(tables: Iterable[Table]) -> None:
     """Print the first table that fits the console, or the last if none does."""
-    console, table = _console(), Table()
-    for table in tables:
-        if Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width:
-            break
-    console.print(table)
+    console = _console()
+    console.print(_first_that_fits(tables, console))
 
 
 def text_table(*headings: str) -> Table:
@@ -118,14 +108,25 @@ def print_rows(
         wrap: the columns that may wrap onto several lines.
         optional: the columns to drop, in this order, while the table is wider than the console.
     """
-    console, headings = _console(), list(rows[0])
-    table = _rows_table(rows, headings, wrap)
-    for dropped in optional:
-        if Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width:
+    print_widest(_rows_table(rows, headings, wrap) for headings in _column_choices(rows[0], optional))
+
+
+def _column_choices(headings: Collection[str], optional: Sequence[str]) -> Iterator[list[str]]:
+    """Yield all the headings, and then what remains as each optional one is dropped in turn."""
+    for count in range(len(optional) + 1):
+        yield [heading for heading in headings if heading not in optional[:count]]
+
+
+def _first_that_fits(tables: Iterable[Table], console: Console) -> Table:
+    table = Table()
+    for table in tables:
+        if _fits(table, console):
             break
-        headings.remove(dropped)
-        table = _rows_table(rows, headings, wrap)
-    console.print(table)
+    return table
+
+
+def _fits(table: Table, console: Console) -> bool:
+    return Measurement.get(console, console.options.update_width(10_000), table).maximum <= console.width
 
 
 def _rows_table(rows: Sequence[Mapping[str, object]], headings: Sequence[str], wrap: Collection[str]) -> Table:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import json
+from collections.abc import Mapping
 from typing import Any
 
 import click
@@ -12,6 +12,7 @@ from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
+from parsegate.cli.output import json_option, print_result
 
 
 @click.command("audit", short_help="Show changes to budgets, modes, limits, tokens and keys.")
@@ -24,7 +25,7 @@ from parsegate.cli.formatting import format_dollars
 )
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--before", type=click.IntRange(1), default=None, help="Continue from a previous page.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> None:
     """Show administrative changes, newest first. For a job's history, use 'parsegate jobs show'.
@@ -36,9 +37,10 @@ def audit(what: str | None, limit: int, before: int | None, as_json: bool) -> No
     Example: parsegate audit --what budget.limit
     """
     page = call_once("GET", "/v1/audit", params={"what": what, "limit": limit, "before": before})
-    if as_json:
-        click.echo(json.dumps(page, indent=2))
-        return
+    print_result(page, _print_changes, as_json=as_json)
+
+
+def _print_changes(page: Mapping[str, Any]) -> None:
     if not page["items"]:
         click.echo("No changes found.")
         return

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -18,6 +17,7 @@ from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
+from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
 from parsegate_client import ParsegateError as ClientError
@@ -36,7 +36,7 @@ MODES = ("real", "mock", "hybrid")
 )
 @click.option("--wait", is_flag=True, help="Wait for the jobs to finish. Exit with status 1 unless all complete.")
 @click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def submit(
     files: Sequence[Path],
     fields: Mapping[str, Any],
@@ -62,7 +62,7 @@ def submit(
 
             jobs = watch_jobs(client, jobs, [path.name for path in files], bar=not as_json)
     if as_json:
-        click.echo(json.dumps(jobs, indent=2))
+        print_json(jobs)
         print_warnings(jobs)
     else:
         if wait and failure is None:
@@ -112,7 +112,7 @@ def mode() -> None:
 
 
 @mode.command("show")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def show_mode(as_json: bool) -> None:
     """Show the current mode and any open circuit breakers.
@@ -124,7 +124,7 @@ def show_mode(as_json: bool) -> None:
 
 @mode.command("set")
 @click.argument("name", type=Choice(MODES))
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def set_mode(name: str, as_json: bool) -> None:
     """Set the mode of every process.
 
@@ -138,7 +138,7 @@ def set_mode(name: str, as_json: bool) -> None:
 
 def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
     if as_json:
-        click.echo(json.dumps(response))
+        print_json(response, indent=None)
         return
     click.echo(f"{response['mode']} ({response['source']})")
     for endpoint in response["endpoints"]:

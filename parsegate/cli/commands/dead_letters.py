@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
@@ -11,6 +10,7 @@ import click
 
 from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.formatting import format_dollars
+from parsegate.cli.output import json_option, print_json, print_result
 
 
 @click.group("dead-letters")
@@ -23,7 +23,7 @@ def dead_letters() -> None:
 
 @dead_letters.command("list")
 @click.option("--limit", type=click.IntRange(1, 1000), default=100, show_default=True, help="Maximum per queue.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def list_letters(limit: int, as_json: bool) -> None:
     """List dead letters, newest first.
 
@@ -33,18 +33,12 @@ def list_letters(limit: int, as_json: bool) -> None:
     Example: parsegate dead-letters list
     """
     response = call_once("GET", "/v1/dead-letters", params={"limit": limit})
-    if as_json:
-        click.echo(json.dumps(response, indent=2))
-    elif not response["items"]:
-        hint = "" if response["counts"] else " Without RabbitMQ, failures appear only as failed jobs."
-        click.echo(f"No dead letters.{hint}")
-    else:
-        _print_dead_letters(response)
+    print_result(response, _print_dead_letters, as_json=as_json)
 
 
 @dead_letters.command("show")
 @click.argument("letter_id")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def show_letter(letter_id: str, as_json: bool) -> None:
     """Show one dead letter with its body.
 
@@ -52,12 +46,14 @@ def show_letter(letter_id: str, as_json: bool) -> None:
 
     Example: parsegate dead-letters show submit-5d41402abc4b2a76b9719d91
     """
-    from parsegate.cli.tables import format_time, printable
 
     letter = call_once("GET", _path(letter_id))
-    if as_json:
-        click.echo(json.dumps(letter, indent=2))
-        return
+    print_result(letter, _print_letter, as_json=as_json)
+
+
+def _print_letter(letter: Mapping[str, Any]) -> None:
+    from parsegate.cli.tables import format_time, printable
+
     fields = {
         "queue": letter["queue"],
         "actor": letter["actor"] or "-",
@@ -76,7 +72,7 @@ def show_letter(letter_id: str, as_json: bool) -> None:
 
 @dead_letters.command("replay")
 @click.argument("letter_ids", nargs=-1, required=True)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def replay_letters(letter_ids: Sequence[str], as_json: bool) -> None:
     """Return dead letters to their queues.
 
@@ -90,7 +86,7 @@ def replay_letters(letter_ids: Sequence[str], as_json: bool) -> None:
 
 @dead_letters.command("drop")
 @click.argument("letter_ids", nargs=-1, required=True)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def drop_letters(letter_ids: Sequence[str], as_json: bool) -> None:
     """Delete dead letters permanently.
 
@@ -121,10 +117,14 @@ def _apply_to_each(
                 click.echo(printable(f"{changed[-1]['id']}  {verb}{cost}"))
     finally:
         if as_json:
-            click.echo(json.dumps(changed, indent=2))
+            print_json(changed)
 
 
 def _print_dead_letters(response: Mapping[str, Any]) -> None:
+    if not response["items"]:
+        hint = "" if response["counts"] else " Without RabbitMQ, failures appear only as failed jobs."
+        click.echo(f"No dead letters.{hint}")
+        return
     from parsegate.cli.tables import format_time, print_rows, printable
 
     rows = [

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import logging
 
 import click
@@ -14,12 +13,13 @@ from domain.telemetry.logs import configure_logs
 from models.db.startup import configured_store_url, database_url
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
+from parsegate.cli.output import json_option, print_json
 
 MASK = "********"
 
 
 @click.command()
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @click.option("--management", metavar="URL", help="RabbitMQ's management URL, to also check its policies.")
 @reads_data
 def doctor(as_json: bool, management: str | None) -> None:
@@ -48,7 +48,7 @@ def doctor(as_json: bool, management: str | None) -> None:
             {"name": result.name, "ok": result.ok, "message": result.message, "mend": result.fix or None}
             for result in findings
         ]
-        click.echo(json.dumps({"ok": ok, "checks": checks, "settings": dict(display_settings(settings))}, indent=2))
+        print_json({"ok": ok, "checks": checks, "settings": dict(display_settings(settings))})
     if not ok:
         raise click.exceptions.Exit(1)
 

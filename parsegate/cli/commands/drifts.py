@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Any
@@ -12,6 +11,7 @@ import click
 from parsegate.cli.commands.parameters import CREDITS
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
+from parsegate.cli.output import json_option, print_json
 
 
 @click.group()
@@ -25,7 +25,7 @@ def drifts() -> None:
 @drifts.command("list")
 @click.option("--all", "every", is_flag=True, help="Include explained discrepancies.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=100, show_default=True, help="Maximum rows.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def list_drifts(every: bool, limit: int, as_json: bool) -> None:
     """List unexplained billing discrepancies, newest first.
@@ -34,7 +34,7 @@ def list_drifts(every: bool, limit: int, as_json: bool) -> None:
     """
     items = call_once("GET", "/v1/drifts", params={"all": every, "limit": limit})["items"]
     if as_json:
-        click.echo(json.dumps(items, indent=2))
+        print_json(items)
     elif not items:
         click.echo("No billing discrepancies." if every else "No unexplained billing discrepancies.")
     else:
@@ -45,7 +45,7 @@ def list_drifts(every: bool, limit: int, as_json: bool) -> None:
 @click.argument("drift_id", type=click.IntRange(1))
 @click.argument("words", metavar="EXPLANATION")
 @click.option("--billed", type=CREDITS, help="The credits actually billed, if the provider never reported them.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def explain_drift(drift_id: int, words: str, billed: Decimal | None, as_json: bool) -> None:
     """Record the explanation for a billing discrepancy.
 
@@ -56,7 +56,7 @@ def explain_drift(drift_id: int, words: str, billed: Decimal | None, as_json: bo
     body = {"explanation": words, **({} if billed is None else {"billed_credits": float(billed)})}
     drift = call_once("POST", f"/v1/drifts/{drift_id}/explain", json=body)
     if as_json:
-        click.echo(json.dumps(drift, indent=2))
+        print_json(drift)
     else:
         _print_drifts([drift])
 

@@ -18,6 +18,7 @@ from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id, resolve_job_ids
+from parsegate.cli.output import json_option, print_json, print_result
 from parsegate.cli.quote_notes import rate_note
 from parsegate_client import Client
 
@@ -34,7 +35,7 @@ def jobs() -> None:
 
 @jobs.command("show")
 @click.argument("job_id", type=JOB_ID)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def show_job(job_id: str, as_json: bool) -> None:
     """Show a job and its history.
@@ -43,10 +44,7 @@ def show_job(job_id: str, as_json: bool) -> None:
     """
     with connect() as client:
         job = client.job(resolve_job_id(client, job_id)).raw
-    if as_json:
-        click.echo(json.dumps(job, indent=2))
-    else:
-        _print_job(job)
+    print_result(job, _print_job, as_json=as_json)
     print_warnings([job])
 
 
@@ -64,7 +62,7 @@ def show_job(job_id: str, as_json: bool) -> None:
 @click.option("--since", metavar="TIME", help="Only jobs submitted since an age (7d), a date or a time.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
 @click.option("--cursor", default=None, help="Continue from a previous page.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def list_jobs(
     states: Sequence[str],
@@ -81,9 +79,10 @@ def list_jobs(
     """
     params = {"state": ",".join(states) or None, "q": text, "tenant": tenant, "since": since}
     page = call_once("GET", "/v1/documents", params={**params, "limit": limit, "cursor": cursor})
-    if as_json:
-        click.echo(json.dumps(page, indent=2))
-        return
+    print_result(page, _print_job_page, as_json=as_json)
+
+
+def _print_job_page(page: Mapping[str, Any]) -> None:
     if not page["items"]:
         click.echo("No jobs found.")
         return
@@ -98,7 +97,7 @@ def list_jobs(
 @jobs.command("wait")
 @click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
 @click.option("--timeout", type=SECONDS, help="Stop waiting after this long: seconds, or a duration such as 10m.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) -> None:
     """Wait for jobs to finish. Exit with status 1 unless all complete.
 
@@ -111,7 +110,7 @@ def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) 
         names, timeout_s = [job["filename"] for job in found], math.inf if timeout is None else timeout
         finished = watch_jobs(client, found, names, bar=not as_json, timeout_s=timeout_s)
     if as_json:
-        click.echo(json.dumps(finished, indent=2))
+        print_json(finished)
         print_warnings(finished)
     else:
         print_outcomes(finished)
@@ -121,7 +120,7 @@ def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) 
 
 @jobs.command("cancel")
 @click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def cancel_jobs(job_ids: Sequence[str], as_json: bool) -> None:
     """Cancel jobs, at the provider too.
 
@@ -138,7 +137,7 @@ def cancel_jobs(job_ids: Sequence[str], as_json: bool) -> None:
                     click.echo(f"{job_id}  {cancelled[-1]['state']}")
         finally:
             if as_json:
-                click.echo(json.dumps(cancelled, indent=2))
+                print_json(cancelled)
 
 
 jobs.add_command(retry_jobs)
@@ -147,7 +146,7 @@ jobs.add_command(retry_jobs)
 @jobs.command("delete")
 @click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def delete_jobs(job_ids: Sequence[str], yes: bool, as_json: bool) -> None:
     """Delete documents permanently, at the provider too.
 
@@ -164,7 +163,7 @@ def delete_jobs(job_ids: Sequence[str], yes: bool, as_json: bool) -> None:
 
 @jobs.command("erasure")
 @click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def show_erasures(job_ids: Sequence[str], as_json: bool) -> None:
     """Show what a deletion removed, where and when.
@@ -184,7 +183,7 @@ def _show_erasures(client: Client, job_ids: Sequence[str], method: str, path: st
                 _print_erasure(erasures[-1])
     finally:
         if as_json:
-            click.echo(json.dumps(erasures, indent=2))
+            print_json(erasures)
 
 
 def _print_erasure(erasure: Mapping[str, Any]) -> None:
@@ -206,7 +205,7 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
 @click.option("--provenance", required=True, type=Choice(["mock"]), help="The provenance of the results to replace.")
 @click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
     """Re-parse fallback results with LlamaParse.
 
@@ -223,7 +222,7 @@ def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
             if not as_json:
                 click.echo(f"Submitted {pluralize(len(response['jobs']), 'job')}.")
     if as_json:
-        click.echo(json.dumps(response, indent=2))
+        print_json(response)
 
 
 def _print_redo(response: Mapping[str, Any]) -> None:

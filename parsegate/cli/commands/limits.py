@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -11,6 +10,7 @@ import click
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call_once
 from parsegate.cli.data_choice import reads_data
+from parsegate.cli.output import json_option, print_result
 
 LIMIT_NAMES: Final = ("parse", "upload", "read", "hourly", "in_flight")
 
@@ -25,7 +25,7 @@ def limits() -> None:
 
 @limits.command("show")
 @click.option("--waiting", type=click.IntRange(0, 1000), default=20, show_default=True, help="Maximum jobs listed.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def show_limits(waiting: int, as_json: bool) -> None:
     """Show the effective rate limits and why jobs are waiting.
@@ -33,7 +33,7 @@ def show_limits(waiting: int, as_json: bool) -> None:
     Example: parsegate limits show
     """
     response = call_once("GET", "/v1/limits", params={"waiting": waiting})
-    _print_limits(response, as_json)
+    print_result(response, _print_limits, as_json=as_json)
     if not as_json and response["waiting"]:
         _print_waiting(response["waiting"])
 
@@ -41,7 +41,7 @@ def show_limits(waiting: int, as_json: bool) -> None:
 @limits.command("set")
 @click.argument("name", type=Choice(LIMIT_NAMES))
 @click.argument("value")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def set_limit(name: str, value: str, as_json: bool) -> None:
     """Change a rate limit on every process.
 
@@ -51,7 +51,7 @@ def set_limit(name: str, value: str, as_json: bool) -> None:
 
     Example: parsegate limits set parse 10/2
     """
-    _print_limits(call_once("PUT", "/v1/limits", json={name: value}), as_json)
+    print_result(call_once("PUT", "/v1/limits", json={name: value}), _print_limits, as_json=as_json)
 
 
 def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
@@ -69,10 +69,7 @@ def _print_waiting(jobs: Sequence[Mapping[str, Any]]) -> None:
     print_rows(rows, wrap=["reason"])
 
 
-def _print_limits(response: Mapping[str, Any], as_json: bool) -> None:
-    if as_json:
-        click.echo(json.dumps(response, indent=2))
-        return
+def _print_limits(response: Mapping[str, Any]) -> None:
     from rich import box
     from rich.table import Table
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import platform
 from contextlib import ExitStack
@@ -19,6 +18,7 @@ from domain.money.pricing import pricing_terms
 from domain.settings import DEFAULT_BASE_URL, read_settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.commands.state import existing_database
+from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import read_secret_keys
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ REGIONS: Final = {DEFAULT_BASE_URL: "LlamaCloud US", "https://api.cloud.eu.llama
 @click.command("live-check")
 @click.option("--yes", is_flag=True, help="Accept the cost without confirmation.")
 @click.option("--wait", "wait_s", type=click.FloatRange(1, 3600), default=120, help="Seconds to wait for each step.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     """Test the real provider, and print a report that is safe to paste into a bug report.
 
@@ -90,7 +90,7 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
             {"name": item.name, "well": item.ok, "words": item.message, "mend": item.fix, "observed": item.observed}
             for item in findings
         ]
-        click.echo(json.dumps({"ok": not differing, **environment, **costs, "checks": checks}, indent=2))
+        print_json({"ok": not differing, **environment, **costs, "checks": checks})
     else:
         click.echo(
             f"\nChecks that differ: {differing} of {len(findings)}. Usage reported: {format_credits_with_unit(billed)}."

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -22,6 +21,7 @@ from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
+from parsegate.cli.output import json_option, print_json, print_result
 from parsegate.cli.quote_notes import price_notes, rate_note
 from parsegate.cli.submission_options import (
     check_document_id,
@@ -38,7 +38,7 @@ GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "p
 @click.command()
 @click.argument("files", nargs=-1, required=True, type=DOCUMENT)
 @submission_options
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:
     """Show the price of documents and when parsing could start. Nothing is stored or billed.
 
@@ -60,7 +60,7 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) 
         parts = [_quote(client, files[first:end], fields) for first, end in pairwise(bounds)]
         response = parts[0] if len(parts) == 1 else _combine_quotes(client, parts, fields)
     if as_json:
-        click.echo(json.dumps(response, indent=2))
+        print_json(response)
     else:
         from parsegate.cli.money_tables import quote_notes, quote_table
         from parsegate.cli.tables import print_table
@@ -120,14 +120,14 @@ def budget() -> None:
 
 
 @budget.command("show")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_money
 def show_budget(as_json: bool) -> None:
     """Show each budget's limit, spending and forecast.
 
     Example: parsegate budget show
     """
-    _print_budgets(call_once("GET", "/v1/budget"), as_json)
+    print_result(call_once("GET", "/v1/budget"), _print_budgets, as_json=as_json)
 
 
 # Parse -1 as an (invalid) amount rather than as an option.
@@ -144,7 +144,7 @@ def show_budget(as_json: bool) -> None:
 @click.option(
     "--until", default=None, metavar="TIME", help="When the increase ends, such as 12h or 2026-11-25T18:00:00+01:00."
 )
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def set_budget(amount: str | None, name: str, extra: str | None, until: str | None, as_json: bool) -> None:
     """Set a budget or grant a temporary increase.
 
@@ -158,7 +158,7 @@ def set_budget(amount: str | None, name: str, extra: str | None, until: str | No
     budgets = call_once("PUT", "/v1/budget", json=change)
     if not as_json:
         click.echo(_confirmation(change))
-    _print_budgets(budgets, as_json)
+    print_result(budgets, _print_budgets, as_json=as_json)
 
 
 def _confirmation(change: Mapping[str, Any]) -> str:
@@ -221,7 +221,7 @@ def _parse_time(text: str) -> str:
 @click.option("--until", default=None, help="End: an age, a date (inclusive), or a time with a UTC offset.")
 @click.option("--tenant", default=None, help="Filter by tenant.")
 @click.option("--csv", "as_csv", is_flag=True, help="Print CSV.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_money
 def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_csv: bool, as_json: bool) -> None:
     """Report settled costs. Dates are in the budget's time zone.
@@ -237,9 +237,10 @@ def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_
             click.echo(client.request("GET", "/v1/usage", params={**params, "format": "csv"}).text, nl=False)
             return
         response = call(client, "GET", "/v1/usage", params=params)
-    if as_json:
-        click.echo(json.dumps(response, indent=2))
-        return
+    print_result(response, _print_usage, as_json=as_json)
+
+
+def _print_usage(response: Mapping[str, Any]) -> None:
     from parsegate.cli.money_tables import usage_table
     from parsegate.cli.tables import print_table
 
@@ -259,10 +260,7 @@ def _describe_savings(usage: Mapping[str, Any]) -> str:
     return f"Cached results and routing saved {saved}. Routing's part is {pluralize(by_routing, 'credit')}."
 
 
-def _print_budgets(response: Mapping[str, Any], as_json: bool) -> None:
-    if as_json:
-        click.echo(json.dumps(response, indent=2))
-        return
+def _print_budgets(response: Mapping[str, Any]) -> None:
     from parsegate.cli.money_tables import budget_notes, budget_tables
     from parsegate.cli.tables import print_widest
 

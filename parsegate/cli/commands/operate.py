@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import datetime
@@ -30,6 +29,7 @@ from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, Choice, conf
 from parsegate.cli.commands.state import database_to_read, existing_database
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
+from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import lock_data_dir
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
@@ -94,7 +94,7 @@ def _parse_expiry(text: str, now: datetime) -> datetime:
 
 
 @token.command("list")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def list_all(as_json: bool) -> None:
     """List tokens with their budgets, last use and expiry.
@@ -120,7 +120,7 @@ def list_all(as_json: bool) -> None:
             for row in tokens
         ]
     if as_json:
-        click.echo(json.dumps(rows, indent=2))
+        print_json(rows)
     elif rows:
         _print_tokens(rows, now.isoformat())
     else:

@@ -19,6 +19,7 @@ from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
+from parsegate.cli.output import print_json
 from parsegate_client import Client, ParsegateError
 
 FORMATS = ("markdown", "text", "json", "items", "metadata", "forms")
@@ -67,7 +68,7 @@ def result(job_id: str, form: str, list_artifacts: bool, folder: Path | None, na
         _warn(listing["warnings"])
         artifacts = _select_artifacts(listing["artifacts"], names)
         if list_artifacts and form == "json":
-            click.echo(json.dumps(listing, indent=2))
+            print_json(listing)
         elif not artifacts:
             click.echo("The result has no artifacts.", err=True)
         elif list_artifacts:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import sys
 from collections.abc import Sequence
 from typing import Any, Final
@@ -14,6 +13,7 @@ from parsegate.cli.commands.parameters import Choice, confirm
 from parsegate.cli.connection import call, connect
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.job_ids import JOB_ID, resolve_job_ids
+from parsegate.cli.output import json_option, print_json
 from parsegate_client import Client, Conflict, InvalidRequest, NotFound, PermissionDenied
 
 PAGE_SIZE: Final = 1000
@@ -35,7 +35,7 @@ REFUSALS: Final = (Conflict, InvalidRequest, NotFound, PermissionDenied)
 @click.option("--tier", type=Choice(list(TIERS)), help="Parse on this tier instead of the job's own.")
 @click.option("--dry-run", is_flag=True, help="With --state: show the cost without retrying.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation that --state asks for on a terminal.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def retry_jobs(
     job_ids: Sequence[str],
     states: Sequence[str],
@@ -65,8 +65,10 @@ def retry_jobs(
             click.echo(_describe_cost(client, list(estimates.values())), err=True)
             selected = list(estimates)
             if dry_run:
-                if as_json or selected:
-                    click.echo(json.dumps(selected, indent=2) if as_json else "\n".join(selected))
+                if as_json:
+                    print_json(selected)
+                elif selected:
+                    click.echo("\n".join(selected))
                 return
             if selected and not yes and sys.stdin.isatty() and not confirm("Retry?"):
                 raise click.Abort
@@ -116,5 +118,5 @@ def _retry_all(client: Client, job_ids: Sequence[str], tier: str | None, as_json
                 click.echo(f"{created[-1]['job_id']}  {created[-1]['state']}  retry of {job_id}")
     finally:
         if as_json:
-            click.echo(json.dumps(created, indent=2))
+            print_json(created)
     return len(created) == len(job_ids)

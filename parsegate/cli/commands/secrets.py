@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from secrets import token_hex
 from typing import Final
@@ -31,6 +30,7 @@ from parsegate.cli.commands.parameters import NAME
 from parsegate.cli.commands.state import existing_database, wanted_data
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID
+from parsegate.cli.output import json_option, print_result
 from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private
 
 MAX_KEYS: Final = 3
@@ -91,7 +91,7 @@ def _resolve_job_id(settings: Settings, prefix: str) -> UUID:
 
 @secrets.command("callback")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant to print keys for.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 def callback(tenant: str, as_json: bool) -> None:
     """Print the keys that verify a tenant's callbacks.
 
@@ -102,9 +102,10 @@ def callback(tenant: str, as_json: bool) -> None:
     """
     key = bytes.fromhex(_active_keys(read_settings())[0])
     keys = {"tenant": tenant, "secret": callback_secret(key, tenant), "public_key": event_public_key(key)}
-    if as_json:
-        click.echo(json.dumps(keys, indent=2))
-        return
+    print_result(keys, _print_keys, as_json=as_json)
+
+
+def _print_keys(keys: Mapping[str, str]) -> None:
     click.echo(f"secret      {keys['secret']}")
     click.echo(f"public key  {keys['public_key']}")
 

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import json
+from collections.abc import Mapping
+from typing import Any
 
 import click
 
 from domain.config.storage_quotas import format_size
 from parsegate.cli.connection import call, connect
 from parsegate.cli.data_choice import reads_data
+from parsegate.cli.output import print_result
 
 
 @click.command()
@@ -21,9 +23,10 @@ def storage(as_json: bool) -> None:
     """
     with connect() as client:
         response = call(client, "GET", "/v1/storage")
-    if as_json:
-        click.echo(json.dumps(response, indent=2))
-        return
+    print_result(response, _print_storage, as_json=as_json)
+
+
+def _print_storage(response: Mapping[str, Any]) -> None:
     from parsegate.cli.tables import print_rows
 
     rows = [

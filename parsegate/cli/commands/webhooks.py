@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -12,6 +11,7 @@ from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.connection import call, call_once, connect
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID, resolve_job_id
+from parsegate.cli.output import json_option, print_result
 
 
 @click.group()
@@ -34,16 +34,13 @@ def show_rejected(limit: int, as_json: bool) -> None:
     Example: parsegate webhooks rejected --limit 5 --json
     """
     response = call_once("GET", "/v1/webhooks/rejected", params={"limit": limit})
-    if as_json:
-        click.echo(json.dumps(response, indent=2))
-        return
-    if not response["counts"]:
-        click.echo("No rejected webhooks.")
-        return
-    _print_rejected(response)
+    print_result(response, _print_rejected, as_json=as_json)
 
 
 def _print_rejected(response: Mapping[str, Any]) -> None:
+    if not response["counts"]:
+        click.echo("No rejected webhooks.")
+        return
     from parsegate.cli.tables import format_time, print_table, printable, text_cells, text_table
 
     for reason, count in response["counts"].items():
@@ -71,7 +68,7 @@ def _describe_body(item: Mapping[str, Any]) -> str:
 @click.option("--state", type=Choice(["open", "delivered", "given_up"]), default=None, help="Filter by state.")
 @click.option("--job", "job_id", type=JOB_ID, default=None, help="Filter by job.")
 @click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum rows.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def show_deliveries(state: str | None, job_id: str | None, limit: int, as_json: bool) -> None:
     """List outgoing callbacks and their outcome, newest first.
@@ -81,9 +78,10 @@ def show_deliveries(state: str | None, job_id: str | None, limit: int, as_json: 
     with connect() as client:
         params = {"state": state, "job_id": job_id and resolve_job_id(client, job_id), "limit": limit}
         items = call(client, "GET", "/v1/deliveries", params=params)["items"]
-    if as_json:
-        click.echo(json.dumps(items, indent=2))
-        return
+    print_result(items, _print_deliveries, as_json=as_json)
+
+
+def _print_deliveries(items: Sequence[Mapping[str, Any]]) -> None:
     if not items:
         click.echo("No deliveries found.")
         return
@@ -117,7 +115,7 @@ def redeliver(delivery_ids: Sequence[object]) -> None:
 
 
 @webhooks.command("endpoints")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @reads_data
 def show_endpoints(as_json: bool) -> None:
     """List failing and disabled callback endpoints.
@@ -127,9 +125,10 @@ def show_endpoints(as_json: bool) -> None:
     Example: parsegate webhooks endpoints
     """
     items = call_once("GET", "/v1/endpoints")["items"]
-    if as_json:
-        click.echo(json.dumps(items, indent=2))
-        return
+    print_result(items, _print_endpoints, as_json=as_json)
+
+
+def _print_endpoints(items: Sequence[Mapping[str, Any]]) -> None:
     if not items:
         click.echo("No failing or disabled endpoints.")
         return

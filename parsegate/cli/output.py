@@ -1,0 +1,29 @@
+"""A command's result as text or, with ``--json``, as JSON.
+
+Tables are in `parsegate.cli.tables`, which commands import late because `rich` is slow to load.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+import click
+
+_Result = TypeVar("_Result")
+
+json_option: Final = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+
+
+def print_result(result: _Result, print_text: Callable[[_Result], None], *, as_json: bool) -> None:
+    """Print `result` as JSON, or have `print_text` print it for a person."""
+    if as_json:
+        print_json(result)
+    else:
+        print_text(result)
+
+
+def print_json(result: object, *, indent: int | None = 2) -> None:
+    """Print JSON on standard output. Control characters are escaped, so untrusted text is safe in a terminal."""
+    click.echo(json.dumps(result, indent=indent))
