@@ -26,6 +26,7 @@ from bench import (
     pace,
     path,
     quality,
+    ranges,
     scale,
     start,
     store,
@@ -48,8 +49,9 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "store": store.run,
     "flight": flight.run,
     "folder": folder.run,
+    "ranges": ranges.run,
 }
-USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder"})
+USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder", "ranges"})
 """What fits in half an hour."""
 ROUNDS: Final = 5
 SECONDS: Final = 4.0
@@ -71,7 +73,7 @@ def main(arguments: Sequence[str]) -> int:
         prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
     )
     parser.add_argument(
-        "names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder, quality"
+        "names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder, ranges, quality"
     )
     parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
     parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")

@@ -117,7 +117,8 @@ class Job(Base):
     A result that is assembled from page ranges is stored as it grows, and the columns above describe it before the job
     completes. `remaining_pages` is the `PageSet` still to parse; it is None for a job that is parsed whole.
     `partial_bytes` is the size of the result until it is complete. `paid_pages` counts the pages that came from the
-    provider, and `fallback_pages` is the set of those that the local parser stood in for.
+    provider, and `fallback_pages` is the set of those that the local parser stood in for. `parts` lists the
+    `StoredPart`s of an unfinished result that is in several sets of files; `parsed_path` is then that of the newest.
 
     With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `routing_saved` is their
     price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
@@ -188,6 +189,7 @@ class Job(Base):
     fallback_pages = TextField(null=True)
     paid_pages = IntegerField(default=0)
     partial_bytes = BigIntegerField(default=0)
+    parts = JSONField(null=True)
     routing = TextField(default="provider")
     unrouted_reason = TextField(null=True)
     routing_note = TextField(null=True)

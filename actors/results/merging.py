@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final
 from uuid import UUID
 
@@ -16,13 +16,20 @@ from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.missing_files import with_missing_files
 from domain.result.stored import pages_of
-from models.storage.archive_merge import Side, merge_archives, relink, rename_clashes
-from models.storage.result_archive import ResultArchive, open_archive_at, write_archive
+from models.storage.archive_merge import Side, merge_archives, pages_in_order, relink, rename_clashes
+from models.storage.result_archive import ResultArchive, open_archive, open_archive_at, write_archive
 from models.storage.results import read_pages
 from models.storage.store import Store, staged_path
 from models.tables import Attempt, Job
 
 NO_PAGES: Final = ParsedDocument(())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StoredArchive(StagedArchive):
+    """The archive of `job`'s stored result, which may be in several files. It is read, and never moved."""
+
+    job: Job
 
 
 def with_provenance(parsed: ParsedDocument, provenance: Provenance) -> ParsedDocument:
@@ -36,7 +43,7 @@ def read_stored(store: Store, job: Job) -> ParsedDocument:
     """A job's stored pages, each with its provenance. The archive stays where it is. Raises `ResultLost`."""
     parsed = with_provenance(pages_of(read_pages(store, job)), Provenance(str(job.provenance)))
     path, warnings = result_paths(str(job.parsed_path)).archive, tuple(job.warnings or ())
-    archive = None if job.archive_bytes is None else StagedArchive(path, job.archive_bytes)
+    archive = None if job.archive_bytes is None else StoredArchive(path, job.archive_bytes, job=job)
     return replace(parsed, archive=archive, warnings=warnings)
 
 
@@ -69,11 +76,11 @@ def merged(
     Raises:
         ResultLost: an archive is missing or damaged.
     """
-    path, archive, numbering = staged_path(job_id), None, numbering or {}
-    warnings = tuple(dict.fromkeys((*stored.warnings, *new.warnings)))
-    try:
-        with ExitStack() as stack:
-            old_archive, new_archive = (_open(stack, store, job_id, parsed) for parsed in (stored, new))
+    numbering = numbering or {}
+    with ExitStack() as staged:
+        with ExitStack() as sources:
+            old_archive = open_archive_of(sources, store, job_id, stored)
+            new_archive = open_archive_of(sources, store, job_id, new)
             renamed = rename_clashes([Side(old_archive, ())], new_archive)
             relinked = [
                 replace(
@@ -84,17 +91,35 @@ def merged(
                 for page in new.pages
             ]
             pages, taken = join_pages(stored.pages, relinked, needed)
-            if old_archive is not None or new_archive is not None:
-                old_side = Side(old_archive, [page for page in pages if page.page_number not in taken])
-                new_side = Side(new_archive, [page for page in pages if page.page_number in taken], renamed, numbering)
-                with store.writing(path) as writer, write_archive(writer) as archive_writer:
-                    merge_archives(archive_writer, [old_side, new_side])
-                archive = StagedArchive(path, writer.content.size)
-                warnings = with_missing_files(warnings, archive_writer.artifacts)
-        yield ParsedDocument(pages, archive, warnings)
+            sides = [
+                Side(old_archive, [page for page in pages if page.page_number not in taken]),
+                Side(new_archive, [page for page in pages if page.page_number in taken], renamed, numbering),
+            ]
+            parsed = staged.enter_context(as_one(store, job_id, sides, (*stored.warnings, *new.warnings)))
+        yield parsed
+
+
+@contextmanager
+def as_one(store: Store, job_id: UUID, sides: Sequence[Side], warnings: Iterable[str]) -> Iterator[ParsedDocument]:
+    """Yield the sides' pages with one staged archive, which is deleted afterwards unless the block has moved it."""
+    path = staged_path(job_id)
+    archive = None
+    warnings = tuple(dict.fromkeys(warnings))
+    try:
+        if any(side.archive is not None for side in sides):
+            with store.writing(path) as writer, write_archive(writer) as archive_writer:
+                merge_archives(archive_writer, sides)
+            archive = StagedArchive(path, writer.content.size)
+            warnings = with_missing_files(warnings, archive_writer.artifacts)
+        yield ParsedDocument(pages_in_order(sides), archive, warnings)
     finally:
         store.discard(path)
 
 
-def _open(stack: ExitStack, store: Store, job_id: UUID, parsed: ParsedDocument) -> ResultArchive | None:
-    return None if parsed.archive is None else stack.enter_context(open_archive_at(store, parsed.archive.path, job_id))
+def open_archive_of(stack: ExitStack, store: Store, job_id: UUID, parsed: ParsedDocument) -> ResultArchive | None:
+    """Open a staged or stored result's archive on `stack`. Raises `ResultLost`."""
+    if parsed.archive is None:
+        return None
+    if isinstance(parsed.archive, StoredArchive):
+        return stack.enter_context(open_archive(store, parsed.archive.job))
+    return stack.enter_context(open_archive_at(store, parsed.archive.path, job_id))

@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 
-from actors.results.merging import with_provenance
+from actors.results.merging import StoredArchive, as_one, open_archive_of, with_provenance
 from domain.job.columns import JobColumns, ResultColumns
-from domain.job.coverage import pages_from, provenance_of
+from domain.job.coverage import provenance_of
 from domain.job.documents import ParsedDocument
 from domain.job.local_version import LOCAL_VERSION, local_version_of
+from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
+from domain.result.missing_files import has_missing_files
+from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
 from domain.result.stored import page_chunks
 from models.jobs.records import StoredFile
 from models.storage.placement import placing
+from models.storage.results import parts_of, readable_parts
 from models.storage.store import Store, staged_path
+from models.storage.stored_parts import OpenPart, join_parts, open_part, require_part
 from models.tables import Document, Job
 
 
@@ -35,28 +41,71 @@ class StagedResult:
     pages_staged: str
     local_version: int
     in_place: bool = False
+    earlier: Sequence[StoredPart] = ()
+    """The job's parts that stay as they are. With any, `parsed` is only the newest part."""
+    earlier_failed: PageSet = field(default_factory=PageSet)
 
     @property
     def size(self) -> int:
-        """The bytes of all its files."""
+        """The bytes of all files of the job's result."""
+        return self._own_size + sum(part.size for part in self.earlier)
+
+    @property
+    def _own_size(self) -> int:
         return self.markdown.size + self.pages.size + (self.parsed.archive.size if self.parsed.archive else 0)
+
+    @cached_property
+    def _own_pages(self) -> Mapping[Provenance, PageSet]:
+        return by_provenance(self.parsed.pages, self.provenance)
+
+    @cached_property
+    def pages_by_provenance(self) -> Mapping[Provenance, PageSet]:
+        """All pages of the job's result."""
+        return overlay([*(part.pages for part in self.earlier), self._own_pages])
+
+    def pages_from(self, *kinds: Provenance) -> PageSet:
+        """The pages of the job's result whose provenance is one of `kinds`."""
+        return union({kind: pages for kind, pages in self.pages_by_provenance.items() if kind in kinds})
+
+    @property
+    def failed(self) -> PageSet:
+        """The pages of the job's result that could not be read."""
+        own = PageSet.of(page.page_number for page in self.parsed.failed_pages)
+        return (self.earlier_failed - union(self._own_pages)) | own
 
     def job_columns(self, markdown_path: str) -> JobColumns:
         """The job's columns that describe the result."""
-        parsed, pages = self.parsed, self.parsed.pages
-        return {
+        parsed = self.parsed
+        archive_bytes = None if parsed.archive is None else parsed.archive.size
+        columns: JobColumns = {
             "provenance": self.provenance,
             "truncated": self.truncated,
             "failed_pages": [page.page_number for page in parsed.failed_pages],
             "parsed_path": markdown_path,
             "parsed_sha256": self.markdown.sha256,
-            "parsed_pages": len(pages) if self.is_paged else None,
-            "paid_pages": len(pages_from(pages, self.provenance, Provenance.REAL, Provenance.CACHED)),
-            "local_pages": len(pages_from(pages, self.provenance, Provenance.LOCAL)),
+            "parsed_pages": len(parsed.pages) if self.is_paged else None,
+            "paid_pages": len(self.pages_from(Provenance.REAL, Provenance.CACHED)),
+            "local_pages": len(self.pages_from(Provenance.LOCAL)),
             "local_version": self.local_version,
-            "fallback_pages": str(pages_from(pages, self.provenance, Provenance.MOCK)) or None,
-            "archive_bytes": None if parsed.archive is None else parsed.archive.size,
+            "fallback_pages": str(self.pages_from(Provenance.MOCK)) or None,
+            "archive_bytes": archive_bytes,
             "warnings": list(parsed.warnings),
+            "parts": None,
+        }
+        if self.earlier:
+            newest = StoredPart(markdown_path, self.markdown.sha256, archive_bytes, self._own_pages, self._own_size)
+            columns |= self._columns_of_parts([*self.earlier, newest])
+        return columns
+
+    def _columns_of_parts(self, parts: Sequence[StoredPart]) -> JobColumns:
+        kinds = list(self.pages_by_provenance) or [self.provenance]
+        return {
+            "provenance": kinds[0] if len(kinds) == 1 else Provenance.MIXED,
+            "failed_pages": list(self.failed),
+            "parsed_sha256": combined_sha256([part.sha256 for part in parts]),
+            "parsed_pages": len(union(self.pages_by_provenance)),
+            "archive_bytes": sum(part.archive_bytes or 0 for part in parts) or None,
+            "parts": [part.encode() for part in parts],
         }
 
     def placing(
@@ -119,6 +168,63 @@ def stage_result(
         if staged is None or not staged.in_place:
             store.discard(markdown_staged)
             store.discard(pages_staged)
+
+
+@contextmanager
+def stage_part(
+    store: Store,
+    job: Job,
+    part: ParsedDocument,
+    provenance: Provenance,
+    *,
+    needed: PageSet,
+    remaining: PageSet,
+    is_final: bool,
+    reasons: Mapping[int, str] | None = None,
+    keep_stored: bool = True,
+) -> Iterator[StagedResult]:
+    """Stage pages that join those that a job has stored, at a cost in proportion to the new ones.
+
+    The stored parts usually stay as they are. They are merged into one set of files with the last part.
+
+    Args:
+        provenance: that of the pages without their own.
+        needed: only these pages may replace stored ones.
+        reasons: why each remaining page goes to the provider. The page shows it when it arrives.
+        keep_stored: False to do without the stored parts that are lost; see `readable_pages`.
+
+    Raises:
+        ResultLost: a stored part is missing or damaged.
+    """
+    stored = parts_of(store, job) if keep_stored else readable_parts(store, job)
+    stored_pages = union(overlay([earlier.pages for earlier in stored]))
+    failed = PageSet.of(job.failed_pages or ()) & stored_pages
+    pages = pages_to_add(with_provenance(part, provenance).pages, stored_pages, failed, needed)
+    warnings = tuple(dict.fromkeys((*(job.warnings or ()), *part.warnings))) if stored else part.warnings
+    part = replace(part, pages=pages, warnings=warnings)
+    page_count = len(stored_pages | PageSet.of(page.page_number for page in pages))
+    truncated = bool(remaining) or (not job.pages_guessed and page_count < (job.pages or 0))
+
+    # Late files are added to one archive, so a result that waits for some is not kept in parts.
+    kept_count = 0
+    if keep_stored and not is_final and not has_missing_files(warnings):
+        kept_count = parts_to_keep([len(earlier.numbers) for earlier in stored], len(pages))
+    kept, to_merge = stored[:kept_count], stored[kept_count:]
+    if kept:
+        require_part(store, kept[-1], job.job_id)
+    with ExitStack() as stack:
+        if to_merge or isinstance(part.archive, StoredArchive):
+            with ExitStack() as sources:
+                opened = [open_part(sources, store, earlier, job.job_id) for earlier in to_merge]
+                opened.append(OpenPart(pages, open_archive_of(sources, store, job.job_id, part), reasons or {}))
+                sides, reasons = join_parts(opened)
+                part = stack.enter_context(as_one(store, job.job_id, sides, warnings))
+        pending = None if is_final else reasons
+        staged = stack.enter_context(stage_result(store, job, part, provenance, truncated=truncated, reasons=pending))
+        if kept:
+            staged.earlier = kept
+            staged.earlier_failed = failed
+        yield staged
 
 
 def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes]:

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from actors.admission.next_range import start_next_range
 from actors.context import Context, log
-from actors.results.merging import merged, read_stored, with_document_numbers, with_provenance
+from actors.results.merging import with_document_numbers
 from actors.results.settlement import cost_of
-from actors.results.staging import stage_result
+from actors.results.staging import StagedResult, stage_part, stage_result
 from actors.results.truncation import is_truncated
 from actors.transitions import apply
 from domain.errors import ResultLost
@@ -26,8 +27,8 @@ from models.jobs import records
 from models.jobs.redo import job_with_result
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
-from models.storage.partial_results import delete_files, delete_superseded
-from models.storage.results import read_reasons
+from models.storage.partial_results import delete_replaced, delete_superseded
+from models.storage.results import readable_pages
 from models.tables import Attempt, Job, Result
 
 _AWAITING_RESULT: Final = frozenset({JobState.PARSING, JobState.INGESTING})
@@ -37,11 +38,9 @@ _AWAITING_RESULT: Final = frozenset({JobState.PARSING, JobState.INGESTING})
 class _Progress:
     """A job's result with a new part. `remaining` is None for a result that came whole."""
 
-    parsed: ParsedDocument
-    truncated: bool
+    staged: StagedResult
     remaining: PageSet | None = None
     is_final: bool = True
-    reasons: dict[int, str] | None = None
 
 
 def complete_job(
@@ -76,20 +75,13 @@ def complete_job(
     with ExitStack() as stack:
         # After a restore, a job may adopt a result before its own pages are counted.
         if is_003 or not is_paged or job.reused_from is not None or job.pages is None:
-            progress = _Progress(parsed, is_paged and is_truncated(job, pages))
+            truncated = is_paged and is_truncated(job, pages)
+            staging = stage_result(context.store, job, parsed, provenance, truncated=truncated, is_paged=is_paged)
+            progress = _Progress(stack.enter_context(staging))
         else:
             progress = _add_part(context, stack, job, made_by or attempt, parsed, provenance, ended)
         path = parsed_path(*ids) if progress.is_final else partial_path(*ids, attempt.attempt_id)
-        staging = stage_result(
-            context.store,
-            job,
-            progress.parsed,
-            provenance,
-            truncated=progress.truncated,
-            is_paged=is_paged,
-            reasons=progress.reasons,
-        )
-        staged = stack.enter_context(staging)
+        staged = progress.staged
         stack.enter_context(staged.placing(job.document, path, lambda: _awaits(get_snapshot(job.job_id), attempt)))
         current = stack.enter_context(locked(snapshot))
         columns = staged.job_columns(path)
@@ -115,8 +107,7 @@ def complete_job(
         if completes and not progress.is_final:
             outcome = start_next_range(context, outcome.snapshot)
     if completes:
-        if job.partial_bytes:
-            delete_files(context.store, str(job.parsed_path))
+        delete_replaced(context.store, job, outcome.snapshot.job)
         if progress.is_final and job.redoes is not None:
             delete_superseded(context.store, job)
         message = "job completed" if progress.is_final else "page range stored"
@@ -145,21 +136,20 @@ def _add_part(
     if job.parsed_path is None and (is_final or is_spreadsheet(job)):
         is_short = not job.pages_guessed and len(parsed.pages) < (job.pages or 0)
         is_ranged = runs_in_ranges(job) and not is_local
-        return _Progress(parsed, is_short if is_ranged else is_truncated(job, len(parsed.pages)))
-    parsed, reasons = with_provenance(parsed, provenance), {}
-    if job.parsed_path is not None:
-        try:
-            stored, reasons = read_stored(context.store, job), read_reasons(context.store, job)
-            parsed = stack.enter_context(merged(context.store, job.job_id, stored, parsed, needed_pages(job)))
-        except ResultLost:
-            # Usually another worker has stored this part already. If not, the job fetches its earlier pages again.
-            log.warning("could not read the earlier pages", job_id=str(job.job_id))
-            selected = PageSet.selected_by(job.options)
-            lost = (selected if job.pages_guessed else selected.first(job.pages or 0)) - received
-            remaining, is_final = lost, is_local or not lost
-    pages = tuple(replace(page, reason=reasons.pop(page.page_number, page.reason)) for page in parsed.pages)
-    truncated = bool(remaining) or (not job.pages_guessed and len(pages) < (job.pages or 0))
-    return _Progress(replace(parsed, pages=pages), truncated, remaining, is_final, None if is_final else reasons)
+        truncated = is_short if is_ranged else is_truncated(job, len(parsed.pages))
+        return _Progress(stack.enter_context(stage_result(context.store, job, parsed, provenance, truncated=truncated)))
+    stage = partial(stage_part, context.store, job, parsed, provenance, needed=needed_pages(job))
+    try:
+        staged = stack.enter_context(stage(remaining=remaining, is_final=is_final))
+    except ResultLost:
+        # Usually another worker has stored this part already. If not, the job fetches its earlier pages again.
+        log.warning("could not read the earlier pages", job_id=str(job.job_id))
+        selected = PageSet.selected_by(job.options)
+        wanted = selected if job.pages_guessed else selected.first(job.pages or 0)
+        remaining = wanted - received - readable_pages(context.store, job)
+        is_final = is_local or not remaining
+        staged = stack.enter_context(stage(remaining=remaining, is_final=is_final, keep_stored=False))
+    return _Progress(staged, remaining, is_final)
 
 
 def _awaits(snapshot: Snapshot, attempt: Attempt) -> bool:

@@ -57,6 +57,7 @@ class JobColumns(TypedDict, total=False):
     warnings: Sequence[str] | None
     remaining_pages: str | None
     partial_bytes: int
+    parts: Sequence[Mapping[str, Any]] | None
     routing_saved: int
 
 

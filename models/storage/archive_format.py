@@ -87,6 +87,9 @@ class ResultArchive:
                 "Parsegate is trying again; repeat the request in a minute.",
                 job_id=self._job_id,
             )
+        return self._artifact_chunks(name)
+
+    def _artifact_chunks(self, name: str) -> Iterator[bytes]:
         return self._chunks(self._files[name])
 
     def resume_point(self, name: str) -> ResumePoint | None:

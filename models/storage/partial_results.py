@@ -9,16 +9,36 @@ from uuid import UUID
 from domain.errors import StoreUnavailable
 from domain.job.states import FINAL
 from domain.job.submission import partial_folder, result_paths
+from domain.result.parts import decode_parts
 from models.db.database import reading, writing
 from models.jobs.corrections import of_same_submission
 from models.storage.store import Store
 from models.tables import Document, Job
 
 
+def files_of(job: Job) -> list[str]:
+    """The paths of the files that hold a job's result."""
+    markdown_paths = [part.path for part in decode_parts(job.parts)]
+    if not markdown_paths and job.parsed_path is not None:
+        markdown_paths = [job.parsed_path]
+    return [path for markdown_path in markdown_paths for path in result_paths(markdown_path)]
+
+
+def delete_replaced(store: Store, before: Job, after: Job) -> None:
+    """Delete the parts that a job no longer needs, once the transaction that stored a new one has committed."""
+    if before.partial_bytes:
+        kept = set(files_of(after))
+        _delete(store, [path for path in files_of(before) if path not in kept])
+
+
 def delete_files(store: Store, markdown_path: str) -> None:
-    """Delete a partial result that a later one contains. If that fails, it goes when its document is deleted."""
-    with suppress(StoreUnavailable):
-        for path in result_paths(markdown_path):
+    """Delete one part that a later one contains."""
+    _delete(store, result_paths(markdown_path))
+
+
+def _delete(store: Store, paths: Sequence[str]) -> None:
+    with suppress(StoreUnavailable):  # The files then go when their document is deleted.
+        for path in paths:
             store.delete(path)
 
 
@@ -28,16 +48,18 @@ def delete_superseded(store: Store, job: Job) -> None:
     with reading():
         earlier = list(Job.select().where(*is_earlier, Job.partial_bytes > 0))
     for other in earlier:
-        delete_files(store, str(other.parsed_path))
+        _delete(store, files_of(other))
         with writing():
             Job.update(partial_bytes=0).where(Job.job_id == other.job_id).execute()
 
 
 def referenced_paths(document_id: UUID) -> Sequence[str]:
     """The files of the partial results that a document's jobs have, or had when the document was deleted."""
-    query = Job.select(Job.parsed_path).where(Job.document == document_id, Job.parsed_path.contains("/parts/"))
+    query = Job.select(Job.parsed_path, Job.parts).where(
+        Job.document == document_id, Job.parsed_path.contains("/parts/")
+    )
     with reading():
-        return [path for job in query for path in result_paths(str(job.parsed_path))]
+        return [path for job in query for path in files_of(job)]
 
 
 def delete_all(store: Store, document: Document) -> None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from domain.job.submission import result_paths
 from models.storage.archive_format import ArchiveWriter, ResultArchive, open_archive_at, write_archive
+from models.storage.joined_archive import JoinedArchive
 from models.storage.store import Store
+from models.storage.stored_parts import open_joined
 from models.tables import Job
 
 __all__ = ["ArchiveWriter", "ResultArchive", "open_archive", "open_archive_at", "write_archive"]
@@ -23,6 +25,11 @@ def open_archive(store: Store, job: Job) -> Iterator[ResultArchive | None]:
     """
     if job.archive_bytes is None:
         yield None
+        return
+    if job.parts is not None:
+        with ExitStack() as stack:
+            sides, _ = open_joined(stack, store, job)
+            yield JoinedArchive(sides, job.job_id)
         return
     with open_archive_at(store, result_paths(str(job.parsed_path)).archive, job.job_id) as archive:
         yield archive

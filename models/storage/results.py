@@ -1,26 +1,30 @@
-"""Reads a completed job's result from the store. A damaged file counts as lost."""
+"""Reads a job's complete or partial result from the store. A damaged file counts as lost."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, suppress
 from hashlib import sha256
 from typing import Any
-from uuid import UUID
 
-from domain.errors import FileArchived, NotFound, ResultLost
+from domain.errors import ResultLost
+from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
-from domain.result.stored import pages_of
+from domain.result.parts import StoredPart, by_provenance, decode_parts, overlay, union
+from domain.result.stored import page_fields, pages_of
+from models.storage.archive_merge import pages_in_order
 from models.storage.result_archive import open_archive
 from models.storage.store import Store
+from models.storage.stored_parts import as_result_lost, open_joined, open_part
 from models.tables import Job
 
 
 def read_markdown(store: Store, job: Job) -> bytes:
     """Read the result's Markdown as UTF-8. Raises `ResultLost` if it is missing or damaged."""
-    with _as_result_lost(job.job_id):
+    if job.parts is not None:
+        return pages_of(read_pages(store, job)).markdown.encode()
+    with as_result_lost(job.job_id):
         content = store.read(str(job.parsed_path))
         _verify_checksum(job, content)
         return content
@@ -28,12 +32,50 @@ def read_markdown(store: Store, job: Job) -> bytes:
 
 def read_pages(store: Store, job: Job) -> dict[str, Any]:
     """Read the result's pages as `encode_pages` wrote them. Raises `ResultLost` if they are missing or damaged."""
-    with _as_result_lost(job.job_id):
+    if job.parts is not None:
+        return _read_joined_pages(store, job)
+    with as_result_lost(job.job_id):
         stored: dict[str, Any] = json.loads(store.read(result_paths(str(job.parsed_path)).pages))
         parsed = pages_of(stored)
         if job.parsed_pages is not None:  # the checksum of an unpaged result is that of the original text
             _verify_checksum(job, parsed.markdown.encode())
         return stored
+
+
+def _read_joined_pages(store: Store, job: Job) -> dict[str, Any]:
+    with ExitStack() as stack:
+        sides, reasons = open_joined(stack, store, job)
+    stored: dict[str, Any] = {"provenance": job.provenance, "truncated": job.truncated}
+    if reasons:
+        stored["reasons"] = {str(number): reason for number, reason in reasons.items()}
+    stored["pages"] = [page_fields(page) for page in pages_in_order(sides)]
+    return stored
+
+
+def parts_of(store: Store, job: Job) -> list[StoredPart]:
+    """The parts of an unfinished job's result, which may be none or one. Raises `ResultLost`."""
+    if job.parts is not None or job.parsed_path is None:
+        return decode_parts(job.parts)
+    pages = by_provenance(pages_of(read_pages(store, job)).pages, Provenance(str(job.provenance)))
+    return [StoredPart(job.parsed_path, str(job.parsed_sha256), job.archive_bytes, pages, job.partial_bytes)]
+
+
+def readable_parts(store: Store, job: Job) -> list[StoredPart]:
+    """`parts_of` without those that are missing or damaged."""
+    readable = []
+    with suppress(ResultLost):
+        for part in parts_of(store, job):
+            with suppress(ResultLost), ExitStack() as stack:
+                archive = open_part(stack, store, part, job.job_id).archive
+                if archive is not None:
+                    archive.verify()
+                readable.append(part)
+    return readable
+
+
+def readable_pages(store: Store, job: Job) -> PageSet:
+    """The pages that an unfinished job still has after some of its files were lost."""
+    return union(overlay([part.pages for part in readable_parts(store, job)]))
 
 
 def read_reasons(store: Store, job: Job) -> dict[int, str]:
@@ -58,17 +100,3 @@ def _verify_checksum(job: Job, markdown: bytes) -> None:
     # `jobs redo` replaces a local result just before the new job is marked as completed.
     if job.provenance != Provenance.MOCK and sha256(markdown).hexdigest() != job.parsed_sha256:
         raise ValueError("The stored result does not match its checksum.")
-
-
-@contextmanager
-def _as_result_lost(job_id: UUID) -> Iterator[None]:
-    try:
-        yield
-    except FileArchived as error:
-        raise ResultLost(str(error), job_id=job_id, reason=error.reason) from None
-    except (NotFound, ValueError):
-        raise ResultLost(
-            f"The stored result of job {job_id} is missing or damaged. "
-            "The provider may still have it; repeat the request in a minute.",
-            job_id=job_id,
-        ) from None

@@ -7,8 +7,9 @@ from contextlib import suppress
 
 from domain.config.trial_locations import trial_store_url
 from domain.errors import NotFound
-from domain.job.submission import archive_path, pages_path, parsed_path, result_paths
+from domain.job.submission import archive_path, pages_path, parsed_path
 from models.db.database import reading
+from models.storage.partial_results import files_of
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Document, Job, UploadFile
 
@@ -21,11 +22,11 @@ def move_files_aside(live: Store) -> None:
     trial = Store(trial_store_url(live.url))
     with reading():
         documents = list(Document.select())
-        partial_results = list(Job.select(Job.parsed_path).where(Job.parsed_path.contains("/parts/")))
+        partial_results = list(Job.select(Job.parsed_path, Job.parts).where(Job.parsed_path.contains("/parts/")))
         uploads = list(UploadFile.select(UploadFile.path))
     paths = [upload.path for upload in uploads]
     for job in partial_results:
-        paths += result_paths(str(job.parsed_path))
+        paths += files_of(job)
     for document in documents:
         if _is_own_source(document):
             # The same submission may come again for live work, and needs its source.

@@ -124,7 +124,7 @@ def test_deletion_removes_every_range_here_and_at_the_provider(site, hooks):
     run(site, job_id)
     next_day(site)
     run(site, job_id)
-    assert len(partial_files(site)) == 3
+    assert len(partial_files(site)) == 6
     deleted = []
     hooks.on_request = lambda exchange: deleted.append(exchange.path) if exchange.method == "DELETE" else None
     site.http.delete(f"/v1/documents/{job_id}").raise_for_status()

@@ -7,6 +7,7 @@ import pytest
 from actors.scheduler.loop import sweep
 from domain.job.states import JobState
 from domain.money.budgets import GLOBAL_DAY
+from models.jobs.records import get_job
 from models.storage.result_archive import open_archive
 from models.storage.results import is_intact, read_pages
 from tests.integration.storage.test_placement import Crash, around_upload, crash, delete, expire_claims
@@ -37,6 +38,10 @@ def test_a_crash_while_a_range_is_stored_loses_no_page_and_leaves_no_part(world,
     assert is_intact(store, job)
     expire_claims()
     assert world.run_until(job, JobState.DEFERRED).parsed_pages == 4
+    in_two_parts = get_job(job.job_id)
+    assert is_intact(store, in_two_parts)
+    with open_archive(store, in_two_parts) as archive:
+        assert all(b"".join(archive.iter_artifact(f"page_{number}.png")) for number in range(1, 5))
     job = next_day(world, job, JobState.COMPLETED)
     assert [page["page_number"] for page in read_pages(store, job)["pages"]] == [1, 2, 3, 4, 5]
     with open_archive(store, job) as archive:
@@ -46,6 +51,7 @@ def test_a_crash_while_a_range_is_stored_loses_no_page_and_leaves_no_part(world,
 
 def test_deleting_a_partly_parsed_document_leaves_no_file(world, s3):
     job = split_job(world)
-    assert any("/parts/" in path for path in s3.files())
+    job = next_day(world, job, JobState.DEFERRED)
+    assert sum("/parts/" in path for path in s3.files()) == 6
     delete(world, job)
     assert s3.files() == []
