@@ -16,6 +16,7 @@ from gateway.http.auth import Authentication
 from gateway.http.bodies import ByteQuota
 from gateway.http.middleware import RequestLog
 from gateway.http.problems import add_error_handlers
+from gateway.http.responses import JSON_HANDLER
 from gateway.http.urls import PublicAddress
 from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
@@ -104,6 +105,7 @@ def create_app(dependencies: Dependencies) -> Asgi:
     router = falcon.routing.CompiledRouter()
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware, router=router)
     app.req_options.strip_url_path_trailing_slash = True
+    app.resp_options.media_handlers[falcon.MEDIA_JSON] = JSON_HANDLER
     add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
     for template, resource in routes(dependencies).items():
         app.add_route(template, resource)

@@ -8,7 +8,6 @@ from typing import Any, Final
 import falcon
 import falcon.asgi
 
-from domain.clock import parse_utc
 from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored
 from domain.ratelimit.breaker import BreakerState
@@ -114,12 +113,12 @@ class DeadLettersPage(Page):
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             listing = self._dead_letters.list(MAX_LETTERS)
-            times = {
-                letter["id"]: "" if letter["at"] is None else formatter.time(parse_utc(letter["at"]))
-                for letter in listing["items"]
+            return {
+                "letters": [letter.to_json() for letter in listing.items],
+                "times": {letter.id: formatter.time(letter.at) for letter in listing.items if letter.at is not None},
+                "totals": listing.counts,
+                "has_broker": self._has_exchange,
             }
-            has_broker = self._settings.amqp_url is not None
-            return {"letters": listing["items"], "times": times, "totals": listing["counts"], "has_broker": has_broker}
 
         await self._render_page(req, resp, "dead_letters.html", load)
 

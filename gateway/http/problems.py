@@ -8,13 +8,14 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
-from typing import Any, Final, NotRequired
+from typing import Annotated, Any, Final, NotRequired
 from urllib.parse import quote
 from uuid import UUID
 
 import falcon
 import falcon.asgi
 import structlog
+from pydantic import Field
 from typing_extensions import TypedDict
 
 from domain.errors import (
@@ -41,12 +42,12 @@ MEDIA_TYPE: Final = "application/problem+json"
 class ProblemDetails(TypedDict):
     """An error as problem details (RFC 9457). `type` ends with the reason code. Some errors have extra fields."""
 
-    type: str
-    title: str
-    status: int
-    detail: str
-    instance: str
-    correlation_id: Id
+    type: Annotated[str, Field(description="`/problems/` followed by a stable reason code.")]
+    title: Annotated[str, Field(description="A short name for the error.")]
+    status: Annotated[int, Field(description="The HTTP status code.")]
+    detail: Annotated[str, Field(description="What happened and what to do, for people. The wording may change.")]
+    instance: Annotated[str, Field(description="The request's path.")]
+    correlation_id: Annotated[Id, Field(description="The request id. It appears in every log line about the request.")]
 
 
 class InvalidPart(TypedDict):

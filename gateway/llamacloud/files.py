@@ -20,7 +20,10 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
 from gateway.http.bodies import parse_json
 from gateway.http.problems import Problem
-from gateway.http.serializers import Time, time_text
+from gateway.http.responses import (
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.llamacloud.links import LIFETIME_S, MAX_LIFETIME_S, LinkSigner
@@ -32,7 +35,7 @@ from gateway.llamacloud.parameters import (
     page_size_param,
     text_param,
 )
-from gateway.llamacloud.views import FileResponse, file_view, parse_id
+from gateway.llamacloud.views import FileResponse, parse_id
 from gateway.openapi.description import FORM, JSON, NO_CONTENT, Parameter, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE
@@ -77,7 +80,7 @@ class FileQueryRequest(TypedDict, total=False):
     page_token: str | None
 
 
-class FileListResponse(TypedDict):
+class FileListResponse(ResponseModel):
     """A page of files. `next_page_token` is null on the last page."""
 
     items: list[FileResponse]
@@ -85,7 +88,7 @@ class FileListResponse(TypedDict):
     total_size: None
 
 
-class DownloadUrlResponse(TypedDict):
+class DownloadUrlResponse(ResponseModel):
     """A temporary download URL."""
 
     url: str
@@ -143,7 +146,7 @@ class Files(Resource):
             lambda: has_room(self._settings.storage_quotas, file.tenant, file.bytes),
         ):
             add_file(file, lambda: upload.move(self._store, file.path), self._settings.storage_quotas)
-        return file_view(file)
+        return FileResponse.from_file(file)
 
     @requires(TokenScope.READ)
     @operation(
@@ -224,7 +227,9 @@ class FileItem(Resource):
         Raises:
             NotFound: 404.
         """
-        resp.media = file_view(await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant))
+        resp.media = FileResponse.from_file(
+            await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+        )
 
     @requires(TokenScope.SUBMIT)
     @operation("deleteFile", {204: NO_CONTENT}, errors=(403, 404))
@@ -274,15 +279,16 @@ class FileContent(Resource):
         seconds = int_param(req, "expires_at_seconds", default=LIFETIME_S, maximum=MAX_LIFETIME_S)
         expires_at = self._host_clock() + timedelta(seconds=seconds)
         url = self._links.sign(req, "file", file.file_id, expires_at)
-        response: DownloadUrlResponse = {"url": url, "expires_at": time_text(expires_at), "form_fields": None}
-        resp.media = response
+        resp.media = DownloadUrlResponse(url=url, expires_at=expires_at, form_fields=None)
 
 
 def _list_page(file_filter: FileFilter, order_by: str, size: int, token: str | None) -> FileListResponse:
     files = list_files(file_filter, order_by, size + 1, None if token is None else _decode_page_token(token, order_by))
     page = files[:size]
     next_token = _encode_page_token(page[-1], order_by) if len(files) > size else None
-    return {"items": [file_view(file) for file in page], "next_page_token": next_token, "total_size": None}
+    return FileListResponse(
+        items=[FileResponse.from_file(file) for file in page], next_page_token=next_token, total_size=None
+    )
 
 
 def _encode_page_token(file: UploadFile, order_by: str) -> str:

@@ -7,12 +7,11 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
-from typing import Annotated, Any, Final, NotRequired
+from typing import Annotated, Any, Final
 from uuid import UUID
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field
-from typing_extensions import TypedDict
 
 from domain.errors import NotFound, RequestConflict, RequestRejected, ResultLost, StoreUnavailable
 from domain.job.coverage import shows_result
@@ -22,7 +21,11 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
 from gateway.http.bodies import parse_json, read_json_body
 from gateway.http.problems import Problem
-from gateway.http.serializers import Id, Time
+from gateway.http.responses import (
+    Id,
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.http.uploads import UploadReceiver
 from gateway.llamacloud.create import JobCreator, ParseFileRequest, ParseUrlRequest
@@ -38,9 +41,9 @@ from gateway.llamacloud.parameters import (
 )
 from gateway.llamacloud.views import (
     STATES,
+    CreditsResponse,
     ParseJobResponse,
     Status,
-    job_view,
     parse_id,
     settled_credits,
     tenant_project_id,
@@ -85,7 +88,7 @@ class UploadForm(BaseModel):
     ]
 
 
-class ParseJobListResponse(TypedDict):
+class ParseJobListResponse(ResponseModel):
     """A page of jobs. `next_page_token` is null on the last page."""
 
     items: list[ParseJobResponse]
@@ -93,23 +96,23 @@ class ParseJobListResponse(TypedDict):
     total_size: None
 
 
-class ExpandedJob(TypedDict):
+class ExpandedJob(ResponseModel):
     """A job and the parts requested with `expand`. A part is null until it is available.
 
     Fields that the provider always sends, such as `raw_parameters`, are passed through.
     """
 
     job: ParseJobResponse
-    markdown: NotRequired[dict[str, Any] | None]
-    text: NotRequired[dict[str, Any] | None]
-    items: NotRequired[dict[str, Any] | None]
-    metadata: NotRequired[dict[str, Any] | None]
-    forms: NotRequired[dict[str, Any] | None]
-    job_metadata: NotRequired[dict[str, Any] | None]
-    markdown_full: NotRequired[str | None]
-    text_full: NotRequired[str | None]
-    images_content_metadata: NotRequired[dict[str, Any] | None]
-    result_content_metadata: NotRequired[dict[str, Any] | None]
+    markdown: dict[str, Any] | None = None
+    text: dict[str, Any] | None = None
+    items: dict[str, Any] | None = None
+    metadata: dict[str, Any] | None = None
+    forms: dict[str, Any] | None = None
+    job_metadata: dict[str, Any] | None = None
+    markdown_full: str | None = None
+    text_full: str | None = None
+    images_content_metadata: dict[str, Any] | None = None
+    result_content_metadata: dict[str, Any] | None = None
 
 
 class ParseJobs(Resource):
@@ -176,12 +179,11 @@ class ParseJobs(Resource):
         jobs = await run_in(self._pool, lambda: list_jobs(job_filter, size + 1, cursor))
         completeness = await run_in(self._pool, completeness_by_job, jobs)
         next_token = encode_cursor(jobs[size - 1]) if len(jobs) > size else None
-        response: ParseJobListResponse = {
-            "items": [with_warnings(job_view(job), completeness[job.job_id]) for job in jobs[:size]],
-            "next_page_token": next_token,
-            "total_size": None,
-        }
-        resp.media = response
+        resp.media = ParseJobListResponse(
+            items=[with_warnings(ParseJobResponse.from_job(job), completeness[job.job_id]) for job in jobs[:size]],
+            next_page_token=next_token,
+            total_size=None,
+        )
 
 
 class ParseUpload(Resource):
@@ -223,7 +225,7 @@ class ParseUpload(Resource):
             _send_job(resp, await self._creator.from_upload(req, upload, request))
 
 
-class DeletedJobResponse(TypedDict):
+class DeletedJobResponse(ResponseModel):
     """A deleted job."""
 
     id: Id
@@ -273,8 +275,7 @@ class ParseJob(Resource):
         if job.state not in FINAL:
             raise Problem(400, "job_has_not_ended", "Job is not in a terminal state and can't be deleted")
         await self._eraser.delete(req, job.job_id)
-        response: DeletedJobResponse = {"id": str(job.job_id), "project_id": tenant_project_id(job.tenant)}
-        resp.media = response
+        resp.media = DeletedJobResponse(id=job.job_id, project_id=tenant_project_id(job.tenant))
 
     def _build_response(
         self, req: falcon.asgi.Request, job_id: UUID | None, requested: Sequence[str], image_filenames: Collection[str]
@@ -293,10 +294,12 @@ class ParseJob(Resource):
             with suppress(*tolerated), open_parts(self._store, result_job) as parts:
                 fields = expand(parts, names, image_filenames, links)
         completeness = completeness_of(result_job)
-        view = with_parsegate_metadata(with_warnings(job_view(job), completeness), job)
+        view = with_parsegate_metadata(with_warnings(ParseJobResponse.from_job(job), completeness), job)
         if "usage" in names:
-            view["usage"] = {"credits": settled_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))}
-        body = join_fields({"job": json.dumps(view).encode(), **fields})
+            view.usage = CreditsResponse(
+                credits=settled_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))
+            )
+        body = join_fields({"job": json.dumps(view.to_json()).encode(), **fields})
         return _state_headers(job) | completeness_headers(completeness), body
 
 
@@ -337,7 +340,7 @@ def get_tenant_job(job_id: UUID | None, tenant: str) -> Job:
 
 
 def _send_job(resp: falcon.asgi.Response, job: Job) -> None:
-    resp.media = job_view(job)
+    resp.media = ParseJobResponse.from_job(job)
     resp.set_headers(_state_headers(job))
 
 

@@ -7,11 +7,13 @@ from collections.abc import Mapping
 from typing import Final
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from domain.money.pricing import TIERS
 from domain.settings import Mode
 from gateway.dependencies import Dependencies
+from gateway.http.responses import (
+    ResponseModel,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
@@ -27,7 +29,7 @@ FALLBACK: Final = {**{tier: ["latest"] for tier in TIERS}, "latest": dict.fromke
 """Served until the provider has answered once. ``latest`` is valid on every tier."""
 
 
-class VersionsResponse(TypedDict):
+class VersionsResponse(ResponseModel):
     """The versions of each tier, newest first, and the latest version of each."""
 
     fast: list[str]

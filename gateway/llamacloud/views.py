@@ -4,16 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
-from typing import Final, Literal, NotRequired
+from typing import Final, Literal, Self
 from uuid import NAMESPACE_URL, UUID, uuid5
-
-from typing_extensions import TypedDict
 
 from domain.job.coverage import shows_result
 from domain.job.states import JobState
 from domain.money.amounts import to_credits
 from domain.result.completeness import Completeness
-from gateway.http.serializers import Id, Time, time_text
+from gateway.http.responses import (
+    FailedPages,
+    Id,
+    Omittable,
+    ResponseModel,
+    Time,
+    Truncated,
+    Warnings,
+)
 from models.tables import Job, UploadFile
 
 Status = Literal["PENDING", "RUNNING", "COMPLETED", "FAILED", "CANCELLED"]
@@ -38,7 +44,7 @@ MAX_METADATA_ENTRIES: Final = 16
 MAX_METADATA_VALUE: Final = 512
 
 
-class FileResponse(TypedDict):
+class FileResponse(ResponseModel):
     """An uploaded file."""
 
     id: Id
@@ -50,14 +56,27 @@ class FileResponse(TypedDict):
     expires_at: None
     purpose: str
 
+    @classmethod
+    def from_file(cls, file: UploadFile) -> Self:
+        return cls(
+            id=file.file_id,
+            name=file.name,
+            project_id=tenant_project_id(file.tenant),
+            external_file_id=file.external_file_id,
+            file_type=PurePosixPath(file.name).suffix.lstrip(".").lower() or None,
+            last_modified_at=file.created_at,
+            expires_at=None,
+            purpose=file.purpose,
+        )
 
-class CreditsResponse(TypedDict):
+
+class CreditsResponse(ResponseModel):
     """A job's cost, or null until it is known."""
 
     credits: float | None
 
 
-class ParseJobResponse(TypedDict):
+class ParseJobResponse(ResponseModel):
     """A parse job. `usage` appears on request. Incomplete results add `truncated`, `failed_pages` and `warnings`."""
 
     id: Id
@@ -69,44 +88,31 @@ class ParseJobResponse(TypedDict):
     name: str
     tier: str
     user_metadata: dict[str, str] | None
-    usage: NotRequired[CreditsResponse]
-    truncated: NotRequired[bool]
-    failed_pages: NotRequired[list[int] | None]
-    warnings: NotRequired[list[str]]
+    usage: Omittable[CreditsResponse] = None
+    truncated: Omittable[Truncated] = None
+    failed_pages: FailedPages = None
+    warnings: Omittable[Warnings] = None
+
+    @classmethod
+    def from_job(cls, job: Job) -> Self:
+        """Describe a job, without `usage`."""
+        status = STATUS[JobState(job.state)]
+        return cls(
+            id=job.job_id,
+            project_id=tenant_project_id(job.tenant),
+            status=status,
+            created_at=job.created_at,
+            updated_at=job.updated_at,
+            error_message=_error_message(job) if status == "FAILED" else None,
+            name=job.document.filename,
+            tier=job.tier,
+            user_metadata=job.user_metadata,
+        )
 
 
-def tenant_project_id(tenant: str) -> str:
+def tenant_project_id(tenant: str) -> UUID:
     """Return the stable project id that represents a tenant to the SDK."""
-    return str(uuid5(NAMESPACE_URL, f"parsegate-tenant:{tenant}"))
-
-
-def file_view(file: UploadFile) -> FileResponse:
-    return {
-        "id": str(file.file_id),
-        "name": file.name,
-        "project_id": tenant_project_id(file.tenant),
-        "external_file_id": file.external_file_id,
-        "file_type": PurePosixPath(file.name).suffix.lstrip(".").lower() or None,
-        "last_modified_at": time_text(file.created_at),
-        "expires_at": None,
-        "purpose": file.purpose,
-    }
-
-
-def job_view(job: Job) -> ParseJobResponse:
-    """Serialize a job, without `usage`."""
-    status = STATUS[JobState(job.state)]
-    return {
-        "id": str(job.job_id),
-        "project_id": tenant_project_id(job.tenant),
-        "status": status,
-        "created_at": time_text(job.created_at),
-        "updated_at": time_text(job.updated_at),
-        "error_message": _error_message(job) if status == "FAILED" else None,
-        "name": job.document.filename,
-        "tier": job.tier,
-        "user_metadata": job.user_metadata,
-    }
+    return uuid5(NAMESPACE_URL, f"parsegate-tenant:{tenant}")
 
 
 def _error_message(job: Job) -> str:
@@ -121,7 +127,7 @@ def _error_message(job: Job) -> str:
 
 def with_warnings(view: ParseJobResponse, completeness: Completeness) -> ParseJobResponse:
     """Add `truncated`, `failed_pages` and `warnings` if the result is incomplete."""
-    return {**view, **completeness} if completeness["warnings"] else view
+    return view.model_copy(update=completeness) if completeness["warnings"] else view
 
 
 def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobResponse:
@@ -129,8 +135,8 @@ def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobRespons
 
     That field is visible in every SDK, including those that drop unknown fields.
     """
-    metadata = dict(view["user_metadata"] or {})
-    warning = " ".join(view.get("warnings", ()))[:MAX_METADATA_VALUE]
+    metadata = dict(view.user_metadata or {})
+    warning = " ".join(view.warnings or ())[:MAX_METADATA_VALUE]
     own = {
         "parsegate_warning": warning,
         "parsegate_provenance": job.provenance if shows_result(job) else None,
@@ -139,7 +145,7 @@ def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobRespons
     for key, value in own.items():
         if value and len(metadata) < MAX_METADATA_ENTRIES:
             metadata[key] = value
-    return {**view, "user_metadata": metadata or view["user_metadata"]}
+    return view.model_copy(update={"user_metadata": metadata or view.user_metadata})
 
 
 def settled_credits(job: Job, settled: bool) -> float | None:

@@ -9,8 +9,6 @@ from typing import Any, Final, Literal
 from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
-from gateway.openapi.fields import describe_fields
-
 Mode = Literal["validation", "serialization"]
 REQUEST_MODE: Final[Mode] = "validation"
 RESPONSE_MODE: Final[Mode] = "serialization"
@@ -50,10 +48,7 @@ class Schemas:
         )
         for (index, _), schema in generated.items():
             self._placeholders[index].update(_without_title(schema))
-        named = {name: _without_title(schema) for name, schema in sorted(definitions.get("$defs", {}).items())}
-        for name, schema in named.items():
-            describe_fields(name, schema)
-        return named
+        return {name: _without_title(schema) for name, schema in sorted(definitions.get("$defs", {}).items())}
 
 
 def _without_title(schema: Mapping[str, Any]) -> dict[str, Any]:

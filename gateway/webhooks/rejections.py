@@ -14,20 +14,22 @@ from typing import Any, Final
 
 import falcon.asgi
 import structlog
-from typing_extensions import TypedDict
+from pydantic import Field
 
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from gateway.dependencies import Dependencies
 from gateway.http.middleware import correlation_id
 from gateway.http.parameters import IntParameter
-from gateway.http.serializers import Time, time_text
+from gateway.http.responses import (
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
 from models.admin.rejected_webhooks import MAX_KEPT, Rejection, count_rejections, latest_rejections, record_rejections
 from models.admin.tokens import TokenScope
-from models.service_tables import RejectedWebhook
 
 FLUSH_S: Final = 1.0
 LIMIT: Final = IntParameter("limit", 100, 1, MAX_KEPT, "Maximum number of rejected webhooks to return.")
@@ -99,7 +101,7 @@ class RejectionLog:
                 log.warning("cannot store rejected webhooks", count=len(rejections), error=str(error))
 
 
-class RejectionResponse(TypedDict):
+class RejectionResponse(ResponseModel):
     """A rejected webhook. `headers` are name-value pairs as received. `said` is the readable part of the payload."""
 
     at: Time
@@ -107,12 +109,12 @@ class RejectionResponse(TypedDict):
     reason: str
     job_id: str | None
     headers: list[tuple[str, str]]
-    said: dict[str, Any]
+    said: dict[str, Any] = Field(validation_alias="payload")
     body_sha256: str | None
     body_bytes: int | None
 
 
-class RejectionListResponse(TypedDict):
+class RejectionListResponse(ResponseModel):
     """The number of rejected webhooks per reason, and the most recent ones."""
 
     counts: dict[str, int]
@@ -148,20 +150,10 @@ class RejectedWebhooks(Resource):
 
 
 def _list_view(limit: int) -> RejectionListResponse:
-    return {"counts": dict(count_rejections()), "items": [_view(row) for row in latest_rejections(limit)]}
-
-
-def _view(row: RejectedWebhook) -> RejectionResponse:
-    return {
-        "at": time_text(row.at),
-        "route": row.route,
-        "reason": row.reason,
-        "job_id": row.job_id,
-        "headers": row.headers,
-        "said": row.payload,
-        "body_sha256": row.body_sha256,
-        "body_bytes": row.body_bytes,
-    }
+    return RejectionListResponse(
+        counts=dict(count_rejections()),
+        items=[RejectionResponse.model_validate(row) for row in latest_rejections(limit)],
+    )
 
 
 def redacted_headers(req: falcon.asgi.Request) -> list[tuple[str, str]]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, Self
 from urllib.parse import parse_qs
 from uuid import UUID
 
@@ -12,19 +12,24 @@ from pydantic import BaseModel, ConfigDict, create_model
 
 from domain.errors import RequestRejected
 from domain.job.states import JobState
-from domain.result.completeness import Completeness
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, media_type, read_body
 from gateway.http.problems import Problem
-from gateway.http.serializers import Id
+from gateway.http.responses import (
+    FailedPages,
+    Id,
+    ResponseModel,
+    Truncated,
+    Warnings,
+)
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.parse import MAX_JSON, get_tenant_job
 from gateway.llamacloud.reader.options import OPTIONS
 from gateway.llamacloud.reader.translation import translate
-from gateway.llamacloud.views import job_view, parse_id
+from gateway.llamacloud.views import ParseJobResponse, parse_id
 from gateway.openapi.description import FORM, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE, text_size
@@ -58,13 +63,30 @@ ReaderForm: Final[type[BaseModel]] = create_model(
 )
 
 
-class ReaderJob(Completeness):
+class ReaderJob(ResponseModel):
     """A job, with warnings if its result is incomplete."""
 
     id: Id
     status: ReaderStatus
     error_code: str | None
     error_message: str | None
+    truncated: Truncated
+    failed_pages: FailedPages
+    warnings: Warnings
+
+    @classmethod
+    def from_job(cls, job: Job) -> Self:
+        view = ParseJobResponse.from_job(job)
+        error = view.error_message
+        reason = job.reason or "INTERNAL_ERROR"
+        code = "SOURCE_URL_UNREACHABLE" if reason.startswith("source_") else ERROR_CODES.get(reason, reason)
+        return cls(
+            id=view.id,
+            status=STATUSES[view.status],
+            error_code=None if error is None else code,
+            error_message=error,
+            **reader_completeness(job_with_result(job) if job.state == JobState.COMPLETED else job),
+        )
 
 
 class ReaderUpload(Resource):
@@ -94,7 +116,7 @@ class ReaderUpload(Resource):
         else:
             async with self._uploads.receive_form(req) as (fields, upload):
                 job = await self._submit(req, fields, upload)
-        resp.media = await run_in(self._pool, _view, job)
+        resp.media = await run_in(self._pool, ReaderJob.from_job, job)
 
     async def _submit(
         self, req: falcon.asgi.Request, fields: Mapping[str, Sequence[str]], upload: Upload | None
@@ -128,21 +150,7 @@ def _poll(job_id: UUID | None, tenant: str) -> ReaderJob:
     job = get_tenant_job(job_id, tenant)
     if job.state == JobState.COMPLETED:
         mark_finished(job)
-    return _view(job)
-
-
-def _view(job: Job) -> ReaderJob:
-    view = job_view(job)
-    error = view["error_message"]
-    reason = job.reason or "INTERNAL_ERROR"
-    code = "SOURCE_URL_UNREACHABLE" if reason.startswith("source_") else ERROR_CODES.get(reason, reason)
-    return {
-        "id": view["id"],
-        "status": STATUSES[view["status"]],
-        "error_code": None if error is None else code,
-        "error_message": error,
-        **reader_completeness(job_with_result(job) if job.state == JobState.COMPLETED else job),
-    }
+    return ReaderJob.from_job(job)
 
 
 def _parse_url_encoded(body: bytes) -> dict[str, list[str]]:

@@ -5,16 +5,17 @@ from __future__ import annotations
 from typing import Any, Final
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from gateway.http.parameters import EnumParameter, IntParameter
-from gateway.http.serializers import Time, time_text
+from gateway.http.responses import (
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope
-from models.service_tables import Change
 
 WHAT: Final = EnumParameter("what", ChangeKind, "Return only changes of this kind.")
 LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of changes to return.")
@@ -24,7 +25,7 @@ BEFORE: Final = IntParameter(
 )
 
 
-class AuditEntryResponse(TypedDict):
+class AuditEntryResponse(ResponseModel):
     """An audit log entry. `before` and `after` are the old and new values, or null if there is none."""
 
     change_id: int
@@ -36,7 +37,7 @@ class AuditEntryResponse(TypedDict):
     after: Any
 
 
-class AuditLogResponse(TypedDict):
+class AuditLogResponse(ResponseModel):
     """A page of the audit log, newest first. `next_before` is null on the last page."""
 
     items: list[AuditEntryResponse]
@@ -61,23 +62,12 @@ class Audit(Resource):
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        limit, before, what = LIMIT.parse(req), BEFORE.parse(req), WHAT.parse(req)
+        limit = LIMIT.parse(req)
+        before = BEFORE.parse(req)
+        what = WHAT.parse(req)
         changes = await run_in(self._pool, lambda: list_changes(limit + 1, what=what, before=before))
         shown = changes[:limit]
-        page: AuditLogResponse = {
-            "items": [_serialize_change(change) for change in shown],
-            "next_before": shown[-1].change_id if len(changes) > limit else None,
-        }
-        resp.media = page
-
-
-def _serialize_change(change: Change) -> AuditEntryResponse:
-    return {
-        "change_id": change.change_id,
-        "at": time_text(change.at),
-        "who": change.who,
-        "what": ChangeKind(change.what),
-        "subject": change.subject,
-        "before": change.before,
-        "after": change.after,
-    }
+        resp.media = AuditLogResponse(
+            items=[AuditEntryResponse.model_validate(change) for change in shown],
+            next_before=shown[-1].change_id if len(changes) > limit else None,
+        )

@@ -9,7 +9,6 @@ from typing import Final
 from uuid import UUID
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from domain.errors import NotFound
 from domain.ids import CallerId
@@ -17,7 +16,7 @@ from domain.job.coverage import runs_in_ranges
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
-from domain.money.amounts import ZERO, Millicredits
+from domain.money.amounts import ZERO, Millicredits, to_credits, to_usd
 from domain.money.upper_bounds import has_unknown_options
 from domain.wire.dead_letters import DEAD_SUBMISSION, DeadLetter
 from domain.wire.messages import QUEUES, Message
@@ -25,7 +24,13 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.loose_fields import read_loose_fields
 from gateway.http.parameters import IntParameter
-from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
+from gateway.http.responses import (
+    GivenId,
+    Id,
+    Number,
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, Service, operation, requires
@@ -42,19 +47,19 @@ REPLAY_IS_UNCHANGED: Final = "A replay sends the message unchanged. To change it
 _EARLIEST: Final = datetime.min.replace(tzinfo=UTC)
 
 
-class ReplayCost(TypedDict):
+class ReplayCost(ResponseModel):
     """The price of a replay, or null if the pages have not been counted yet. `words` explains it.
 
     Unless `is_upper_bound` is true, the job can go on to cost more.
     """
 
-    credits: float | None
-    usd: float | None
+    credits: Number | None
+    usd: Number | None
     is_upper_bound: bool
     words: str
 
 
-class DeadLetterResponse(TypedDict):
+class DeadLetterResponse(ResponseModel):
     """A rejected or failed message. `actor` and the ids are null if the message is unreadable."""
 
     id: str
@@ -74,7 +79,7 @@ class DeadLetterDetailResponse(DeadLetterResponse):
     body_bytes: int
 
 
-class DeadLettersResponse(TypedDict):
+class DeadLettersResponse(ResponseModel):
     """Dead letters, newest first. `counts` has the total per queue, and is empty without RabbitMQ."""
 
     counts: dict[str, int]
@@ -116,8 +121,9 @@ class DeadLetterService(Service):
         RabbitMQ cannot browse further without consuming.
         """
         if self._settings.amqp_url is None:
-            return {"counts": {}, "items": []}
-        counts, summaries = dict[str, int](), list[LetterSummary]()
+            return DeadLettersResponse(counts={}, items=[])
+        counts: dict[str, int] = {}
+        summaries: list[LetterSummary] = []
         with open_dead_letters(self._url) as letters:
             for queue in QUEUES:
                 counts[queue] = letters.count(queue)
@@ -126,14 +132,14 @@ class DeadLetterService(Service):
                 ]
                 counts[queue] -= letters.skipped[queue]
         summaries.sort(key=lambda summary: summary.at or _EARLIEST, reverse=True)
-        return {"counts": counts, "items": [self._serialize(summary) for summary in summaries]}
+        return DeadLettersResponse(counts=counts, items=[self._serialize(summary) for summary in summaries])
 
     def show(self, letter_id: str) -> DeadLetterDetailResponse:
         """Return one dead letter with its body."""
         with open_dead_letters(self._url) as letters:
             letter = letters.find(letter_id).letter
         response = self._serialize(LetterSummary.from_letter(letter))
-        return {**response, "body": letter.redacted_body(), "body_bytes": len(letter.body)}
+        return DeadLetterDetailResponse(**dict(response), body=letter.redacted_body(), body_bytes=len(letter.body))
 
     def replay(self, letter_id: str, bearer: Bearer) -> DeadLetterResponse:
         """Republish a dead letter, then remove it. A crash in between causes a harmless duplicate and loses nothing."""
@@ -161,26 +167,27 @@ class DeadLetterService(Service):
         return self._settings.amqp_url_with_vhost()
 
     def _record_change(self, what: ChangeKind, response: DeadLetterResponse, bearer: Bearer) -> None:
-        before = {name: response[name] for name in ("actor", "reason", "document_id", "job_id")}
-        record_change(what, response["id"], who=bearer.name, now=self._clock(), before=before)
+        before = response.model_dump(include={"actor", "reason", "document_id", "job_id"})
+        record_change(what, response.id, who=bearer.name, now=self._clock(), before=before)
 
     def _serialize(self, summary: LetterSummary) -> DeadLetterResponse:
-        replay, price = estimate_replay(summary), self._settings.prices_at(self._clock()).usd_per_credit
-        return {
-            "id": summary.letter_id,
-            "queue": summary.queue,
-            "actor": None if summary.message is None else summary.message.actor_name,
-            "reason": summary.reason,
-            "at": time_text(summary.at),
-            "document_id": None if replay.document_id is None else str(replay.document_id),
-            "job_id": None if replay.job_id is None else str(replay.job_id),
-            "cost": {
-                "credits": None if replay.max_cost is None else credits_number(replay.max_cost),
-                "usd": None if replay.max_cost is None else usd_number(replay.max_cost, price),
-                "is_upper_bound": _is_upper_bound(replay),
-                "words": replay.explanation,
-            },
-        }
+        replay = estimate_replay(summary)
+        price = self._settings.prices_at(self._clock()).usd_per_credit
+        return DeadLetterResponse(
+            id=summary.letter_id,
+            queue=summary.queue,
+            actor=None if summary.message is None else summary.message.actor_name,
+            reason=summary.reason,
+            at=summary.at,
+            document_id=replay.document_id,
+            job_id=replay.job_id,
+            cost=ReplayCost(
+                credits=None if replay.max_cost is None else to_credits(replay.max_cost),
+                usd=None if replay.max_cost is None else to_usd(replay.max_cost, price),
+                is_upper_bound=_is_upper_bound(replay),
+                words=replay.explanation,
+            ),
+        )
 
 
 def _is_upper_bound(replay: ReplayEstimate) -> bool:

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Annotated, Final, Self
 from uuid import UUID
 
 import falcon.asgi
-from typing_extensions import TypedDict
+from pydantic import AfterValidator
 
 from domain.config.servers import redact_query
 from domain.errors import RequestConflict
 from gateway.http.auth import bearer_of
 from gateway.http.parameters import EnumParameter, IntParameter, UuidParameter
-from gateway.http.serializers import Id, Time, time_text
+from gateway.http.responses import (
+    Id,
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
@@ -21,22 +25,23 @@ from models.admin.tokens import Bearer, TokenScope
 from models.outbox.deliveries import DeliveryFilter, DeliveryState, get_delivery, list_deliveries, resend, state_of
 from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
-from models.service_tables import Endpoint
 from models.tables import Delivery
 
 LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of deliveries to return.")
 STATE: Final = EnumParameter("state", DeliveryState, "Return only deliveries in this state.")
 JOB: Final = UuidParameter("job_id", "Return only deliveries for this job.")
 
+RedactedUrl = Annotated[str, AfterValidator(redact_query)]
 
-class DeliveryResponse(TypedDict):
+
+class DeliveryResponse(ResponseModel):
     """The delivery of an event to a callback URL or webhook."""
 
     delivery_id: Id
     event: str
     job_id: Id | None
     batch_id: Id | None
-    url: str
+    url: RedactedUrl
     state: DeliveryState
     tries: int
     created_at: Time
@@ -45,26 +50,43 @@ class DeliveryResponse(TypedDict):
     given_up_at: Time | None
     last_error: str | None
 
+    @classmethod
+    def from_delivery(cls, delivery: Delivery, url: str) -> Self:
+        return cls(
+            delivery_id=delivery.delivery_id,
+            event=delivery.event_type,
+            job_id=delivery.job_id,
+            batch_id=delivery.batch_id,
+            url=url,
+            state=state_of(delivery),
+            tries=delivery.tries,
+            created_at=delivery.created_at,
+            due_at=delivery.due_at,
+            delivered_at=delivery.delivered_at,
+            given_up_at=delivery.given_up_at,
+            last_error=delivery.last_error,
+        )
 
-class DeliveriesResponse(TypedDict):
+
+class DeliveriesResponse(ResponseModel):
     """Event deliveries, newest first."""
 
     items: list[DeliveryResponse]
 
 
-class EndpointResponse(TypedDict):
+class EndpointResponse(ResponseModel):
     """A failing receiver. No events are sent to it after `disabled_at`."""
 
     endpoint_id: Id
     tenant: str
-    url: str
+    url: RedactedUrl
     failing_since: Time
     failures: int
     last_error: str
     disabled_at: Time | None
 
 
-class EndpointsResponse(TypedDict):
+class EndpointsResponse(ResponseModel):
     """Failing receivers, disabled ones first."""
 
     items: list[EndpointResponse]
@@ -92,10 +114,8 @@ class Deliveries(Resource):
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        limit, filters = (
-            LIMIT.parse(req),
-            DeliveryFilter(bearer_of(req).visible_tenant, STATE.parse(req), JOB.parse(req)),
-        )
+        limit = LIMIT.parse(req)
+        filters = DeliveryFilter(bearer_of(req).visible_tenant, STATE.parse(req), JOB.parse(req))
         resp.media = await run_in(self._pool, _list_page, filters, limit)
 
 
@@ -123,7 +143,8 @@ class Redelivery(Resource):
         return response
 
     def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
-        tenant, now = bearer.visible_tenant, self._clock()
+        tenant = bearer.visible_tenant
+        now = self._clock()
         if not get_delivery(delivery_id, tenant).body:
             raise RequestConflict(
                 "The event cannot be redelivered because its document was deleted.", reason="body_gone"
@@ -134,7 +155,7 @@ class Redelivery(Resource):
                 reason="sent_just_now",
             )
         delivery = get_delivery(delivery_id, tenant)
-        return _serialize_delivery(delivery, urls_of([delivery.target])[delivery.target])
+        return DeliveryResponse.from_delivery(delivery, urls_of([delivery.target])[delivery.target])
 
 
 class Endpoints(Resource):
@@ -150,10 +171,10 @@ class Endpoints(Resource):
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        tenant, limit = bearer_of(req).visible_tenant, LIMIT.parse(req)
+        tenant = bearer_of(req).visible_tenant
+        limit = LIMIT.parse(req)
         endpoints = await run_in(self._pool, list_endpoints, tenant, limit)
-        response: EndpointsResponse = {"items": [_serialize_endpoint(endpoint) for endpoint in endpoints]}
-        resp.media = response
+        resp.media = EndpointsResponse(items=[EndpointResponse.model_validate(endpoint) for endpoint in endpoints])
 
 
 class EndpointEnable(Resource):
@@ -172,39 +193,14 @@ class EndpointEnable(Resource):
         resp.media = await run_in(self._pool, self._enable, endpoint_id, bearer_of(req))
 
     def _enable(self, endpoint_id: UUID, bearer: Bearer) -> EndpointResponse:
-        return _serialize_endpoint(enable(endpoint_id, bearer.visible_tenant, who=bearer.name, now=self._clock()))
+        return EndpointResponse.model_validate(
+            enable(endpoint_id, bearer.visible_tenant, who=bearer.name, now=self._clock())
+        )
 
 
 def _list_page(filters: DeliveryFilter, limit: int) -> DeliveriesResponse:
     deliveries = list_deliveries(filters, limit)
     urls = urls_of([delivery.target for delivery in deliveries])
-    return {"items": [_serialize_delivery(delivery, urls[delivery.target]) for delivery in deliveries]}
-
-
-def _serialize_delivery(delivery: Delivery, url: str) -> DeliveryResponse:
-    return {
-        "delivery_id": str(delivery.delivery_id),
-        "event": delivery.event_type,
-        "job_id": None if delivery.job_id is None else str(delivery.job_id),
-        "batch_id": None if delivery.batch_id is None else str(delivery.batch_id),
-        "url": redact_query(url),
-        "state": state_of(delivery),
-        "tries": delivery.tries,
-        "created_at": time_text(delivery.created_at),
-        "due_at": time_text(delivery.due_at),
-        "delivered_at": time_text(delivery.delivered_at),
-        "given_up_at": time_text(delivery.given_up_at),
-        "last_error": delivery.last_error,
-    }
-
-
-def _serialize_endpoint(endpoint: Endpoint) -> EndpointResponse:
-    return {
-        "endpoint_id": str(endpoint.endpoint_id),
-        "tenant": endpoint.tenant,
-        "url": redact_query(endpoint.url),
-        "failing_since": time_text(endpoint.failing_since),
-        "failures": endpoint.failures,
-        "last_error": endpoint.last_error,
-        "disabled_at": time_text(endpoint.disabled_at),
-    }
+    return DeliveriesResponse(
+        items=[DeliveryResponse.from_delivery(delivery, urls[delivery.target]) for delivery in deliveries]
+    )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, Self
 
 import falcon.asgi
 from pydantic import ConfigDict, Field
@@ -15,7 +15,11 @@ from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.parameters import IntParameter
 from gateway.http.problems import Problem
-from gateway.http.serializers import Id, Time, time_text
+from gateway.http.responses import (
+    Id,
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
@@ -23,7 +27,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.db.database import server_now
 from models.ratelimit.limiter import RateLimiter
 from models.ratelimit.overrides import MAX_IN_FLIGHT, NAMES, NONE, prepare_overrides
-from models.ratelimit.status import LimitStatus, WaitingJob, list_limits, list_waiting_jobs
+from models.ratelimit.status import LimitStatus, list_limits, list_waiting_jobs
 
 MAX_BODY: Final = 16 * 1024
 WAITING: Final = IntParameter("waiting", 100, 0, 1000, "Maximum number of waiting jobs to return.")
@@ -53,22 +57,29 @@ class LimitsChange(TypedDict, total=False):
     in_flight: InFlight | Default | NoLimit
 
 
-class WindowUsageResponse(TypedDict):
+class WindowUsageResponse(ResponseModel):
     """The number of calls made in the current window."""
 
     window: str
     calls: int
 
 
-class LearnedLimitResponse(TypedDict):
+class LearnedLimitResponse(ResponseModel):
     """A lower limit learned from a 429 response."""
 
     ceiling: int
     seconds: int
     cut_at: Time
 
+    @classmethod
+    def from_status(cls, view: LimitStatus) -> Self | None:
+        learned = view.learned
+        if learned is None or learned.cut_at is None or learned.ceiling is None:
+            return None
+        return cls(ceiling=learned.ceiling, seconds=learned.window_s, cut_at=learned.cut_at)
 
-class LimitResponse(TypedDict):
+
+class LimitResponse(ResponseModel):
     """A rate limit's current state, with an explanation of what is limiting calls."""
 
     name: str
@@ -83,8 +94,24 @@ class LimitResponse(TypedDict):
     learned: LearnedLimitResponse | None
     explanation: str
 
+    @classmethod
+    def from_status(cls, view: LimitStatus) -> Self:
+        return cls(
+            name=view.name,
+            in_force=view.in_force,
+            configured=view.configured,
+            set_by=view.set_by,
+            set_at=view.set_at,
+            used=[WindowUsageResponse(window=str(rate), calls=count) for rate, count in view.used],
+            under_way=view.under_way,
+            waiting=view.waiting,
+            next_slot_at=view.next_at,
+            learned=LearnedLimitResponse.from_status(view),
+            explanation=view.explanation,
+        )
 
-class WaitingJobResponse(TypedDict):
+
+class WaitingJobResponse(ResponseModel):
     """A job waiting for a rate limit: which limit, until when, and why."""
 
     job_id: Id
@@ -93,7 +120,7 @@ class WaitingJobResponse(TypedDict):
     why: str
 
 
-class LimitsResponse(TypedDict):
+class LimitsResponse(ResponseModel):
     """The effective rate limits and the jobs waiting for them."""
 
     parse: str | None
@@ -155,41 +182,18 @@ class LimitsResource(Resource):
         views = list_limits(self._limiter.limits, server_now())
         waiting = list_waiting_jobs(max_waiting, tenant=bearer.visible_tenant)
         values = {view.name: _effective_value(view) for view in views}
-        return {
-            "parse": values["parse"],
-            "upload": values["upload"],
-            "read": values["read"],
-            "hourly": values["hourly"],
-            "in_flight": values["in_flight"],
-            "limits": [_serialize_limit(view) for view in views],
-            "waiting": [_serialize_waiting_job(job) for job in waiting],
-        }
+        return LimitsResponse(
+            parse=values["parse"],
+            upload=values["upload"],
+            read=values["read"],
+            hourly=values["hourly"],
+            in_flight=values["in_flight"],
+            limits=[LimitResponse.from_status(view) for view in views],
+            waiting=[WaitingJobResponse.model_validate(job) for job in waiting],
+        )
 
 
 def _effective_value(view: LimitStatus) -> Any:
     if view.in_force == NONE:
         return None
     return int(view.in_force) if view.name == "in_flight" else view.in_force
-
-
-def _serialize_waiting_job(job: WaitingJob) -> WaitingJobResponse:
-    return {"job_id": str(job.job_id), "limit": job.limit, "at": time_text(job.at), "why": job.why}
-
-
-def _serialize_limit(view: LimitStatus) -> LimitResponse:
-    learned = view.learned
-    return {
-        "name": view.name,
-        "in_force": view.in_force,
-        "configured": view.configured,
-        "set_by": view.set_by,
-        "set_at": time_text(view.set_at) if view.set_at is not None else None,
-        "used": [{"window": str(rate), "calls": count} for rate, count in view.used],
-        "under_way": view.under_way,
-        "waiting": view.waiting,
-        "next_slot_at": time_text(view.next_at) if view.next_at is not None else None,
-        "learned": None
-        if learned is None or learned.cut_at is None or learned.ceiling is None
-        else {"ceiling": learned.ceiling, "seconds": learned.window_s, "cut_at": time_text(learned.cut_at)},
-        "explanation": view.explanation,
-    }

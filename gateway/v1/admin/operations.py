@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from datetime import datetime
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, Self
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, ValidationError
-from typing_extensions import TypedDict
 
 from domain.config.sources import redact_url
 from domain.errors import Misconfigured, StoreUnavailable
@@ -21,7 +20,10 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.problems import Problem
-from gateway.http.serializers import Time, time_text
+from gateway.http.responses import (
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
@@ -40,13 +42,13 @@ DATABASE_TIMEOUT_S: Final = 5.0
 MAX_BODY: Final = 64 * 1024
 
 
-class Health(TypedDict):
+class Health(ResponseModel):
     """The gateway process is running."""
 
     status: Literal["ok"]
 
 
-class Readiness(TypedDict):
+class Readiness(ResponseModel):
     """Whether the gateway can accept work. `missing` lists the reasons if it cannot."""
 
     status: Literal["ready", "unavailable"]
@@ -61,7 +63,7 @@ class ModeChange(BaseModel):
     mode: Annotated[Mode, spelled_as(Mode)]
 
 
-class ProviderEndpointResponse(TypedDict):
+class ProviderEndpointResponse(ResponseModel):
     """A provider endpoint and the state of its circuit breaker."""
 
     endpoint: EndpointGroup
@@ -70,8 +72,19 @@ class ProviderEndpointResponse(TypedDict):
     why: str | None
     next_try_at: Time | None
 
+    @classmethod
+    def from_status(cls, view: EndpointStatus) -> Self:
+        breaker = view.breaker
+        return cls(
+            endpoint=view.group,
+            state=view.state,
+            since=breaker.opened_at,
+            why=breaker.why or None,
+            next_try_at=breaker.probe_at,
+        )
 
-class ModeResponse(TypedDict):
+
+class ModeResponse(ResponseModel):
     """The current mode and the provider's status. `simulator` is true if the server uses the trial data."""
 
     mode: Mode
@@ -91,8 +104,7 @@ class Healthz(Resource, public=True):
 
         Always returns 200 while the process is running.
         """
-        response: Health = {"status": "ok"}
-        resp.media = response
+        resp.media = Health(status="ok")
 
 
 class Readyz(Resource, public=True):
@@ -105,8 +117,7 @@ class Readyz(Resource, public=True):
         Returns 200 if the gateway can accept work, or 503 with the reasons.
         """
         missing = await check_readiness(self._dependencies)
-        response: Readiness = {"status": "unavailable" if missing else "ready", "missing": missing}
-        resp.media = response
+        resp.media = Readiness(status="unavailable" if missing else "ready", missing=missing)
         if missing:
             resp.status = falcon.HTTP_503
 
@@ -182,21 +193,21 @@ class ModeResource(Resource):
         return self.show()
 
     def _limiter(self, now: datetime) -> RateLimiter:
-        events = ServiceEvents(instance_id(now), exchange=self._settings.amqp_url is not None)
+        events = ServiceEvents(instance_id(now), exchange=self._has_exchange)
         return RateLimiter(configured_limits(self._settings), server_now, on_change=events.breaker_changed)
 
     def show(self) -> ModeResponse:
         """Return the mode and the provider's status. Blocks."""
         mode, account = effective_mode(self._dependencies.configured_mode, self._settings.mode_source), read_exhausted()
         exhausted_until = account.until if account is not None and account.until > self._clock() else None
-        return {
-            "mode": mode.mode,
-            "source": mode.source,
-            "provider": redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
-            "simulator": is_trial(),
-            "endpoints": [_serialize_endpoint(view) for view in list_breakers(self._clock())],
-            "out_of_credits_until": time_text(exhausted_until),
-        }
+        return ModeResponse(
+            mode=mode.mode,
+            source=mode.source,
+            provider=redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
+            simulator=is_trial(),
+            endpoints=[ProviderEndpointResponse.from_status(view) for view in list_breakers(self._clock())],
+            out_of_credits_until=exhausted_until,
+        )
 
 
 def check_mode(mode: Mode, settings: Settings) -> None:
@@ -217,14 +228,3 @@ async def _read_mode_body(req: falcon.asgi.Request) -> Mode:
     except ValidationError:
         modes = ", ".join(mode.value for mode in Mode)
         raise Problem(422, "unknown_mode", f'Invalid mode. Send {{"mode": ...}} with one of {modes}.') from None
-
-
-def _serialize_endpoint(view: EndpointStatus) -> ProviderEndpointResponse:
-    breaker = view.breaker
-    return {
-        "endpoint": view.group,
-        "state": view.state,
-        "since": time_text(breaker.opened_at),
-        "why": breaker.why or None,
-        "next_try_at": time_text(breaker.probe_at),
-    }

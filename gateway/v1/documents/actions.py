@@ -16,18 +16,18 @@ from domain.spelling import canonical_name
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.loose_fields import read_loose_fields
-from gateway.http.serializers import Id
+from gateway.http.responses import (
+    Id,
+)
 from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
+from gateway.v1.documents.job_responses import JobResponse, SubmissionResponse
 from gateway.v1.documents.resource import (
     FIRST_CHECK_DELAY,
     LOCATION,
-    JobResponse,
-    SubmissionResponse,
     first_step,
-    job_view,
 )
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
@@ -52,7 +52,7 @@ class RetryRequest(BaseModel):
 class RetryResponse(SubmissionResponse):
     """A new job that replaces an earlier one."""
 
-    redoes: Id
+    redoes: Id = Field(description="The earlier job that this one repeats.")
 
 
 class JobCancel(Resource):
@@ -70,13 +70,13 @@ class JobCancel(Resource):
             RequestConflict: 409, the job has already ended.
         """
         job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
-        resp.media = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
+        resp.media = JobResponse.from_job(job, self._settings, await run_in(self._pool, completeness_of, job))
 
     def cancel(self, job_id: UUID, bearer: Bearer) -> Job:
         """Cancel a job. Blocks on the database."""
         changeable_job(job_id, bearer)
-        now, has_exchange = self._clock(), self._settings.amqp_url is not None
-        return cancel_job(job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=has_exchange)
+        now = self._clock()
+        return cancel_job(job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange)
 
 
 class JobRetry(Resource):
@@ -105,13 +105,12 @@ class JobRetry(Resource):
         job = await self.retry(job_id, bearer_of(req), fields=await read_loose_fields(req))
         resp.status = falcon.HTTP_202
         resp.location = url("/v1/documents", job.job_id)
-        response: RetryResponse = {
-            "job_id": str(job.job_id),
-            "document_id": str(job.document.given_id),
-            "state": JobState(job.state),
-            "redoes": str(job_id),
-        }
-        resp.media = response
+        resp.media = RetryResponse(
+            job_id=job.job_id,
+            document_id=job.document.given_id,
+            state=JobState(job.state),
+            redoes=job_id,
+        )
 
     async def retry(self, job_id: UUID, bearer: Bearer, *, fields: Fields = (), only_once: bool = False) -> Job:
         """Create and enqueue the new job. `fields` are the request's. For `only_once`, see `create_retry`."""
@@ -120,7 +119,8 @@ class JobRetry(Resource):
         return job
 
     def _create_retry(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> Job:
-        job, now = changeable_job(job_id, bearer), self._clock()
+        job = changeable_job(job_id, bearer)
+        now = self._clock()
         tier = _requested_tier(fields)
         last = latest_job(job.document_id) or job
         terms = price_terms(

@@ -11,11 +11,11 @@ from uuid import UUID, uuid4, uuid5
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, create_model
-from typing_extensions import TypedDict
 
 from domain.errors import NotFound, RequestRejected
 from domain.job.states import JobState
 from domain.job.submission import NO_USER, Submission
+from domain.money.amounts import to_credits, to_usd
 from domain.money.budget_fit import Fit
 from domain.money.budgets import applicable_budgets
 from gateway.dependencies import Dependencies
@@ -23,15 +23,23 @@ from gateway.http.auth import bearer_of
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
 from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
-from gateway.http.serializers import Id, Time, credits_number, time_text, usd_number
+from gateway.http.responses import (
+    CreditsSoFar,
+    Id,
+    Number,
+    ResponseModel,
+    Tenant,
+    Time,
+    UsdSoFar,
+)
 from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, Service, operation, requires
-from gateway.v1.documents.resource import SubmissionResponse
+from gateway.v1.documents.job_responses import SubmissionResponse
 from gateway.v1.documents.submission import FIELDS, JsonSubmission, SourceUrl, SubmissionValidator, json_fields
 from gateway.v1.money.quote import Start, check_fits, starts_at
-from gateway.v1.money.rate import AssumedRate, rate_fields
+from gateway.v1.money.rate import AssumedRate
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.batches import (
@@ -81,37 +89,39 @@ class BatchQuote(AssumedRate):
     documents: int
     pages: int
     pages_guessed: bool
-    credits: float
-    usd: float
+    credits: Number
+    usd: Number
     is_upper_bound: bool
     fits: bool | None
     starts_at: Start
     reason: str | None
 
 
-class BatchResponse(TypedDict):
+class BatchResponse(ResponseModel):
     """A batch. `credits` is the amount settled so far, and `settled` is true once that amount is final."""
 
-    batch_id: Id
-    state: Literal["running", "completed"]
-    documents: int
-    ended: int
-    states: dict[str, int]
-    quote: BatchQuote
-    credits: float
-    usd: float
-    settled: bool
-    tenant: str
-    correlation_id: Id
-    created_at: Time
-    finished_at: Time | None
-    jobs: str
+    batch_id: Id = Field(description="The batch's id.")
+    state: Literal["running", "completed"] = Field(
+        description="`completed` once every job has ended, with or without a result."
+    )
+    documents: int = Field(description="The number of documents.")
+    ended: int = Field(description="The number of jobs in a final state.")
+    states: dict[str, int] = Field(description="The number of jobs in each state.")
+    quote: BatchQuote = Field(description="The batch's price.")
+    credits: CreditsSoFar
+    usd: UsdSoFar
+    settled: bool = Field(description="True once the cost is final.")
+    tenant: Tenant
+    correlation_id: Id = Field(description="An id that is included in the log lines about the batch.")
+    created_at: Time = Field(description="When the batch was submitted.")
+    finished_at: Time | None = Field(description="When the batch completed.")
+    jobs: str = Field(description="The URL that lists the batch's jobs.")
 
 
 class BatchSubmissionResponse(BatchResponse):
     """A batch and its jobs, in the same sequence as the submitted documents."""
 
-    items: list[SubmissionResponse]
+    items: list[SubmissionResponse] = Field(description="The job of each submitted document.")
 
 
 class Batches(Resource):
@@ -146,9 +156,10 @@ class Batches(Resource):
         if not isinstance(body, dict):
             raise RequestRejected("The request body must be a JSON object.")
         async with self._in_flight.lock(req):
-            resp.media = await run_in(self._pool, self._submit, req, body)
+            response = await run_in(self._pool, self._submit, req, body)
+        resp.media = response
         resp.status = falcon.HTTP_202
-        resp.location = url("/v1/batches", resp.media["batch_id"])
+        resp.location = url("/v1/batches", response.batch_id)
 
     def _submit(self, req: falcon.asgi.Request, body: Mapping[str, Any]) -> BatchSubmissionResponse:
         submission = _parse_batch(req, body, self._validator)
@@ -157,11 +168,11 @@ class Batches(Resource):
             batch = create_batch(submission, who=bearer_of(req).name, now=now, quotas=self._settings.storage_quotas)
         jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
         items = [_item(jobs[document.document_uuid], document) for document in submission.submissions]
-        return {**self._view.serialize(batch), "items": items}
+        return BatchSubmissionResponse(**dict(self._view.serialize(batch)), items=items)
 
 
 def _item(job: Job, submission: Submission) -> SubmissionResponse:
-    return {"job_id": str(job.job_id), "document_id": str(submission.document_id), "state": JobState(job.state)}
+    return SubmissionResponse(job_id=job.job_id, document_id=submission.document_id, state=JobState(job.state))
 
 
 class BatchItem(Resource):
@@ -293,38 +304,39 @@ def _parse_document(
 
 class _BatchSerializer(Service):
     def serialize(self, batch: Batch) -> BatchResponse:
-        totals, now = batch_totals(batch.batch_id), self._clock()
-        return {
-            "batch_id": str(batch.batch_id),
-            "state": "completed" if totals.ended >= batch.total else "running",
-            "documents": batch.total,
-            "ended": totals.ended,
-            "states": totals.states,
-            "quote": self._quote(batch, totals, now),
-            "credits": credits_number(totals.cost),
-            "usd": usd_number(totals.cost, past_prices(self._settings, batch.finished_at or now).usd_per_credit),
-            "settled": totals.settled and totals.ended >= batch.total,
-            "tenant": batch.tenant,
-            "correlation_id": str(batch.correlation_id),
-            "created_at": time_text(batch.created_at),
-            "finished_at": time_text(batch.finished_at),
-            "jobs": url("/v1/documents", batch_id=batch.batch_id),
-        }
+        totals = batch_totals(batch.batch_id)
+        now = self._clock()
+        return BatchResponse(
+            batch_id=batch.batch_id,
+            state="completed" if totals.ended >= batch.total else "running",
+            documents=batch.total,
+            ended=totals.ended,
+            states=totals.states,
+            quote=self._quote(batch, totals, now),
+            credits=to_credits(totals.cost),
+            usd=to_usd(totals.cost, past_prices(self._settings, batch.finished_at or now).usd_per_credit),
+            settled=totals.settled and totals.ended >= batch.total,
+            tenant=batch.tenant,
+            correlation_id=batch.correlation_id,
+            created_at=batch.created_at,
+            finished_at=batch.finished_at,
+            jobs=url("/v1/documents", batch_id=batch.batch_id),
+        )
 
     def _quote(self, batch: Batch, totals: BatchTotals, now: datetime) -> BatchQuote:
         keys = applicable_budgets(batch.tenant, NO_USER, batch.ordered_by)
         fits: Sequence[Fit] = check_fits(self._settings, keys, totals.open_estimates, now)
         prices = past_prices(self._settings, batch.finished_at or now)
         may_be_repriced = bool(totals.open_estimates) and self._settings.has_later_prices(now)
-        return {
-            "documents": totals.priced,
-            "pages": totals.pages,
-            "pages_guessed": totals.pages_guessed,
-            "credits": credits_number(totals.estimate),
-            "usd": usd_number(totals.estimate, prices.usd_per_credit),
-            "is_upper_bound": not may_be_repriced and is_estimate_an_upper_bound(batch.batch_id, totals),
-            **rate_fields(prices.rate),
-            "fits": None if totals.uncounted else all(fit.fits for fit in fits),
-            "starts_at": starts_at(fits),
-            "reason": next((fit.reason for fit in fits if fit.reason), None),
-        }
+        return BatchQuote(
+            documents=totals.priced,
+            pages=totals.pages,
+            pages_guessed=totals.pages_guessed,
+            credits=to_credits(totals.estimate),
+            usd=to_usd(totals.estimate, prices.usd_per_credit),
+            is_upper_bound=not may_be_repriced and is_estimate_an_upper_bound(batch.batch_id, totals),
+            **dict(AssumedRate.from_rate(prices.rate)),
+            fits=None if totals.uncounted else all(fit.fits for fit in fits),
+            starts_at=starts_at(fits),
+            reason=next((fit.reason for fit in fits if fit.reason), None),
+        )

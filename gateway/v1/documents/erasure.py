@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from typing import Self
 from uuid import UUID
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from domain.errors import NotFound
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user, visible_or_deleted_job
-from gateway.http.serializers import GivenId, Id, Time, time_text
+from gateway.http.responses import (
+    GivenId,
+    Id,
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, Service, operation, requires
@@ -20,7 +25,7 @@ from models.storage.erasures import get_erasure, list_removals, open_erasure, re
 from models.tables import Erasure, Job
 
 
-class RemovedItemResponse(TypedDict):
+class RemovedItemResponse(ResponseModel):
     """A deleted item. `where` is a path in the store, a URL at the provider, or `database`."""
 
     what: str
@@ -29,7 +34,7 @@ class RemovedItemResponse(TypedDict):
     at: Time | None
 
 
-class ErasureResponse(TypedDict):
+class ErasureResponse(ResponseModel):
     """A deletion record. Until the deletion is complete, `finished_at` is null and `waits_for` says why."""
 
     job_id: Id
@@ -41,6 +46,28 @@ class ErasureResponse(TypedDict):
     due_at: Time | None
     waits_for: str | None
     removed: list[RemovedItemResponse]
+
+    @classmethod
+    def from_erasure(cls, job: Job, erasure: Erasure) -> Self:
+        return cls(
+            job_id=job.job_id,
+            document_id=job.document.given_id,
+            asked_at=erasure.asked_at,
+            asked_by=erasure.asked_by,
+            why=erasure.why,
+            finished_at=erasure.finished_at,
+            due_at=erasure.due_at,
+            waits_for=erasure.last_error,
+            removed=[
+                RemovedItemResponse(
+                    what=item.what,
+                    where=item.place,
+                    outcome=item.outcome,
+                    at=item.at,
+                )
+                for item in list_removals(job.document_id)
+            ],
+        )
 
 
 class Eraser(Service):
@@ -56,10 +83,11 @@ class Eraser(Service):
         job, erasure = await run_in(self._pool, self._delete, job_id, bearer_of(req))
         if erasure.due_at is not None:
             await self._dependencies.enqueue("erase_document", document_id=job.document_id)
-        return await run_in(self._pool, erasure_view, job, erasure)
+        return await run_in(self._pool, ErasureResponse.from_erasure, job, erasure)
 
     def _delete(self, job_id: UUID, bearer: Bearer) -> tuple[Job, Erasure]:
-        job, now = visible_or_deleted_job(job_id, bearer), self._clock()
+        job = visible_or_deleted_job(job_id, bearer)
+        now = self._clock()
         check_user(job.document.user_id, bearer)
         open_erasure(
             job.document_id,
@@ -92,7 +120,7 @@ class JobErasure(Resource):
 
 def _view(job_id: UUID, bearer: Bearer) -> ErasureResponse:
     job = visible_or_deleted_job(job_id, bearer)
-    return erasure_view(job, _erasure_of(job))
+    return ErasureResponse.from_erasure(job, _erasure_of(job))
 
 
 def _erasure_of(job: Job) -> Erasure:
@@ -100,20 +128,3 @@ def _erasure_of(job: Job) -> Erasure:
     if erasure is None:
         raise NotFound(f"The document of job {job.job_id} has not been deleted.", reason="not_deleted")
     return erasure
-
-
-def erasure_view(job: Job, erasure: Erasure) -> ErasureResponse:
-    return {
-        "job_id": str(job.job_id),
-        "document_id": str(job.document.given_id),
-        "asked_at": time_text(erasure.asked_at),
-        "asked_by": erasure.asked_by,
-        "why": erasure.why,
-        "finished_at": time_text(erasure.finished_at),
-        "due_at": time_text(erasure.due_at),
-        "waits_for": erasure.last_error,
-        "removed": [
-            {"what": item.what, "where": item.place, "outcome": item.outcome, "at": time_text(item.at)}
-            for item in list_removals(job.document_id)
-        ],
-    }

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from typing import Annotated, Final, Literal, NotRequired
+from typing import Annotated, Final, Literal
 from uuid import UUID
 
 import falcon.asgi
 from falcon.asgi import SSEvent
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from domain.errors import StoreUnavailable
 from domain.job.states import FINAL
@@ -24,10 +23,14 @@ from gateway.http.authorization import visible_job
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
+from gateway.http.responses import (
+    Omittable,
+    ResponseModel,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import NO_CONTENT, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
-from gateway.v1.documents.resource import history_view, job_view
+from gateway.v1.documents.job_responses import HistoryEntryResponse, JobResponse
 from models.admin.tokens import Bearer, TokenScope, find_bearer_by_id
 from models.jobs.records import get_job, history
 from models.storage.completeness import completeness_of
@@ -44,14 +47,14 @@ MAX_STREAMS: Final = 200
 MAX_STREAMS_PER_TOKEN: Final = 50
 
 
-class JobEventResponse(TypedDict):
+class JobEventResponse(ResponseModel):
     """A server-sent event. `step` carries a state change as JSON. `end` is the last event and carries the job.
 
     The final `step` has no id of its own, so a client that disconnects between it and `end` receives both again.
     """
 
     event: Literal["step", "end"]
-    id: NotRequired[str]
+    id: Omittable[str] = None
     data: str
 
 
@@ -116,10 +119,12 @@ class JobEvents(Resource):
                     after, last_sent = step.history_id, now
                     # The last step's id goes on `end`, so a client that disconnects before `end` still gets it.
                     event_id = None if has_ended and step is steps[-1] else str(after)
-                    yield SSEvent(event="step", event_id=event_id, json=history_view(step))
+                    yield SSEvent(
+                        event="step", event_id=event_id, json=HistoryEntryResponse.model_validate(step).to_json()
+                    )
                 if job is not None and has_ended:
-                    view = job_view(job, self._settings, await run_in(self._pool, completeness_of, job))
-                    yield SSEvent(event="end", event_id=str(after), json=view)
+                    view = JobResponse.from_job(job, self._settings, await run_in(self._pool, completeness_of, job))
+                    yield SSEvent(event="end", event_id=str(after), json=view.to_json())
                     return
                 if now - last_sent >= KEEP_ALIVE_S:
                     last_sent = now

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final, Literal, NotRequired
+from typing import Final, Literal
 from uuid import UUID
 
 import falcon.asgi
@@ -13,7 +13,7 @@ from pydantic import BaseModel, ConfigDict, StrictBool, ValidationError
 from domain.errors import RequestRejected
 from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
 from domain.job.states import JobState
-from domain.money.amounts import Millicredits
+from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
@@ -22,14 +22,17 @@ from domain.settings import Mode
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.loose_fields import query_fields
-from gateway.http.serializers import credits_number, usd_number
+from gateway.http.responses import (
+    Number,
+    Omittable,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
-from gateway.v1.money.rate import AssumedRate, rate_fields
+from gateway.v1.money.rate import AssumedRate
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import create_redo, find_fallback_jobs, redoable_pages
 from models.money.budgets import find_balances
@@ -64,11 +67,11 @@ class RedoResponse(AssumedRate):
     more: bool
     pages: int
     pages_guessed: bool
-    credits: float
-    usd: float
+    credits: Number
+    usd: Number
     is_upper_bound: bool
     fits: bool
-    jobs: NotRequired[list[RetryResponse]]
+    jobs: Omittable[list[RetryResponse]] = None
 
 
 class Redo(Resource):
@@ -109,40 +112,41 @@ class Redo(Resource):
             return response, []
         opened = [(job, create_redo(job, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)) for job in found]
         jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
-        response["jobs"] = [
-            {
-                "job_id": str(job_id),
-                "redoes": str(job.job_id),
-                "document_id": str(job.document.given_id),
-                "state": JobState.RECEIVED,
-            }
+        response.jobs = [
+            RetryResponse(
+                job_id=job_id,
+                redoes=job.job_id,
+                document_id=job.document.given_id,
+                state=JobState.RECEIVED,
+            )
             for job, job_id in jobs
         ]
         return response, [job_id for _, job_id in jobs]
 
     def _quote(self, found: Sequence[Job]) -> RedoResponse:
-        now, zone = self._clock(), self._settings.budget_timezone
+        now = self._clock()
         prices = self._settings.prices_at(now)
         priced = [(job, plan) for job in found if (plan := _plan(job, prices)) is not None]
-        plans, needed = [plan for _, plan in priced], Counter[BudgetKey]()
+        plans = [plan for _, plan in priced]
+        needed = Counter[BudgetKey]()
         for job, plan in priced:
             minimum = plan.amount(plan.minimum)
             needed.update(dict.fromkeys(applicable_budgets(job.tenant, job.document.given_user_id, job.token), minimum))
         total = Millicredits(sum(plan.amount(plan.wanted) for plan in plans))
-        budgets = find_balances(list(needed), now, zone)
+        budgets = find_balances(list(needed), now, self._settings.budget_timezone)
         fits = all(budget.remaining is None or needed[budget.key] <= budget.remaining for budget in budgets)
         is_covered = all(covers_job(job, plan.wanted, redoable_pages(job)) for job, plan in priced)
-        return {
-            "documents": len(found),
-            "more": len(found) == MAX_JOBS,
-            "pages": sum(plan.wanted for plan in plans),
-            "pages_guessed": any(job.pages_guessed for job in found),
-            "credits": credits_number(total),
-            "usd": usd_number(total, prices.usd_per_credit),
-            "is_upper_bound": is_covered and (fits or not self._settings.has_later_prices(now)),
-            **rate_fields(prices.rate),  # type: ignore[typeddict-item]  # mypy wants the optional keys too
-            "fits": fits,
-        }
+        return RedoResponse(
+            documents=len(found),
+            more=len(found) == MAX_JOBS,
+            pages=sum(plan.wanted for plan in plans),
+            pages_guessed=any(job.pages_guessed for job in found),
+            credits=to_credits(total),
+            usd=to_usd(total, prices.usd_per_credit),
+            is_upper_bound=is_covered and (fits or not self._settings.has_later_prices(now)),
+            **dict(AssumedRate.from_rate(prices.rate)),
+            fits=fits,
+        )
 
 
 def _plan(job: Job, prices: Prices) -> PagePlan | None:

@@ -6,27 +6,20 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext
 from datetime import datetime, timedelta
-from typing import Any, Final, NotRequired
+from typing import Any, Final
 from uuid import UUID
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from domain.config.storage_quotas import StorageQuotas
-from domain.job.coverage import shows_result
-from domain.job.local_version import local_version_of
-from domain.job.states import STATUS_003, JobState, Provenance
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
-from domain.result.completeness import Completeness
-from domain.settings import Mode, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.bodies import media_type, read_body
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
 from gateway.http.problems import Problem
-from gateway.http.serializers import GivenId, Id, Time, credits_number, time_text, usd_number
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.http.urls import url
@@ -40,6 +33,13 @@ from gateway.v1.documents.filters import (
     parse_cursor,
     parse_filters,
     parse_limit,
+)
+from gateway.v1.documents.job_responses import (
+    HistoryEntryResponse,
+    JobDetailResponse,
+    JobListResponse,
+    JobResponse,
+    SubmissionResponse,
 )
 from gateway.v1.documents.submission import (
     FormSubmission,
@@ -56,108 +56,15 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path
-from models.money.price_history import past_prices
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.storage.store import Store
-from models.tables import History, Job
-from models.trial.open_data import is_simulated
+from models.tables import Job
 
 FIRST_CHECK_DELAY: Final = timedelta(seconds=60)
 """When the scheduler picks up a new job whose message was lost."""
 MAX_JSON: Final = 1024 * 1024
 
 LOCATION: Final = "The URL of the job."
-
-
-class SubmissionResponse(TypedDict):
-    """The new job, or the existing job if the same request was submitted before."""
-
-    job_id: Id
-    document_id: GivenId
-    state: JobState
-
-
-class JobResponse(TypedDict):
-    """A job. Amounts in credits and dollars are numbers. `provenance` says where the result came from.
-
-    `truncated` is true if pages may be missing at the end of the result. `failed_pages` lists the pages that failed to
-    parse (null if release 0.1 stored only their count). `warnings` says what is missing and how to get it.
-    `remaining_pages` names the pages that a job which runs in ranges has not parsed yet, such as `21-50`, and
-    `fallback_pages` those that the local parser stood in for. `local_pages` counts the pages that `routing=auto`
-    parsed locally, and `saved_credits` is their price. `routing_note` says why routing was off for the document.
-    `local_version` is the version of the local parser, if it made any of the result's pages.
-    """
-
-    job_id: Id
-    document_id: GivenId
-    user_id: GivenId
-    tenant: str
-    filename: str
-    state: JobState
-    status_003: str
-    tier: str
-    pages: int | None
-    pages_guessed: bool
-    parsed_pages: int | None
-    split: bool
-    remaining_pages: str | None
-    fallback_pages: str | None
-    routing: Routing
-    routing_note: str | None
-    local_pages: int
-    local_version: int | None
-    saved_credits: float
-    estimate_credits: float | None
-    credits: float
-    usd: float
-    provenance: Provenance | None
-    simulated: bool
-    truncated: bool
-    failed_pages: list[int] | None
-    warnings: list[str]
-    reason: str | None
-    message: str | None
-    tags: list[str]
-    metadata: dict[str, str]
-    priority: int
-    correlation_id: Id
-    due_at: Time | None
-    created_at: Time
-    updated_at: Time
-    finished_at: Time | None
-    parsed_path: str | None
-    parsed_sha256: str | None
-    mode: Mode | None
-    reused_from: Id | None
-    redoes: Id | None
-    batch_id: Id | None
-
-
-class HistoryEntryResponse(TypedDict):
-    """A state change of a job or of one of its attempts."""
-
-    at: Time
-    attempt_id: Id | None
-    before: str | None
-    after: str
-    who: str
-    why: str
-
-
-class JobDetailResponse(JobResponse):
-    """A job with its history. A job that has not started also has its queue position and expected start time."""
-
-    queue_position: int | None
-    expected_start_at: Time | None
-    history: list[HistoryEntryResponse]
-
-
-class JobListResponse(TypedDict):
-    """A page of jobs. `next_cursor` is null on the last page. `deleted_job_ids` also match `id_prefix`."""
-
-    items: list[JobResponse]
-    next_cursor: str | None
-    deleted_job_ids: NotRequired[list[Id]]
 
 
 class Documents(Resource):
@@ -181,19 +88,20 @@ class Documents(Resource):
             Problem: 400, 403.
         """
         filters = parse_filters(req, self._clock(), self._settings.budget_timezone)
-        limit, position = parse_limit(req), parse_cursor(req)
+        limit = parse_limit(req)
+        position = parse_cursor(req)
         async with nullcontext() if filters.text is None else self._searches:
             # One extra row shows whether there is a next page.
             found = await run_in(self._pool, lambda: list_jobs(filters, limit + 1, position))
         page = found[:limit]
         completeness = await run_in(self._pool, completeness_by_job, page)
-        response: JobListResponse = {
-            "items": [job_view(job, self._settings, completeness[job.job_id]) for job in page],
-            "next_cursor": encode_cursor(page[-1]) if len(found) > limit else None,
-        }
+        response = JobListResponse(
+            items=[JobResponse.from_job(job, self._settings, completeness[job.job_id]) for job in page],
+            next_cursor=encode_cursor(page[-1]) if len(found) > limit else None,
+        )
         if filters.id_prefix is not None:
             matches = await run_in(self._pool, find_by_id_prefix, filters.id_prefix, filters.tenant)
-            response["deleted_job_ids"] = [str(job.job_id) for job in matches if job.document.deleted_at is not None]
+            response.deleted_job_ids = [job.job_id for job in matches if job.document.deleted_at is not None]
         resp.media = response
 
     @requires(TokenScope.SUBMIT)
@@ -217,9 +125,10 @@ class Documents(Resource):
             StoreUnavailable: 503.
         """
         async with self._in_flight.lock(req):
-            resp.media = await self._accept(req)
+            response = await self._accept(req)
+        resp.media = response
         resp.status = falcon.HTTP_202
-        resp.location = url("/v1/documents", resp.media["job_id"])
+        resp.location = url("/v1/documents", response.job_id)
 
     async def _accept(self, req: falcon.asgi.Request) -> SubmissionResponse:
         match media_type(req):
@@ -246,7 +155,9 @@ class Documents(Resource):
     def _store_submission(
         self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None
     ) -> tuple[Accepted, SubmissionResponse]:
-        who, key_id, now = bearer_of(req).name, derived_id(req), self._clock()
+        who = bearer_of(req).name
+        key_id = derived_id(req)
+        now = self._clock()
         quotas = self._settings.storage_quotas
         with (
             nullcontext() if upload is None else upload.placing(self._store, submission, quotas),
@@ -263,7 +174,7 @@ class Documents(Resource):
             else:
                 accepted = accept_upload(submission, upload, self._store, quotas, who=who, now=now, corrects=corrects)
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
-        return accepted, {"job_id": str(job_id), "document_id": str(submission.document_id), "state": state}
+        return accepted, SubmissionResponse(job_id=job_id, document_id=submission.document_id, state=state)
 
 
 class DocumentJob(Resource):
@@ -304,12 +215,12 @@ class DocumentJob(Resource):
         # Read the history last, so that it is never older than the state.
         job = visible_job(job_id, bearer)
         position = estimate_start(job, self._limits, self._clock())
-        return {
-            **job_view(job, self._settings, completeness_of(job)),
-            "queue_position": position.jobs_ahead,
-            "expected_start_at": time_text(position.starts_at),
-            "history": [history_view(step) for step in history(job_id)],
-        }
+        return JobDetailResponse(
+            **dict(JobResponse.from_job(job, self._settings, completeness_of(job))),
+            queue_position=position.jobs_ahead,
+            expected_start_at=position.starts_at,
+            history=[HistoryEntryResponse.model_validate(step) for step in history(job_id)],
+        )
 
 
 def accept_upload(
@@ -354,68 +265,6 @@ def accept_upload(
 def first_step(job: Job) -> str:
     """The actor that starts on a new job."""
     return "fetch_source" if job.document.raw_sha256 is None else "check_budget"
-
-
-def job_view(job: Job, settings: Settings, completeness: Completeness) -> JobResponse:
-    """Serialize a job. Dollars use the price at the time that it finished or was last updated."""
-    prices = past_prices(settings, job.finished_at or job.updated_at)
-    has_result = shows_result(job)
-    return {
-        "job_id": str(job.job_id),
-        "document_id": str(job.document.given_id),
-        "user_id": str(job.document.given_user_id),
-        "tenant": job.tenant,
-        "filename": job.document.filename,
-        "state": JobState(job.state),
-        "status_003": STATUS_003[JobState(job.state)],
-        "tier": job.tier,
-        "pages": job.pages,
-        "pages_guessed": job.pages_guessed,
-        "parsed_pages": job.parsed_pages if has_result else None,
-        "split": job.split,
-        "remaining_pages": job.remaining_pages or None,
-        "fallback_pages": job.fallback_pages,
-        "routing": Routing(job.routing),
-        "routing_note": job.routing_note,
-        "local_pages": job.local_pages,
-        "local_version": local_version_of(job),
-        "saved_credits": credits_number(job.routing_saved),
-        "estimate_credits": None if job.estimate is None else credits_number(job.estimate),
-        "credits": credits_number(job.cost),
-        "usd": usd_number(job.cost, prices.usd_per_credit),
-        "provenance": Provenance(job.provenance) if job.provenance and has_result else None,
-        "simulated": is_simulated(job),
-        **completeness,
-        "reason": job.reason,
-        "message": job.message,
-        "tags": job.tags,
-        "metadata": job.document.metadata or {},
-        "priority": job.priority,
-        "correlation_id": str(job.correlation_id),
-        "due_at": time_text(job.due_at),
-        "created_at": time_text(job.created_at),
-        "updated_at": time_text(job.updated_at),
-        "finished_at": time_text(job.finished_at),
-        # A partial result's files are replaced as it grows, so their path is not published.
-        "parsed_path": job.parsed_path if job.state == JobState.COMPLETED else None,
-        "parsed_sha256": job.parsed_sha256 if job.state == JobState.COMPLETED else None,
-        "mode": None if job.mode is None else Mode(job.mode),
-        "reused_from": None if job.reused_from is None else str(job.reused_from),
-        "redoes": None if job.redoes is None else str(job.redoes),
-        "batch_id": None if job.batch_id is None else str(job.batch_id),
-    }
-
-
-def history_view(step: History) -> HistoryEntryResponse:
-    """Serialize a state change of a job or attempt."""
-    return {
-        "at": time_text(step.at),
-        "attempt_id": None if step.attempt_id is None else str(step.attempt_id),
-        "before": step.before,
-        "after": step.after,
-        "who": step.who,
-        "why": step.why,
-    }
 
 
 def uploaded_fields(upload: Upload) -> dict[str, Any]:

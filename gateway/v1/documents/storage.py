@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from gateway.http.auth import bearer_of
+from gateway.http.responses import (
+    ResponseModel,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
@@ -13,7 +15,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.storage.usage import used_bytes, used_bytes_by_tenant
 
 
-class TenantStorage(TypedDict):
+class TenantStorage(ResponseModel):
     """The size of a tenant's originals, uploaded files and results. The other two fields are null without a quota."""
 
     tenant: str
@@ -22,7 +24,7 @@ class TenantStorage(TypedDict):
     remaining_bytes: int | None
 
 
-class StorageResponse(TypedDict):
+class StorageResponse(ResponseModel):
     """Storage by tenant, largest first."""
 
     items: list[TenantStorage]
@@ -46,9 +48,14 @@ class StorageResource(Resource):
         else:
             usage = {bearer.tenant: used_bytes(bearer.tenant)}
         tenants = sorted(usage, key=lambda tenant: (-usage[tenant], tenant))
-        return {"items": [self._item(tenant, usage[tenant]) for tenant in tenants]}
+        return StorageResponse(items=[self._item(tenant, usage[tenant]) for tenant in tenants])
 
     def _item(self, tenant: str, used: int) -> TenantStorage:
         quota = self._settings.storage_quotas.of(tenant)
         remaining = None if quota is None else max(quota - used, 0)
-        return {"tenant": tenant, "used_bytes": used, "quota_bytes": quota, "remaining_bytes": remaining}
+        return TenantStorage(
+            tenant=tenant,
+            used_bytes=used,
+            quota_bytes=quota,
+            remaining_bytes=remaining,
+        )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Annotated, Any, Final, NotRequired
+from typing import Annotated, Any, Final, NotRequired, Self
 
 import falcon.asgi
 from pydantic import ConfigDict, Field
@@ -12,13 +12,18 @@ from typing_extensions import TypedDict
 
 from domain.errors import RequestConflict, RequestRejected
 from domain.job.events import CostCorrected
-from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits
+from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits, to_credits
 from domain.money.settlement import DriftKind
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.parameters import BoolParameter, IntParameter
-from gateway.http.serializers import Id, Time, credits_number, time_text
+from gateway.http.responses import (
+    Id,
+    Number,
+    ResponseModel,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, Service, operation, requires
@@ -50,7 +55,7 @@ class Explanation(TypedDict):
     ]
 
 
-class DriftResponse(TypedDict):
+class DriftResponse(ResponseModel):
     """A billing discrepancy. `settled_credits` is the amount currently recorded for the attempt."""
 
     drift_id: int
@@ -58,9 +63,9 @@ class DriftResponse(TypedDict):
     job_id: Id
     attempt_id: Id
     tenant: str
-    priced_credits: float
-    billed_credits: float | None
-    settled_credits: float | None
+    priced_credits: Number
+    billed_credits: Number | None
+    settled_credits: Number | None
     assumed: bool
     at: Time
     asked_again_at: Time | None
@@ -68,8 +73,28 @@ class DriftResponse(TypedDict):
     explained_by: str | None
     explanation: str | None
 
+    @classmethod
+    def from_drift(cls, drift: Drift) -> Self:
+        attempt = drift.attempt
+        return cls(
+            drift_id=drift.drift_id,
+            kind=DriftKind(drift.kind),
+            job_id=attempt.job_id,
+            attempt_id=drift.attempt_id,
+            tenant=attempt.job.tenant,
+            priced_credits=to_credits(drift.priced),
+            billed_credits=None if drift.billed is None else to_credits(drift.billed),
+            settled_credits=None if attempt.billed is None else to_credits(attempt.billed),
+            assumed=attempt.assumed,
+            at=drift.at,
+            asked_again_at=drift.due_at,
+            explained_at=drift.explained_at,
+            explained_by=drift.explained_by,
+            explanation=drift.explanation,
+        )
 
-class DriftsResponse(TypedDict):
+
+class DriftsResponse(ResponseModel):
     """Billing discrepancies."""
 
     items: list[DriftResponse]
@@ -93,14 +118,14 @@ class Drifts(Resource):
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        include_explained, limit = ALL.parse(req), LIMIT.parse(req)
+        include_explained = ALL.parse(req)
+        limit = LIMIT.parse(req)
         bearer = bearer_of(req)
         found = await run_in(
             self._pool,
             lambda: drifts.list_drifts(limit, include_explained=include_explained, tenant=bearer.visible_tenant),
         )
-        response: DriftsResponse = {"items": [_serialize_drift(drift) for drift in found]}
-        resp.media = response
+        resp.media = DriftsResponse(items=[DriftResponse.from_drift(drift) for drift in found])
 
 
 class DriftExplanation(Resource):
@@ -125,7 +150,9 @@ class DriftExplanation(Resource):
             RequestRejected: 422; 409 if its cost is known, and can't be corrected.
         """
         note = _parse_body(await read_json(req, MAX_BODY, USAGE))
-        resp.media = _serialize_drift(await run_in(self._pool, self._service.explain, drift_id, note, bearer_of(req)))
+        resp.media = DriftResponse.from_drift(
+            await run_in(self._pool, self._service.explain, drift_id, note, bearer_of(req))
+        )
 
 
 @dataclass(frozen=True)
@@ -186,23 +213,3 @@ def _parse_body(body: Any) -> OperatorNote:
     if not isinstance(body, dict) or set(body) - {"explanation", "billed_credits"}:
         raise RequestRejected(USAGE)
     return parse_note(body.get("explanation"), body.get("billed_credits"))
-
-
-def _serialize_drift(drift: Drift) -> DriftResponse:
-    attempt = drift.attempt
-    return {
-        "drift_id": drift.drift_id,
-        "kind": DriftKind(drift.kind),
-        "job_id": str(attempt.job_id),
-        "attempt_id": str(drift.attempt_id),
-        "tenant": attempt.job.tenant,
-        "priced_credits": credits_number(drift.priced),
-        "billed_credits": None if drift.billed is None else credits_number(drift.billed),
-        "settled_credits": None if attempt.billed is None else credits_number(attempt.billed),
-        "assumed": attempt.assumed,
-        "at": time_text(drift.at),
-        "asked_again_at": time_text(drift.due_at),
-        "explained_at": time_text(drift.explained_at),
-        "explained_by": drift.explained_by,
-        "explanation": drift.explanation,
-    }

@@ -6,14 +6,15 @@ from collections.abc import Sequence
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import datetime
-from typing import Final, Literal, NotRequired
+from decimal import Decimal
+from typing import Final, Literal, Self
 
 import falcon.asgi
-from typing_extensions import TypedDict
+from pydantic import Field
 
 from domain.errors import RequestRejected
 from domain.job.submission import Submission
-from domain.money.amounts import Millicredits
+from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_local_pages
@@ -25,7 +26,15 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import media_type, parse_json_body, read_body
 from gateway.http.problems import Problem
-from gateway.http.serializers import Time, credits_number, time_text, usd_number
+from gateway.http.responses import (
+    Filename,
+    Number,
+    Omittable,
+    PagesGuessed,
+    ResponseModel,
+    Tier,
+    Time,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import FORM, JSON, json_response
 from gateway.resource import Resource, operation, requires
@@ -40,7 +49,7 @@ from gateway.v1.money.page_counts import (
     Unpriced,
     declared_counts,
 )
-from gateway.v1.money.rate import AssumedRate, rate_fields
+from gateway.v1.money.rate import AssumedRate
 from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
 from models.admin.tokens import TokenScope
 from models.money.budgets import find_balances
@@ -48,18 +57,29 @@ from models.money.forecasts import count_waiting
 
 MAX_JSON: Final = 2 * 1024 * 1024
 NEVER: Final[Literal["never"]] = "never"
-Start = Time | Literal["never"] | None
+Start = Literal["never"] | Time | None
 """Null means now."""
 _OWN_FIELDS: Final = ("pages", "documents")
 
 
-class RoutedPages(TypedDict, total=False):
+class RoutedPages(ResponseModel):
     """Present with `routing=auto`: the pages that would be paid for, those parsed locally, and what that saves."""
 
-    paid_pages: int
-    local_pages: int
-    saved_credits: float
-    saved_usd: float
+    paid_pages: Omittable[int] = Field(
+        default=None, description="With `routing=auto`, the most pages that would be billed."
+    )
+    local_pages: Omittable[int] = Field(
+        default=None, description="With `routing=auto`, the pages that would be parsed locally, for free."
+    )
+    saved_credits: Omittable[Number] = Field(default=None, description="The price of the local pages, in credits.")
+    saved_usd: Omittable[Number] = Field(default=None, description="The price of the local pages, in dollars.")
+
+    def set_routed_pages(self, paid_pages: int, local_pages: int, terms: Terms, prices: Prices) -> None:
+        saved = local_pages * terms.page_price
+        self.paid_pages = paid_pages
+        self.local_pages = local_pages
+        self.saved_credits = to_credits(saved)
+        self.saved_usd = to_usd(saved, prices.usd_per_credit)
 
 
 class FileQuote(RoutedPages):
@@ -74,23 +94,46 @@ class FileQuote(RoutedPages):
     With `routing=auto`, `credits` is the price of the `paid_pages`, and `routing_note` says why all pages are priced.
     """
 
-    filename: str
-    kind: str
-    pages: int
-    pages_guessed: bool
-    tier: str
-    credits: float
-    usd: float
-    is_upper_bound: bool
-    fits: bool
-    starts_at: Start
-    reason: str | None
-    estimated_pages: NotRequired[int]
-    estimated_credits: NotRequired[float]
-    sheets: NotRequired[int]
-    routing_note: NotRequired[str]
-    price_note: NotRequired[str]
-    error: NotRequired[str]
+    filename: Filename
+    kind: str = Field(description="The detected file type.")
+    pages: int = Field(description="The number of pages that are quoted.")
+    pages_guessed: PagesGuessed
+    tier: Tier
+    credits: Number = Field(description="The price, in credits.")
+    usd: Number = Field(description="The price, in dollars.")
+    is_upper_bound: bool = Field(description="False if the submission can cost more than this price.")
+    fits: bool = Field(description="True if the budgets have room now.")
+    starts_at: Start = Field(description="Null if parsing could start now; otherwise the expected time, or `never`.")
+    reason: str | None = Field(description="Why the document does not fit or cannot be priced, for people.")
+    estimated_pages: Omittable[int] = Field(
+        default=None, description="The estimated number of pages, without headroom."
+    )
+    estimated_credits: Omittable[Number] = Field(
+        default=None, description="The cost of the estimated pages, in credits."
+    )
+    sheets: Omittable[int] = Field(default=None, description="The number of sheets in a spreadsheet.")
+    routing_note: Omittable[str] = Field(default=None, description="Why every page is priced despite `routing=auto`.")
+    price_note: Omittable[str] = Field(default=None, description="Why the document can cost more, for people.")
+    error: Omittable[str] = Field(
+        default=None, description="A stable code that says why the document cannot be priced."
+    )
+
+    @classmethod
+    def unpriced(cls, filename: str, tier: str, error: RequestRejected) -> Self:
+        return cls(
+            filename=filename,
+            kind="unknown",
+            pages=0,
+            pages_guessed=False,
+            tier=tier,
+            credits=Decimal(0),
+            usd=Decimal(0),
+            is_upper_bound=False,
+            fits=False,
+            starts_at=NEVER,
+            reason=str(error),
+            error=error.reason,
+        )
 
 
 class QuoteResponse(RoutedPages, AssumedRate):
@@ -99,17 +142,17 @@ class QuoteResponse(RoutedPages, AssumedRate):
     `is_upper_bound` is true if every file is priced and none can cost more.
     """
 
-    files: list[FileQuote]
-    tier: str
-    pages: int
-    credits: float
-    usd: float
-    is_upper_bound: bool
-    fits: bool
-    starts_at: Start
-    waiting: int
-    mode: Mode
-    on_budget_exhausted: OnExhausted
+    files: list[FileQuote] = Field(description="The quote for each document, in the sequence given.")
+    tier: Tier
+    pages: int = Field(description="The number of pages that are quoted.")
+    credits: Number = Field(description="The price, in credits.")
+    usd: Number = Field(description="The price, in dollars.")
+    is_upper_bound: bool = Field(description="False if the submission can cost more than this price.")
+    fits: bool = Field(description="True if the budgets have room now.")
+    starts_at: Start = Field(description="Null if parsing could start now; otherwise the expected time, or `never`.")
+    waiting: int = Field(description="The number of jobs that are already waiting for admission.")
+    mode: Mode = Field(description="The mode that the documents would be parsed in.")
+    on_budget_exhausted: OnExhausted = Field(description="What happens to a document that does not fit.")
 
 
 class Quotes(Resource):
@@ -191,12 +234,14 @@ class Quotes(Resource):
         if submission.split and not all(fit.fits for fit in fits):
             fits = _fits_in_ranges(self._settings, capacities, priced, fits, now)
         fits = [fit if plan.wanted else Fit(True, now, "") for plan, fit in zip(priced, fits, strict=True)]
-        files, total, next_fits = list[FileQuote](), 0, iter(fits)
-        is_routed, paid_total, local_total = submission.effective_routing is Routing.AUTO, 0, 0
+        files: list[FileQuote] = []
+        total = paid_total = local_total = 0
+        next_fits = iter(fits)
+        is_routed = submission.effective_routing is Routing.AUTO
         common_reason = MayCostMore.UNKNOWN_OPTION if has_unknown_options(submission.options) else None
         for document, plan in zip(documents, plans, strict=True):
             if isinstance(plan, RequestRejected):
-                files.append(_unpriced_view(document.filename, submission.tier, plan))
+                files.append(FileQuote.unpriced(document.filename, submission.tier, plan))
                 continue
             assert isinstance(document, Counted)
             fit = next(next_fits)
@@ -208,29 +253,30 @@ class Quotes(Resource):
             if reason is None and may_wait and self._settings.has_later_prices(now):
                 reason = MayCostMore.PRICE_CHANGE
             if reason is not None:
-                files[-1]["is_upper_bound"] = False
-                files[-1]["price_note"] = reason.value
+                files[-1].is_upper_bound = False
+                files[-1].price_note = reason.value
             if is_routed:
                 local = min(document.local_pages or 0, plan_pages(document.pages, terms).wanted)
-                files[-1]["pages"] += local
-                _add_routed_pages(files[-1], pages, local, terms, prices)
-                paid_total, local_total = paid_total + pages, local_total + local
-        response: QuoteResponse = {
-            "files": files,
-            "tier": submission.tier,
-            "pages": sum(file["pages"] for file in files),
-            "credits": credits_number(total),
-            "usd": usd_number(total, prices.usd_per_credit),
-            "is_upper_bound": all(file["is_upper_bound"] for file in files),
-            **rate_fields(prices.rate),  # type: ignore[typeddict-item]  # mypy wants the optional keys too
-            "fits": bool(fits) and all(fit.fits for fit in fits),
-            "starts_at": starts_at(fits) if fits else NEVER,
-            "waiting": count_waiting(),
-            "mode": submission.mode or effective_mode(self._dependencies.configured_mode).mode,
-            "on_budget_exhausted": self._settings.on_budget_exhausted,
-        }
+                files[-1].pages += local
+                files[-1].set_routed_pages(pages, local, terms, prices)
+                paid_total += pages
+                local_total += local
+        response = QuoteResponse(
+            files=files,
+            tier=submission.tier,
+            pages=sum(file.pages for file in files),
+            credits=to_credits(total),
+            usd=to_usd(total, prices.usd_per_credit),
+            is_upper_bound=all(file.is_upper_bound for file in files),
+            **dict(AssumedRate.from_rate(prices.rate)),
+            fits=bool(fits) and all(fit.fits for fit in fits),
+            starts_at=starts_at(fits) if fits else NEVER,
+            waiting=count_waiting(),
+            mode=submission.mode or effective_mode(self._dependencies.configured_mode).mode,
+            on_budget_exhausted=self._settings.on_budget_exhausted,
+        )
         if is_routed:
-            _add_routed_pages(response, paid_total, local_total, terms, prices)
+            response.set_routed_pages(paid_total, local_total, terms, prices)
         return response
 
 
@@ -319,51 +365,29 @@ def _why_may_cost_more(submission: Submission, document: Counted, pages: int) ->
 
 
 def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fit, prices: Prices) -> FileQuote:
-    view: FileQuote = {
-        "filename": document.filename,
-        "kind": document.pages.kind,
-        "pages": pages,
-        "pages_guessed": document.pages.guessed,
-        "tier": tier,
-        "credits": credits_number(plan.amount(pages)),
-        "usd": usd_number(plan.amount(pages), prices.usd_per_credit),
-        "is_upper_bound": True,
-        "fits": fit.fits,
-        "starts_at": starts_at([fit]),
-        "reason": fit.reason or None,
-    }
+    view = FileQuote(
+        filename=document.filename,
+        kind=document.pages.kind,
+        pages=pages,
+        pages_guessed=document.pages.guessed,
+        tier=tier,
+        credits=to_credits(plan.amount(pages)),
+        usd=to_usd(plan.amount(pages), prices.usd_per_credit),
+        is_upper_bound=True,
+        fits=fit.fits,
+        starts_at=starts_at([fit]),
+        reason=fit.reason or None,
+    )
     if plan.is_estimate:
-        view["estimated_pages"], view["estimated_credits"] = plan.estimated, credits_number(plan.estimate)
+        view.estimated_pages = plan.estimated
+        view.estimated_credits = to_credits(plan.estimate)
     if document.pages.sheets:
-        view["sheets"] = document.pages.sheets
+        view.sheets = document.pages.sheets
     if document.routing_note is not None:
-        view["routing_note"] = document.routing_note
+        view.routing_note = document.routing_note
     return view
-
-
-def _add_routed_pages(view: RoutedPages, paid_pages: int, local_pages: int, terms: Terms, prices: Prices) -> None:
-    saved = local_pages * terms.page_price
-    view["paid_pages"], view["local_pages"] = paid_pages, local_pages
-    view["saved_credits"], view["saved_usd"] = credits_number(saved), usd_number(saved, prices.usd_per_credit)
-
-
-def _unpriced_view(filename: str, tier: str, error: RequestRejected) -> FileQuote:
-    return {
-        "filename": filename,
-        "kind": "unknown",
-        "pages": 0,
-        "pages_guessed": False,
-        "tier": tier,
-        "credits": 0,
-        "usd": 0,
-        "is_upper_bound": False,
-        "fits": False,
-        "starts_at": NEVER,
-        "reason": str(error),
-        "error": error.reason,
-    }
 
 
 def _latest(starts: Sequence[datetime | None]) -> Time | Literal["never"]:
     known = [start for start in starts if start is not None]
-    return time_text(max(known)) if len(known) == len(starts) else NEVER
+    return max(known) if len(known) == len(starts) else NEVER

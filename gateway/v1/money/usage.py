@@ -7,11 +7,11 @@ import csv
 import io
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Final, Literal, NotRequired
+from typing import Final, Literal, Self
 from zoneinfo import ZoneInfo
 
 import falcon.asgi
-from typing_extensions import TypedDict
+from pydantic import Field
 
 from domain.errors import RequestRejected
 from domain.money.amounts import to_credits
@@ -19,7 +19,13 @@ from domain.spelling import canonical_name
 from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.serializers import Time, TimeBound, credits_number, json_number, time_text
+from gateway.http.responses import (
+    Number,
+    Omittable,
+    ResponseModel,
+    Time,
+)
+from gateway.http.serializers import TimeBound
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
@@ -36,21 +42,33 @@ FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "
 CSV: Final = "text/csv; charset=utf-8"
 
 
-class UsageSums(TypedDict):
+class UsageSums(ResponseModel):
     """Totals of settled usage."""
 
-    documents: int
-    pages: int
-    credits: float
-    usd: float
+    documents: int = Field(description="The number of documents.")
+    pages: int = Field(description="The number of pages.")
+    credits: Number = Field(description="The settled cost, in credits.")
+    usd: Number = Field(description="The settled cost, in dollars.")
 
 
 class UsageLine(UsageSums):
     """The settled usage of one group in the report. It has its own savings if routing saved anything in the report."""
 
-    key: str
-    saved_credits: NotRequired[float]
-    saved_usd: NotRequired[float]
+    key: str = Field(description="The group's value, such as a day or a tenant.")
+    saved_credits: Omittable[Number] = Field(
+        default=None, description="What cached results and pages routed locally would have cost, in credits."
+    )
+    saved_usd: Omittable[Number] = Field(
+        default=None, description="What cached results and pages routed locally would have cost, in dollars."
+    )
+
+    @classmethod
+    def from_row(cls, row: UsageRow, *, with_savings: bool) -> Self:
+        line = cls(key=row.key, documents=row.documents, pages=row.pages, credits=to_credits(row.billed), usd=row.usd)
+        if with_savings:
+            line.saved_credits = to_credits(row.saved)
+            line.saved_usd = row.saved_usd
+        return line
 
 
 class UsageResponse(UsageSums):
@@ -60,14 +78,39 @@ class UsageResponse(UsageSums):
     have cost. `routing_saved_credits` is routing's part, if it has one.
     """
 
-    by: GroupBy
-    since: Time | None
-    until: Time | None
-    rows: list[UsageLine]
-    rows_left_off: int
-    saved_credits: float
-    saved_usd: float
-    routing_saved_credits: NotRequired[float]
+    by: GroupBy = Field(description="What the rows are grouped by.")
+    since: Time | None = Field(description="The start of the period, or null if it has none.")
+    until: Time | None = Field(description="The end of the period, or null if it has none.")
+    rows: list[UsageLine] = Field(description="The usage of each group.")
+    rows_left_off: int = Field(description="The number of rows omitted because of the row limit.")
+    saved_credits: Number = Field(
+        description="What cached results and pages routed locally would have cost, in credits."
+    )
+    saved_usd: Number = Field(description="What cached results and pages routed locally would have cost, in dollars.")
+    routing_saved_credits: Omittable[Number] = Field(
+        default=None, description="The part of `saved_credits` that routing saved."
+    )
+
+    @classmethod
+    def from_report(cls, report: Usage, by: GroupBy, span: UsageFilter) -> Self:
+        total = report.total
+        has_routing = total.routing_saved > 0
+        response = cls(
+            by=by,
+            since=span.since,
+            until=span.until,
+            documents=total.documents,
+            pages=total.pages,
+            credits=to_credits(total.billed),
+            usd=total.usd,
+            rows=[UsageLine.from_row(row, with_savings=has_routing) for row in report.rows],
+            rows_left_off=report.omitted,
+            saved_credits=to_credits(total.saved),
+            saved_usd=total.saved_usd,
+        )
+        if has_routing:
+            response.routing_saved_credits = to_credits(total.routing_saved)
+        return response
 
 
 class UsageResource(Resource):
@@ -109,7 +152,7 @@ class UsageResource(Resource):
             resp.content_type = CSV
             resp.text = to_csv(report, by)
         else:
-            resp.media = _serialize_report(report, by, span)
+            resp.media = UsageResponse.from_report(report, by, span)
 
 
 def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
@@ -131,39 +174,6 @@ def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
         cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
         writer.writerow([key, row.documents, row.pages, *cells])
     return text.getvalue()
-
-
-def _serialize_report(report: Usage, by: GroupBy, span: UsageFilter) -> UsageResponse:
-    has_routing = report.total.routing_saved > 0
-    response: UsageResponse = {
-        "by": by,
-        "since": time_text(span.since),
-        "until": time_text(span.until),
-        "documents": report.total.documents,
-        "pages": report.total.pages,
-        "credits": credits_number(report.total.billed),
-        "usd": json_number(report.total.usd),
-        "rows": [_serialize_row(row, with_savings=has_routing) for row in report.rows],
-        "rows_left_off": report.omitted,
-        "saved_credits": credits_number(report.total.saved),
-        "saved_usd": json_number(report.total.saved_usd),
-    }
-    if has_routing:
-        response["routing_saved_credits"] = credits_number(report.total.routing_saved)
-    return response
-
-
-def _serialize_row(row: UsageRow, *, with_savings: bool) -> UsageLine:
-    line: UsageLine = {
-        "key": row.key,
-        "documents": row.documents,
-        "pages": row.pages,
-        "credits": credits_number(row.billed),
-        "usd": json_number(row.usd),
-    }
-    if with_savings:
-        line["saved_credits"], line["saved_usd"] = credits_number(row.saved), json_number(row.saved_usd)
-    return line
 
 
 def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import json
-from typing import Any
+from typing import Any, Self
 from uuid import UUID
 
 import falcon.asgi
-from typing_extensions import TypedDict
 
 from domain.result.artifacts import Artifact
-from domain.result.completeness import Completeness
 from gateway.http.auth import bearer_of
-from gateway.http.serializers import Id
+from gateway.http.responses import (
+    FailedPages,
+    JobId,
+    ResponseModel,
+    Truncated,
+    Warnings,
+)
 from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import Parameter, ResponseSpec, json_response
@@ -24,7 +28,7 @@ from models.storage.completeness import completeness_of
 from models.storage.result_archive import open_archive
 
 
-class ArtifactEntry(TypedDict):
+class ArtifactEntry(ResponseModel):
     """A file of a result.
 
     `kind` is `image`, or the provider's key for the file, such as `xlsx`, `outputPDF` or `raw_words`. `attributes` is
@@ -41,12 +45,28 @@ class ArtifactEntry(TypedDict):
     attributes: dict[str, Any]
     error: str | None
 
+    @classmethod
+    def from_artifact(cls, job_id: UUID, artifact: Artifact) -> Self:
+        return cls(
+            name=artifact.name,
+            kind=artifact.kind,
+            content_type=safe_media_type(artifact),
+            size_bytes=artifact.size,
+            sha256=artifact.sha256,
+            url=url("/v1/documents", job_id, "artifacts", artifact.name),
+            attributes=dict(artifact.attributes),
+            error=artifact.error,
+        )
 
-class ArtifactList(Completeness):
+
+class ArtifactList(ResponseModel):
     """The files of a result, with warnings if the result is incomplete."""
 
-    job_id: Id
+    job_id: JobId
     artifacts: list[ArtifactEntry]
+    truncated: Truncated
+    failed_pages: FailedPages
+    warnings: Warnings
 
 
 class Artifacts(Resource):
@@ -70,13 +90,10 @@ class Artifacts(Resource):
     def _list(self, job_id: UUID, bearer: Bearer) -> bytes:
         job = get_completed_job(job_id, bearer)
         with open_archive(self._store, job) as archive:
-            entries = (
-                []
-                if archive is None
-                else [_serialize_artifact(job_id, artifact) for artifact in archive.artifacts.values()]
-            )
-        response: ArtifactList = {"job_id": str(job.job_id), "artifacts": entries, **completeness_of(job)}
-        return json.dumps(response).encode()
+            artifacts = () if archive is None else archive.artifacts.values()
+            entries = [ArtifactEntry.from_artifact(job_id, artifact) for artifact in artifacts]
+        response = ArtifactList(job_id=job.job_id, artifacts=entries, **completeness_of(job))
+        return json.dumps(response.to_json()).encode()
 
 
 class ArtifactContent(Resource):
@@ -105,16 +122,3 @@ class ArtifactContent(Resource):
         """
         job = await run_in(self._pool, get_completed_job, job_id, bearer_of(req))
         await send_artifact(resp, self._dependencies, job, lambda artifact: artifact.name == name)
-
-
-def _serialize_artifact(job_id: UUID, artifact: Artifact) -> ArtifactEntry:
-    return {
-        "name": artifact.name,
-        "kind": artifact.kind,
-        "content_type": safe_media_type(artifact),
-        "size_bytes": artifact.size,
-        "sha256": artifact.sha256,
-        "url": url("/v1/documents", job_id, "artifacts", artifact.name),
-        "attributes": dict(artifact.attributes),
-        "error": artifact.error,
-    }

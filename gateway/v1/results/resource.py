@@ -6,11 +6,11 @@ import json
 import re
 from collections.abc import Mapping
 from hashlib import sha256
-from typing import Any, Final, Literal, NotRequired
+from typing import Any, Final, Literal
 from uuid import UUID
 
 import falcon.asgi
-from typing_extensions import TypedDict
+from pydantic import Field
 
 from domain.job.coverage import has_readable_result
 from domain.job.states import FINAL, Provenance
@@ -22,7 +22,16 @@ from gateway.http.authorization import visible_job
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.ranges import parse_range
-from gateway.http.serializers import GivenId, Id
+from gateway.http.responses import (
+    DocumentId,
+    FailedPages,
+    JobId,
+    Omittable,
+    ResponseModel,
+    ResultProvenance,
+    Truncated,
+    Warnings,
+)
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
@@ -69,37 +78,47 @@ _REQUEST_HEADERS: Final = (
 )
 
 
-class PageResponse(TypedDict):
+class PageResponse(ResponseModel):
     """A page of a result. A failed page keeps its position. `header` and `footer` appear if the provider found them."""
 
-    page_number: int
-    markdown: str
-    text: str
-    success: bool
-    error: str | None
-    provenance: Provenance
-    reason: str | None
-    header: NotRequired[str]
-    footer: NotRequired[str]
+    page_number: int = Field(description="The page's number in the document, starting at 1.")
+    markdown: str = Field(description="The page as Markdown.")
+    text: str = Field(description="The page as plain text.")
+    success: bool = Field(description="False if the page could not be parsed.")
+    error: str | None = Field(description="Why the page could not be parsed.")
+    provenance: Provenance = Field(
+        description="The page's source: the provider (`real`), `cached`, fallback (`mock`) or routing (`local`)."
+    )
+    reason: str | None = Field(
+        description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`."
+    )
+    header: Omittable[str] = Field(default=None, description="The page's running header.")
+    footer: Omittable[str] = Field(default=None, description="The page's running footer.")
 
 
-class ResultResponse(Completeness):
+class ResultResponse(ResponseModel):
     """A result, page by page."""
 
-    job_id: Id
-    document_id: GivenId
-    provenance: Provenance
+    job_id: JobId
+    document_id: DocumentId
+    provenance: ResultProvenance
     pages: list[PageResponse]
+    truncated: Truncated
+    failed_pages: FailedPages
+    warnings: Warnings
 
 
-class ResultPart(Completeness):
+class ResultPart(ResponseModel):
     """A result's items, metadata or forms. `pages` and any further fields have the provider's shape."""
 
-    job_id: Id
-    document_id: GivenId
-    provenance: Provenance
+    job_id: JobId
+    document_id: DocumentId
+    provenance: ResultProvenance
     pages: list[dict[str, Any]]
-    document: NotRequired[dict[str, Any] | None]
+    document: dict[str, Any] | None = None
+    truncated: Truncated
+    failed_pages: FailedPages
+    warnings: Warnings
 
 
 _CONTENT: Final[Mapping[str, object]] = {

@@ -19,7 +19,6 @@ from domain.settings import Mode, Settings
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document, is_page
-from gateway.openapi.fields import DESCRIPTIONS
 from gateway.resource import Resource
 from models.storage.store import Store
 from tests.support.gateway_harness import RecordingPublisher
@@ -89,7 +88,8 @@ def test_document_has_the_package_version(said: dict[str, Any]) -> None:
     assert said["servers"] == [{"url": "/"}]
 
 
-def test_shared_field_descriptions_are_published_and_none_is_stale(said: dict[str, Any]) -> None:
-    for names, descriptions in DESCRIPTIONS.items():
-        fields = [item for name in names for item in said["components"]["schemas"][name]["properties"].items()]
-        assert set(descriptions) <= {name for name, field in fields if "description" in field}, names
+def test_everyday_responses_describe_their_fields_and_allow_new_ones(said: dict[str, Any]) -> None:
+    for name in ("QuoteResponse", "FileQuote", "BudgetResponse", "UsageResponse", "BatchResponse", "ProblemDetails"):
+        schema = said["components"]["schemas"][name]
+        assert [field for field, value in schema["properties"].items() if "description" not in value] == [], name
+        assert "additionalProperties" not in schema, name

@@ -1,0 +1,184 @@
+"""The responses that describe jobs."""
+
+from __future__ import annotations
+
+from typing import Self
+
+from pydantic import Field
+
+from domain.job.coverage import shows_result
+from domain.job.local_version import local_version_of
+from domain.job.states import STATUS_003, JobState, Provenance
+from domain.money.amounts import to_credits, to_usd
+from domain.result.completeness import Completeness
+from domain.settings import Mode, Routing, Settings
+from gateway.http.responses import (
+    PROVENANCE,
+    CreditsSoFar,
+    DocumentId,
+    FailedPages,
+    Filename,
+    GivenId,
+    Id,
+    JobId,
+    Number,
+    Omittable,
+    PagesGuessed,
+    ResponseModel,
+    Tenant,
+    Tier,
+    Time,
+    Truncated,
+    UsdSoFar,
+    Warnings,
+)
+from models.money.price_history import past_prices
+from models.tables import Job
+from models.trial.open_data import is_simulated
+
+
+class SubmissionResponse(ResponseModel):
+    """The new job, or the existing job if the same request was submitted before."""
+
+    job_id: JobId
+    document_id: DocumentId
+    state: JobState = Field(description="The job's state. `completed`, `failed`, `rejected` and `cancelled` are final.")
+
+
+class JobResponse(ResponseModel):
+    """A job. Amounts in credits and dollars are numbers. `provenance` says where the result came from.
+
+    `truncated` is true if pages may be missing at the end of the result. `failed_pages` lists the pages that failed to
+    parse (null if release 0.1 stored only their count). `warnings` says what is missing and how to get it.
+    `remaining_pages` names the pages that a job which runs in ranges has not parsed yet, such as `21-50`, and
+    `fallback_pages` those that the local parser stood in for. `local_pages` counts the pages that `routing=auto`
+    parsed locally, and `saved_credits` is their price. `routing_note` says why routing was off for the document.
+    `local_version` is the version of the local parser, if it made any of the result's pages.
+    """
+
+    job_id: JobId
+    document_id: DocumentId
+    user_id: GivenId = Field(description="Your id for the document's owner.")
+    tenant: Tenant
+    filename: Filename
+    state: JobState = Field(description="The job's state. `completed`, `failed`, `rejected` and `cancelled` are final.")
+    status_003: str = Field(description='The state under its name in the "003" pipeline.')
+    tier: Tier
+    pages: int | None = Field(description="The number of pages priced, or null until they are counted.")
+    pages_guessed: PagesGuessed
+    parsed_pages: int | None = Field(description="The number of pages in the result.")
+    split: bool
+    remaining_pages: str | None
+    fallback_pages: str | None
+    routing: Routing = Field(description="`auto` if the job may parse easy pages locally.")
+    routing_note: str | None = Field(description="Why routing was off for the document.")
+    local_pages: int = Field(description="The number of pages that `routing=auto` parsed locally.")
+    local_version: int | None = Field(
+        description="The version of the local parser, if it made any of the result's pages."
+    )
+    saved_credits: Number = Field(description="What the local pages would have cost, in credits.")
+    estimate_credits: Number | None = Field(description="The quoted cost in credits, or null until the job is priced.")
+    credits: CreditsSoFar
+    usd: UsdSoFar
+    provenance: Provenance | None = Field(description=PROVENANCE)
+    simulated: bool = Field(
+        description="True if the bundled simulator stood in for the provider. The result and cost are then not real."
+    )
+    truncated: Truncated
+    failed_pages: FailedPages
+    warnings: Warnings
+    reason: str | None = Field(description="A stable code that says why the job ended without a result.")
+    message: str | None = Field(description="Why the job failed or is waiting, for people. The wording may change.")
+    tags: list[str] = Field(description="The labels given with the submission.")
+    metadata: dict[str, str] = Field(description="The string pairs given with the submission.")
+    priority: int = Field(description="Jobs with a higher priority start first.")
+    correlation_id: Id = Field(description="An id that is included in the job's log lines and events.")
+    due_at: Time | None = Field(description="When Parsegate next checks the job. Null in a final state.")
+    created_at: Time = Field(description="When the job was created.")
+    updated_at: Time = Field(description="When the job last changed.")
+    finished_at: Time | None = Field(description="When the job reached a final state.")
+    parsed_path: str | None = Field(description="The path of the result's Markdown in the store.")
+    parsed_sha256: str | None = Field(description="The SHA-256 of the file at `parsed_path`.")
+    mode: Mode | None = Field(
+        description="The mode that was chosen for this job, or null if it follows the active mode."
+    )
+    reused_from: Id | None = Field(description="The job whose result was copied, at no cost.")
+    redoes: Id | None = Field(description="The earlier job that this one repeats.")
+    batch_id: Id | None = Field(description="The batch that the job belongs to.")
+
+    @classmethod
+    def from_job(cls, job: Job, settings: Settings, completeness: Completeness) -> Self:
+        """Dollars use the price at the time that it finished or was last updated."""
+        prices = past_prices(settings, job.finished_at or job.updated_at)
+        has_result = shows_result(job)
+        return cls(
+            job_id=job.job_id,
+            document_id=job.document.given_id,
+            user_id=job.document.given_user_id,
+            tenant=job.tenant,
+            filename=job.document.filename,
+            state=JobState(job.state),
+            status_003=STATUS_003[JobState(job.state)],
+            tier=job.tier,
+            pages=job.pages,
+            pages_guessed=job.pages_guessed,
+            parsed_pages=job.parsed_pages if has_result else None,
+            split=job.split,
+            remaining_pages=job.remaining_pages or None,
+            fallback_pages=job.fallback_pages,
+            routing=Routing(job.routing),
+            routing_note=job.routing_note,
+            local_pages=job.local_pages,
+            local_version=local_version_of(job),
+            saved_credits=to_credits(job.routing_saved),
+            estimate_credits=None if job.estimate is None else to_credits(job.estimate),
+            credits=to_credits(job.cost),
+            usd=to_usd(job.cost, prices.usd_per_credit),
+            provenance=Provenance(job.provenance) if job.provenance and has_result else None,
+            simulated=is_simulated(job),
+            **completeness,
+            reason=job.reason,
+            message=job.message,
+            tags=job.tags,
+            metadata=job.document.metadata or {},
+            priority=job.priority,
+            correlation_id=job.correlation_id,
+            due_at=job.due_at,
+            created_at=job.created_at,
+            updated_at=job.updated_at,
+            finished_at=job.finished_at,
+            # A partial result's files are replaced as it grows, so their path is not published.
+            parsed_path=job.parsed_path if job.state == JobState.COMPLETED else None,
+            parsed_sha256=job.parsed_sha256 if job.state == JobState.COMPLETED else None,
+            mode=None if job.mode is None else Mode(job.mode),
+            reused_from=job.reused_from,
+            redoes=job.redoes,
+            batch_id=job.batch_id,
+        )
+
+
+class HistoryEntryResponse(ResponseModel):
+    """A state change of a job or of one of its attempts."""
+
+    at: Time
+    attempt_id: Id | None
+    before: str | None
+    after: str
+    who: str
+    why: str
+
+
+class JobDetailResponse(JobResponse):
+    """A job with its history. A job that has not started also has its queue position and expected start time."""
+
+    queue_position: int | None = Field(description="The job's position among those waiting to start.")
+    expected_start_at: Time | None = Field(description="When a waiting job is expected to start.")
+    history: list[HistoryEntryResponse] = Field(description="The state changes of the job and its attempts.")
+
+
+class JobListResponse(ResponseModel):
+    """A page of jobs. `next_cursor` is null on the last page. `deleted_job_ids` also match `id_prefix`."""
+
+    items: list[JobResponse]
+    next_cursor: str | None
+    deleted_job_ids: Omittable[list[Id]] = None

@@ -1,0 +1,173 @@
+"""The responses of ``/v1/budget``."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from typing import Literal, Self
+
+from pydantic import Field
+
+from domain.money.amounts import format_credits_with_unit, format_usd, from_usd, to_credits, to_usd
+from domain.money.budgets import GLOBAL_DAY, Window
+from domain.money.forecast import Forecast
+from gateway.http.responses import (
+    Number,
+    ResponseModel,
+    Time,
+)
+from models.money.budgets import Balance
+
+Limit = Literal["unlimited"] | Number
+
+
+class WindowResponse(ResponseModel):
+    """A budget's current day or month."""
+
+    name: str
+    starts_at: Time
+    ends_at: Time
+
+
+class ForecastResponse(ResponseModel):
+    """The projected spending at the end of the window, and how reliable the projection is."""
+
+    expected_usd: Number = Field(description="The expected spending in the whole window, in dollars.")
+    low_usd: Number = Field(description="The lower end of the 80% interval.")
+    high_usd: Number = Field(description="The upper end of the 80% interval.")
+    past_days: int = Field(description="The number of complete days that the forecast is based on, at most 7.")
+    reaches_limit_at: Time | None = Field(
+        description="When spending is expected to reach the limit, or null if not within the window."
+    )
+
+    @classmethod
+    def from_forecast(cls, forecast: Forecast, usd_per_credit: Decimal) -> Self:
+        return cls(
+            expected_usd=to_usd(forecast.expected, usd_per_credit),
+            low_usd=to_usd(forecast.low, usd_per_credit),
+            high_usd=to_usd(forecast.high, usd_per_credit),
+            past_days=forecast.past_days,
+            reaches_limit_at=forecast.reaches_limit_at,
+        )
+
+
+class BudgetSummary(ResponseModel):
+    """The fields of the global daily budget that are repeated at the top level of the response."""
+
+    spent_usd: Number = Field(description="Dollars spent in this window.")
+    reserved_usd: Number = Field(description="Dollars reserved for running jobs.")
+    free_usd: Number | None = Field(description="Dollars that remain for new jobs.")
+    window: WindowResponse = Field(description="The current day or month.")
+    note: str | None = Field(description="A warning for people, for example that the budget is exhausted.")
+    forecast: ForecastResponse | None = Field(description="The projected spending at the end of the window.")
+
+
+class BudgetResponse(BudgetSummary):
+    """A budget and its current window. A limit is a number or `unlimited`; if unlimited, `free_*` is null.
+
+    `unit` is the unit in which the limit was set.
+    """
+
+    budget: str = Field(description="The budget's key, such as `tenant:acme/month`.")
+    name: str = Field(description="The budget's name in words.")
+    unit: Literal["usd", "credits"] = Field(description="The unit in which the limit was set.")
+    limit_usd: Limit = Field(description="The limit in dollars, without a temporary increase.")
+    limit_credits: Limit = Field(description="The limit in credits, without a temporary increase.")
+    extra_usd: Number = Field(description="The temporary increase, in dollars.")
+    extra_until: Time | None = Field(description="When the temporary increase ends.")
+    spent_credits: Number = Field(description="Credits spent in this window.")
+    reserved_credits: Number = Field(description="Credits reserved for running jobs.")
+    free_credits: Number | None = Field(description="Credits that remain for new jobs.")
+    changed_by: str = Field(description="Who last changed the budget.")
+    changed_at: Time = Field(description="When the budget was last changed.")
+
+    @classmethod
+    def from_balance(cls, balance: Balance, forecast: Forecast, usd_per_credit: Decimal) -> Self:
+        return cls(
+            budget=str(balance.key),
+            name=balance.key.description,
+            unit="credits" if balance.in_credits else "usd",
+            limit_usd=_limit_usd(balance, usd_per_credit),
+            limit_credits="unlimited" if balance.amount is None else to_credits(balance.amount),
+            extra_usd=_unrounded_usd(balance.extra, balance.extra_usd, usd_per_credit),
+            extra_until=balance.extra_until if balance.extra else None,
+            spent_usd=to_usd(balance.spent, usd_per_credit),
+            spent_credits=to_credits(balance.spent),
+            reserved_usd=to_usd(balance.reserved, usd_per_credit),
+            reserved_credits=to_credits(balance.reserved),
+            free_usd=_free_usd(balance, usd_per_credit),
+            free_credits=None if balance.remaining is None else to_credits(balance.remaining),
+            window=WindowResponse.model_validate(balance.window),
+            note=_exhaustion_note(balance, usd_per_credit),
+            forecast=ForecastResponse.from_forecast(forecast, usd_per_credit),
+            changed_by=balance.changed_by,
+            changed_at=balance.changed_at,
+        )
+
+
+class BudgetsResponse(BudgetSummary):
+    """The global daily budget and every budget visible to the token. The limit is null if no daily budget is set."""
+
+    daily_limit_usd: Limit | None = Field(description="The limit of the global daily budget, in dollars.")
+    budgets: list[BudgetResponse] = Field(description="Every budget that the token may see.")
+
+    @classmethod
+    def from_budgets(cls, budgets: list[BudgetResponse], today: Window) -> Self:
+        for budget in budgets:
+            if budget.budget == str(GLOBAL_DAY):
+                summary = {name: getattr(budget, name) for name in BudgetSummary.model_fields}
+                return cls(**summary, daily_limit_usd=budget.limit_usd, budgets=budgets)
+        return cls(
+            spent_usd=Decimal(0),
+            reserved_usd=Decimal(0),
+            free_usd=None,
+            window=WindowResponse.model_validate(today),
+            note="No daily budget is set, so no documents are sent to the provider.",
+            forecast=None,
+            daily_limit_usd=None,
+            budgets=budgets,
+        )
+
+
+def _exhaustion_note(balance: Balance, usd_per_credit: Decimal) -> str | None:
+    committed = balance.spent + balance.reserved
+    if balance.limit is None or committed < balance.limit:
+        return None
+
+    def in_its_unit(amount: int) -> str:
+        if balance.in_credits:
+            return format_credits_with_unit(amount)
+        return format_usd(to_usd(amount, usd_per_credit))
+
+    status = f"The limit is {in_its_unit(balance.limit)}."
+    if committed:
+        status = f"{in_its_unit(committed)} is spent or reserved, and the limit is {in_its_unit(balance.limit)}."
+    if not balance.amount:
+        # With a limit of zero, the next window admits nothing either.
+        return f"{status} No new jobs start until the limit is raised."
+    ends = f"{balance.window.ends_at:%Y-%m-%d %H:%M} UTC"
+    return f"{status} No new jobs start before {ends} unless the limit is raised."
+
+
+def _limit_usd(balance: Balance, usd_per_credit: Decimal) -> Limit:
+    if balance.amount is None:
+        return "unlimited"
+    if balance.usd is not None:
+        return balance.usd
+    return to_usd(balance.amount, usd_per_credit)
+
+
+def _free_usd(balance: Balance, usd_per_credit: Decimal) -> Decimal | None:
+    if balance.amount is None:
+        return None
+    if not balance.remaining:
+        return Decimal(0)
+    limit = _unrounded_usd(balance.amount, balance.usd, usd_per_credit)
+    extra = _unrounded_usd(balance.extra, balance.extra_usd, usd_per_credit)
+    return limit + extra - to_usd(balance.spent + balance.reserved, usd_per_credit)
+
+
+def _unrounded_usd(amount: int, entered: Decimal | None, usd_per_credit: Decimal) -> Decimal:
+    """Convert a limit back to dollars, without the loss from rounding it down to millicredits."""
+    if entered is not None and from_usd(entered, usd_per_credit) == amount:
+        return entered
+    return to_usd(amount, usd_per_credit)
