@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import timedelta
 from threading import Event
 from typing import Final
@@ -36,6 +37,9 @@ def run_cleanup(context: Context, stop: Event) -> None:
             leftovers_at = boot_seconds() + INTERVAL_S
             remove_leftover_files(context)
         stop.wait(BATCH_PAUSE_S if has_more else INTERVAL_S)
+    # Only this process knows of the uploads that were deleted since the last pass.
+    with suppress(StoreUnavailable):
+        files.purge_deleted(context.clock())
 
 
 def remove_leftover_files(context: Context) -> None:

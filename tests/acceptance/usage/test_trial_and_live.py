@@ -246,6 +246,36 @@ def test_a_trial_does_not_take_a_live_submission_from_the_queue(distributed, pro
         until(lambda: jobs(http) == {"queued.pdf": ("completed", False)}, 60)
 
 
+def test_a_submit_message_corrects_a_failed_live_document_once(distributed, provider):
+    site = distributed
+    path = make_pdf(site.folder / "letter.pdf", ["A letter"], password="secret")
+
+    def publish(**fields):
+        message = Message("submit_document", {"document_id": "own", "source": path.as_uri(), **fields}, str(uuid4()), 0)
+        with closing(pika.BlockingConnection(pika.URLParameters(site.settings["PARSEGATE_AMQP_URL"]))) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.basic_publish("parsegate.submit", "", message.encode())
+
+    def states():
+        return [job["state"] for job in http.get("/v1/documents").json()["items"]]
+
+    with site.up(**using(provider.base_url)) as http:
+        publish(tier="agentic")
+        until(lambda: states() == ["failed"], 30)
+        set_budget(http, 0.01)
+        make_pdf(path, ["A letter"])
+        publish(tier="agentic")
+        until(lambda: states() == ["rejected", "failed"], 30)
+        publish(tier="fast")
+        until(lambda: states() == ["completed", "rejected", "failed"], 30)
+        publish(tier="fast")
+        publish(tier="agentic")
+        publish(tier="fast", document_id="last")
+        until(lambda: states() == ["completed", "completed", "rejected", "failed"], 30)
+        assert (spent(http), created(provider), http.get("/v1/dead-letters").json()["items"]) == (1, 2, [])
+
+
 def test_local_mode_needs_no_key_and_replaces_a_simulated_result(embedded):
     embedded.pdf("a.pdf")
     arguments = "parse", "a.pdf", "-o", "out", "--format", "json"

@@ -77,11 +77,12 @@ def test_retention_leaves_no_trace_of_an_sdk_upload(simulator, tmp_path):
         assert files_with("secret-", tmp_path) == []
 
 
-def test_deleted_upload_leaves_no_trace_after_the_next_cleanup(simulator, tmp_path):
+@pytest.mark.parametrize("is_stopped", [[False, True], [True]], ids=["next pass", "shutdown"])
+def test_deleted_upload_leaves_no_trace_after_the_next_cleanup(simulator, tmp_path, is_stopped):
     with site_of(simulator, tmp_path) as site:
         file = site.sdk.files.create(file=("secret-name.txt", b"Some text."), purpose="parse")
         site.sdk.files.delete(file.id)
-        stop = Mock(is_set=Mock(side_effect=[False, True]))
+        stop = Mock(is_set=Mock(side_effect=is_stopped))
         run_cleanup(site.world.services, stop)
         assert files_with("secret-", tmp_path) == []
 
