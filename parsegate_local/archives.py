@@ -1,4 +1,4 @@
-"""Zip-bomb and XML-entity checks for Office files.
+"""The one reader of zip-based documents, and the one XML parser: both are guarded against bombs.
 
 The checks rely on the archive's directory, never the file name, and run before any library reads the file.
 """
@@ -10,7 +10,9 @@ import re
 import struct
 import zipfile
 import zlib
-from typing import BinaryIO, Final
+from collections.abc import Iterator
+from typing import IO, BinaryIO, Final, Self
+from xml.parsers import expat
 
 from domain.errors import DocumentRefused
 
@@ -41,44 +43,106 @@ _ENTITY: Final = re.compile(rb"<\0?!\0?E\0?N\0?T\0?I\0?T\0?Y")
 _DOCTYPE_SPAN: Final = 20
 
 
-def open_archive(content: BinaryIO) -> zipfile.ZipFile:
-    """Open a zip archive after checking the size of its directory. Closing it leaves `content` open.
+class Archive:
+    """A zip archive that unpacks at most `MAX_UNPACKED_BYTES`. Closing it leaves `content` open.
+
+    Part names use forward slashes and have no leading one. Lookups ignore case, and iteration yields lower case.
 
     Raises:
         DocumentRefused: the file is not an archive, is damaged, or has an oversized directory.
     """
-    _check_directory_size(content)
-    content.seek(0)
-    try:
-        return zipfile.ZipFile(content)
-    except (*ARCHIVE_ERRORS, ValueError) as error:
-        raise broken_archive_error() from error
+
+    def __init__(self, content: BinaryIO) -> None:
+        _check_directory_size(content)
+        content.seek(0)
+        try:
+            self._zip = zipfile.ZipFile(content)
+        except (*ARCHIVE_ERRORS, ValueError) as error:
+            raise broken_archive_error() from error
+        self._entries = {entry.filename.replace("\\", "/").lstrip("/"): entry for entry in self._zip.infolist()}
+        self._by_lower_case = {name.lower(): entry for name, entry in self._entries.items()}
+        self.bytes_left = MAX_UNPACKED_BYTES
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._zip.close()
+
+    def __contains__(self, name: str) -> bool:
+        return name.lower() in self._by_lower_case
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._by_lower_case)
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the parts, in their original case."""
+        return list(self._entries)
+
+    def size(self, name: str) -> int:
+        """A part's unpacked size; `zipfile` never returns more than this."""
+        return self._entry(name).file_size
+
+    def open(self, name: str) -> IO[bytes]:
+        """Open a part. Always read it with a size: an unbounded read trusts the stream instead of the directory.
+
+        Raises:
+            KeyError: the part does not exist.
+            DocumentRefused: the parts opened so far exceed the limit, or the compression method is unusual.
+        """
+        entry = self._entry(name)
+        _check_entry(entry)
+        self.bytes_left -= entry.file_size
+        if self.bytes_left < 0:
+            raise _too_large_error()
+        return self._zip.open(entry)
+
+    def check_safe_to_load(self, *, allow_doctype: bool = False, allow_any_ratio: bool = False) -> None:
+        """Reject an archive that must not be loaded into memory whole. Streaming single parts needs no such check.
+
+        Args:
+            allow_doctype: accept a DOCTYPE that declares no entities, as EPUB and OpenDocument files have.
+            allow_any_ratio: accept parts that are compressed by more than `MAX_RATIO`.
+
+        Raises:
+            DocumentRefused: DOCUMENT_TOO_LARGE or UNSUPPORTED_FILE_TYPE.
+        """
+        total = 0
+        for entry in self._zip.infolist():
+            _check_entry(entry)
+            total += entry.file_size
+            is_large_xml = _is_xml(entry.filename) and entry.file_size > MAX_XML_BYTES
+            if total > self.bytes_left or is_large_xml or (_exceeds_ratio(entry) and not allow_any_ratio):
+                raise _too_large_error()
+        for entry in self._zip.infolist():
+            if _is_xml(entry.filename):
+                _reject_declaration(self._zip, entry, _ENTITY if allow_doctype else _DOCTYPE)
+
+    def _entry(self, name: str) -> zipfile.ZipInfo:
+        return self._entries.get(name) or self._by_lower_case[name.lower()]
 
 
-def check_safe_to_unpack(archive: zipfile.ZipFile, *, allow_doctype: bool = False) -> None:
-    """Reject excessive unpacked sizes and compression ratios, unusual compression methods, and XML entities.
+def xml_parser() -> expat.XMLParserType:
+    """Return a parser that raises `DocumentRefused` at an entity declaration, whatever the part is called."""
 
-    Args:
-        allow_doctype: accept a DOCTYPE that declares no entities, as EPUB and OpenDocument files have.
+    def reject_entities(*_: object) -> None:
+        raise DocumentRefused("The file declares XML entities, which are not allowed.", reason="UNSUPPORTED_FILE_TYPE")
 
-    Raises:
-        DocumentRefused: DOCUMENT_TOO_LARGE or UNSUPPORTED_FILE_TYPE.
-    """
-    total = 0
-    for entry in archive.infolist():
-        if entry.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED} or entry.header_offset < 0:
-            raise broken_archive_error()
-        total += entry.file_size
-        is_xml = _is_xml(entry.filename)
-        bad_ratio = entry.file_size > RATIO_EXEMPT_BYTES and entry.file_size > MAX_RATIO * max(1, entry.compress_size)
-        if total > MAX_UNPACKED_BYTES or bad_ratio or (is_xml and entry.file_size > MAX_XML_BYTES):
-            raise DocumentRefused(
-                "The unpacked Office file is too large for the local parser. Split it or convert it to PDF.",
-                reason="DOCUMENT_TOO_LARGE",
-            )
-    for entry in archive.infolist():
-        if _is_xml(entry.filename):
-            _reject_declaration(archive, entry, _ENTITY if allow_doctype else _DOCTYPE)
+    parser = expat.ParserCreate()
+    parser.buffer_text = True
+    parser.EntityDeclHandler = reject_entities
+    return parser
+
+
+def _check_entry(entry: zipfile.ZipInfo) -> None:
+    # `zipfile` unpacks the other methods without a limit on the output.
+    if entry.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED} or entry.header_offset < 0:
+        raise broken_archive_error()
+
+
+def _exceeds_ratio(entry: zipfile.ZipInfo) -> bool:
+    return entry.file_size > max(RATIO_EXEMPT_BYTES, MAX_RATIO * entry.compress_size)
 
 
 def _check_directory_size(content: BinaryIO) -> None:
@@ -136,6 +200,13 @@ def _reject_declaration(archive: zipfile.ZipFile, entry: zipfile.ZipInfo, declar
 
 def _is_xml(name: str) -> bool:
     return name.lower().endswith((".xml", ".rels", ".vml"))
+
+
+def _too_large_error() -> DocumentRefused:
+    return DocumentRefused(
+        "The unpacked Office file is too large for the local parser. Split it or convert it to PDF.",
+        reason="DOCUMENT_TOO_LARGE",
+    )
 
 
 def broken_archive_error() -> DocumentRefused:

@@ -9,7 +9,7 @@ from typing import BinaryIO, Final
 import olefile
 
 from domain.errors import DocumentRefused
-from parsegate_local.archives import ARCHIVE_ERRORS, open_archive
+from parsegate_local.archives import ARCHIVE_ERRORS, Archive
 from parsegate_local.file_kind import HEAD_BYTES, file_kind
 
 _BY_KIND: Final[Mapping[str, str]] = {
@@ -81,8 +81,8 @@ def _ole_extension(content: BinaryIO) -> str | None:
 
 
 def _archive_extension(content: BinaryIO) -> str | None:
-    with open_archive(content) as archive:
-        names = set(archive.namelist())
+    with Archive(content) as archive:
+        names = set(archive.names)
         if "mimetype" in names:
             with archive.open("mimetype") as part:
                 if match := _OPENDOCUMENT_TYPE.match(part.read(_MIMETYPE_BYTES)):

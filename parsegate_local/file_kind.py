@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused, RequestRejected
-from parsegate_local.archives import open_archive
+from parsegate_local.archives import Archive
 
 FileKind = Literal[
     "empty", "pdf", "image", "tiff", "html", "markdown", "csv", "text", "docx", "xlsx", "pptx", "old_office", "unknown"
@@ -40,9 +40,9 @@ _SVG: Final = re.compile(_PROLOG + rb"(?:<!doctype\s+svg[^>]*>\s*)?<svg\b", re.I
 _BINARY: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 
 _OFFICE_PARTS: Final[tuple[tuple[re.Pattern[str], FileKind], ...]] = (
-    (re.compile(r"word[/\\]document\d*\.xml"), "docx"),
-    (re.compile(r"xl[/\\]workbook\d*\.xml"), "xlsx"),
-    (re.compile(r"ppt[/\\]presentation\d*\.xml"), "pptx"),
+    (re.compile(r"word/document\d*\.xml"), "docx"),
+    (re.compile(r"xl/workbook\d*\.xml"), "xlsx"),
+    (re.compile(r"ppt/presentation\d*\.xml"), "pptx"),
 )
 _OFFICE_SUFFIXES: Final[dict[str, FileKind]] = {".docx": "docx", ".xlsx": "xlsx", ".pptx": "pptx"}
 _TEXT_SUFFIXES: Final[dict[str, FileKind]] = {
@@ -163,8 +163,8 @@ def _kind_by_container(content: BinaryIO, head: bytes, filename: str) -> FileKin
     if not head.startswith((b"PK\x03\x04", b"PK\x05\x06")):
         return None
     try:
-        with open_archive(content) as archive:
-            names = set(archive.namelist())
+        with Archive(content) as archive:
+            names = set(archive.names)
     except DocumentRefused:
         return _OFFICE_SUFFIXES.get(file_suffix(filename), "unknown")
     return next((office_kind for part, office_kind in _OFFICE_PARTS if any(map(part.fullmatch, names))), "unknown")

@@ -8,7 +8,7 @@ from typing import Final
 
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import Layout, parse_number
-from parsegate_local.estimates.package import Package, resolve
+from parsegate_local.estimates.package import StreamedPackage, resolve
 from parsegate_local.estimates.text import decode, strip_inline_data
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
 
@@ -34,7 +34,7 @@ def estimate_html(raw: bytes, *, scale: float = 1.0, as_spreadsheet: bool = Fals
     return spreadsheet_count([int(cells * scale)], "office") if as_spreadsheet else layout.estimate("html", scale=scale)
 
 
-def estimate_epub(package: Package) -> PageCount:
+def estimate_epub(package: StreamedPackage) -> PageCount:
     """Estimate an EPUB book. Each content file starts a new page."""
     chapters = {name for name in package if name.endswith((".xhtml", ".html", ".htm"))}
     for index in (name for name in package if name.endswith(".opf")):

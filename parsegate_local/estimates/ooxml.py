@@ -10,7 +10,7 @@ from typing import Final
 from domain.job.documents import PageCount
 from parsegate_local.estimates.html import lay_out_html
 from parsegate_local.estimates.layout import FONT_PT, Layout, parse_number, slide_count
-from parsegate_local.estimates.package import CHUNK_BYTES, Attributes, Package, XmlReader, resolve
+from parsegate_local.estimates.package import CHUNK_BYTES, Attributes, StreamedPackage, XmlReader, resolve
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
 
 EMU_PER_POINT: Final = 12_700
@@ -26,7 +26,7 @@ _EMPTY_CELL: Final = re.compile(rb"<(?:\w{1,20}:)?c(?: [^<>]*)?(?<!/)></")
 _OFF: Final = ("0", "false", "off")
 
 
-def estimate_ooxml(package: Package) -> PageCount | None:
+def estimate_ooxml(package: StreamedPackage) -> PageCount | None:
     """Return the estimate, or None if the archive is not an OOXML file."""
     # Word Online names its main part document2.xml, so look it up in the relationships.
     main = next(
@@ -41,14 +41,14 @@ def estimate_ooxml(package: Package) -> PageCount | None:
     return _estimate_word(package, main) if main else None
 
 
-def _related_parts(package: Package, part: str, kind: str) -> list[str]:
+def _related_parts(package: StreamedPackage, part: str, kind: str) -> list[str]:
     folder, name = posixpath.split(part)
     links = package.elements(posixpath.join(folder, "_rels", f"{name}.rels"), "Relationship")
     targets = (resolve(part, link.get("Target", "")) for link in links if link.get("Type", "").endswith(f"/{kind}"))
     return [target for target in targets if target in package]
 
 
-def _count_cells(package: Package, name: str) -> int:
+def _count_cells(package: StreamedPackage, name: str) -> int:
     """Count a sheet's non-empty cells. Regular expressions are ten times as fast as an XML parser here."""
     if name.endswith(".bin"):
         return package.size(name) // BINARY_CELL_BYTES
@@ -64,7 +64,7 @@ def _count_cells(package: Package, name: str) -> int:
     return max(0, cells)
 
 
-def _estimate_word(package: Package, main: str) -> PageCount:
+def _estimate_word(package: StreamedPackage, main: str) -> PageCount:
     styles = _Styles()
     for name in _related_parts(package, main, "styles"):
         package.read_xml(name, styles)

@@ -7,7 +7,7 @@ from typing import BinaryIO, Final
 
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import FONT_PT, Layout, parse_number, slide_count
-from parsegate_local.estimates.package import Attributes, Package, XmlReader, read_xml
+from parsegate_local.estimates.package import Attributes, StreamedPackage, XmlReader, read_xml
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
 
 _LENGTH: Final = re.compile(r"([0-9.]{1,20})(cm|mm|in|pt)")
@@ -16,7 +16,7 @@ _INVISIBLE: Final = frozenset({"binary-data", "tracked-changes", "annotation", "
 _STYLE_PROPERTIES: Final = ("font-size", "line-height", "break-before", "break-after")
 
 
-def estimate_opendocument(package: Package) -> PageCount:
+def estimate_opendocument(package: StreamedPackage) -> PageCount:
     """Estimate a zipped file."""
     reader = _DocumentReader()
     for name in ("meta.xml", "styles.xml", "content.xml"):

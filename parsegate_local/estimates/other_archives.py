@@ -7,7 +7,7 @@ from typing import Final
 
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import slide_count
-from parsegate_local.estimates.package import Package
+from parsegate_local.estimates.package import StreamedPackage
 from parsegate_local.estimates.upper_bounds import estimate_by_size, spreadsheet_count
 
 TILE_CELL_BYTES: Final = 6
@@ -20,7 +20,7 @@ _NOT_CONTENT: Final = re.compile(
 )
 
 
-def estimate_other_archive(package: Package, filename: str) -> PageCount:
+def estimate_other_archive(package: StreamedPackage, filename: str) -> PageCount:
     """Estimate an archive whose text cannot be read."""
     if slides := sum(1 for name in package if _KEYNOTE_SLIDE.fullmatch(name)):
         return slide_count(slides)

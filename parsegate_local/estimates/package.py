@@ -1,17 +1,14 @@
-"""Streaming access to the parts of a zip-based document, with a limit on how much is unpacked."""
+"""Streams the XML parts of a zip-based document, without building trees."""
 
 from __future__ import annotations
 
 import posixpath
-import zipfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import IO, Final
 from urllib.parse import unquote
-from xml.parsers import expat
 
-from domain.errors import DocumentRefused
+from parsegate_local.archives import Archive, xml_parser
 
-MAX_UNPACKED_BYTES: Final = 128 * 1024 * 1024
 CHUNK_BYTES: Final = 1024 * 1024
 
 Attributes = Mapping[str, str]
@@ -41,15 +38,10 @@ def read_xml(source: IO[bytes], reader: XmlReader) -> None:
     def start(name: str, attributes: Attributes) -> None:
         reader.start(name.rpartition(":")[2], {key.rpartition(":")[2]: value for key, value in attributes.items()})
 
-    def reject_entities(*_: object) -> None:
-        raise DocumentRefused("The file declares XML entities, which are not allowed.", reason="UNSUPPORTED_FILE_TYPE")
-
-    parser = expat.ParserCreate()
-    parser.buffer_text = True
+    parser = xml_parser()
     parser.StartElementHandler = start
     parser.EndElementHandler = lambda name: reader.end(name.rpartition(":")[2])
     parser.CharacterDataHandler = reader.text
-    parser.EntityDeclHandler = reject_entities
     while chunk := source.read(CHUNK_BYTES):
         parser.Parse(chunk)
     parser.Parse(b"", True)
@@ -73,39 +65,8 @@ class _Elements(XmlReader):
             self.found[-1][""] += text
 
 
-class Package:
-    """The parts of an open archive, by their names in lower case."""
-
-    def __init__(self, archive: zipfile.ZipFile) -> None:
-        self._archive = archive
-        self._entries = {entry.filename.replace("\\", "/").lstrip("/").lower(): entry for entry in archive.infolist()}
-        self.bytes_left = MAX_UNPACKED_BYTES
-
-    def __contains__(self, name: object) -> bool:
-        return name in self._entries
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self._entries)
-
-    def size(self, name: str) -> int:
-        """A part's unpacked size; `zipfile` never unpacks more than this."""
-        return self._entries[name].file_size
-
-    def open(self, name: str) -> IO[bytes]:
-        """Open a part.
-
-        Raises:
-            KeyError: the part does not exist.
-            DocumentRefused: the parts opened so far exceed the limit, or the compression method is unusual.
-        """
-        entry = self._entries[name]
-        self.bytes_left -= entry.file_size
-        # `zipfile` unpacks the other methods without a limit on the output.
-        if self.bytes_left < 0 or entry.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}:
-            raise DocumentRefused(
-                "The unpacked file is too large. Split it or convert it to PDF.", reason="DOCUMENT_TOO_LARGE"
-            )
-        return self._archive.open(entry)
+class StreamedPackage(Archive):
+    """An archive whose XML parts are read as streams."""
 
     def read_xml(self, name: str, reader: XmlReader) -> None:
         """Stream a part to `reader`; a missing part has no events."""

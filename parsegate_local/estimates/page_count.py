@@ -8,7 +8,6 @@ problem.
 from __future__ import annotations
 
 import struct
-import zipfile
 from typing import BinaryIO, Final
 from xml.parsers import expat
 
@@ -20,7 +19,7 @@ from parsegate_local.estimates.old_office import estimate_old_office
 from parsegate_local.estimates.ooxml import estimate_ooxml
 from parsegate_local.estimates.opendocument import estimate_flat_opendocument, estimate_opendocument
 from parsegate_local.estimates.other_archives import estimate_other_archive
-from parsegate_local.estimates.package import Package
+from parsegate_local.estimates.package import StreamedPackage
 from parsegate_local.estimates.rtf import estimate_rtf
 from parsegate_local.estimates.text import estimate_delimited, estimate_text
 from parsegate_local.estimates.upper_bounds import SPREADSHEET_SUFFIXES, estimate_unreadable
@@ -78,8 +77,7 @@ def _count(content: BinaryIO, filename: str, kind: FileKind) -> PageCount | None
 
 
 def _estimate_archive(content: BinaryIO, filename: str) -> PageCount:
-    with zipfile.ZipFile(content) as archive:
-        package = Package(archive)
+    with StreamedPackage(content) as package:
         if "content.xml" in package:
             return estimate_opendocument(package)
         if "meta-inf/container.xml" in package or file_suffix(filename) == ".epub":

@@ -11,7 +11,7 @@ from urllib.parse import unquote
 from xml.etree.ElementTree import Element, TreeBuilder, tostring
 from xml.parsers import expat
 
-from domain.errors import DocumentRefused
+from parsegate_local.archives import Archive, xml_parser
 
 RELATIONSHIP_TYPES: Final = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
 _MEDIA: Final = re.compile(r"(?:^|/)embeddings/|\.(?:png|jpe?g|gif|bmp|tiff?|[ew]mf|webp|mp[34]|mov|wav|[ot]tf)$", re.I)
@@ -33,13 +33,12 @@ class Package:
         self._names = {name.lower(): name for name in parts}
 
     @classmethod
-    def unpack(cls, archive: zipfile.ZipFile) -> Package:
-        """Read an archive that passed `check_safe_to_unpack`. Media parts are left empty: only text is extracted."""
+    def unpack(cls, archive: Archive) -> Package:
+        """Read an archive that passed `check_safe_to_load`. Media parts are left empty: only text is extracted."""
         parts = {}
-        for entry in archive.infolist():
-            with archive.open(entry) as part:  # an unbounded read would trust the stream instead of the checked size
-                size = 0 if _MEDIA.search(entry.filename) else entry.file_size
-                parts[entry.filename.replace("\\", "/").lstrip("/")] = part.read(size)
+        for name in archive.names:
+            with archive.open(name) as part:
+                parts[name] = part.read(0 if _MEDIA.search(name) else archive.size(name))
         return cls(parts)
 
     def pack(self) -> bytes:
@@ -87,18 +86,6 @@ def parse_xml(xml: bytes) -> Element:
     parser.CharacterDataHandler = builder.data
     parser.Parse(xml, True)
     return builder.close()
-
-
-def xml_parser() -> expat.XMLParserType:
-    """Return a parser that raises `DocumentRefused` at an entity declaration, whatever the part is called."""
-
-    def reject_entities(*_: object) -> None:
-        raise DocumentRefused("The file declares XML entities, which are not allowed.", reason="UNSUPPORTED_FILE_TYPE")
-
-    parser = expat.ParserCreate()
-    parser.buffer_text = True
-    parser.EntityDeclHandler = reject_entities
-    return parser
 
 
 def relationships_part(source: str) -> str:

@@ -25,9 +25,8 @@ from domain.job.documents import ParsedPage
 from parsegate_local.archives import (
     ARCHIVE_ERRORS,
     MAX_UNPACKED_BYTES,
+    Archive,
     broken_archive_error,
-    check_safe_to_unpack,
-    open_archive,
 )
 from parsegate_local.file_kind import FileKind, file_size
 from parsegate_local.office.epub import mark_chapters
@@ -87,11 +86,11 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
 
 
 def _read_archive(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
-    with open_archive(content) as archive:
-        names = set(archive.namelist())
+    with Archive(content) as archive:
+        names = set(archive.names)
         if kind == "unknown" and not names & _PACKAGE_MARKERS:
             raise _unsupported_error()
-        check_safe_to_unpack(archive, allow_doctype=kind == "unknown" and "_rels/.rels" not in names)
+        archive.check_safe_to_load(allow_doctype=kind == "unknown" and "_rels/.rels" not in names)
         package = Package.unpack(archive)
     if "META-INF/rights.xml" in names or (
         _MANIFEST in names and descendants(package.read(_MANIFEST), "encryption-data")

@@ -14,10 +14,11 @@ from xml.etree.ElementTree import Element
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
+from parsegate_local.archives import xml_parser
 from parsegate_local.clean_text import clean, markdown_table, plain_table
 from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
 from parsegate_local.office.number_formats import NumberFormats
-from parsegate_local.office.package import Package, attribute, child, descendants, local_name, xml_parser
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 
 MAX_CELLS: Final = 2_000_000
 """Per workbook. Empty cells count too, up to the last value of each row."""

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from domain.errors import RequestRejected
-from parsegate_local.estimates import package
+from parsegate_local import archives
 from parsegate_local.estimates.page_count import count_pages
 from tests.support.samples import office as samples
 from tests.support.samples.local_parsing import saved
@@ -143,7 +143,7 @@ def test_entities_are_not_expanded():
 
 
 def test_no_more_than_the_limit_is_unpacked(monkeypatch):
-    monkeypatch.setattr(package, "MAX_UNPACKED_BYTES", 10_000)
+    monkeypatch.setattr(archives, "MAX_UNPACKED_BYTES", 10_000)
     assert counted(docx(WORD_BREAK * 1000), "a.docx").pages == 1
     assert counted(archive({"word/document.xml": f"<d>{WORD_BREAK * 9}</d>"}, zipfile.ZIP_BZIP2), "a.docx").pages == 1
     sheet = archive({"xl/worksheets/sheet1.xml": '<c r="A1"><v>12345678</v></c>' * 10_000})
@@ -167,3 +167,10 @@ def test_a_damaged_file_still_has_an_estimate(name, at, junk):
     at %= len(SMALL[name])
     with suppress(RequestRejected):
         assert counted(SMALL[name][:at] + junk + SMALL[name][at + len(junk) :], name).pages >= 1
+
+
+def test_the_estimate_does_not_load_an_oversized_directory(monkeypatch):
+    document = docx(WORD_BREAK * 9)
+    assert counted(document, "a.docx").pages > 1
+    monkeypatch.setattr(archives, "MAX_ENTRIES", 2)
+    assert counted(document, "a.docx").pages == 1
