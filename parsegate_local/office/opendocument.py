@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
-from anydoc import to_document
+from anydoc import Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument_styles import apply_styles
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.slides import SEPARATOR, split_slides
+from parsegate_local.office.slides import SEPARATOR, slide_pages
 
 _CONTENT: Final = "content.xml"
 _STYLES: Final = "styles.xml"
@@ -20,20 +20,31 @@ _NAMESPACE: Final = "urn:oasis:names:tc:opendocument:xmlns:{}:1.0"
 
 def read_odt(package: Package) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
+    document = convert_odt(package, with_margins=True)
+    return render_page(1, document.blocks, document.notes)
+
+
+def convert_odt(package: Package, *, with_margins: bool) -> Document:
+    """Convert a text to anydoc's model, optionally between its headers and footers. This changes `package`."""
     root, styles = package.read_optional(_CONTENT), _read_styles(package)
     if root is not None:
         apply_styles(root, [styles, root])
         apply_styles(styles, [styles])
         root.attrib = styles.attrib | root.attrib  # the namespaces of the moved elements
-        if (text := child(root, "body", "text")) is not None:
+        if with_margins and (text := child(root, "body", "text")) is not None:
             text[:] = [*_margin_elements(styles, "header"), *text, *_margin_elements(styles, "footer")]
         package.write(_CONTENT, root)
-    document = to_document(package.pack(), "odt")
-    return render_page(1, document.blocks, document.notes)
+    return to_document(package.pack(), "odt")
 
 
 def read_odp(package: Package) -> list[ParsedPage]:
     """Return one page per visible slide."""
+    document, count = convert_odp(package)
+    return slide_pages(document, list(range(1, count + 1)))
+
+
+def convert_odp(package: Package, *, include_hidden: bool = False) -> tuple[Document, int]:
+    """Convert the slides to anydoc's model, with a separator after each, and count them. This changes `package`."""
     root = package.read(_CONTENT)
     apply_styles(root, [_read_styles(package), root])
     hidden = {
@@ -42,13 +53,15 @@ def read_odp(package: Package) -> list[ParsedPage]:
         if attribute(child(style, "drawing-page-properties"), "visibility") == "hidden"
     }
     (presentation,) = descendants(root, "presentation")
-    slides = [s for s in presentation if local_name(s) == "page" and attribute(s, "style-name") not in hidden]
+    slides = [element for element in presentation if local_name(element) == "page"]
+    if not include_hidden:
+        slides = [slide for slide in slides if attribute(slide, "style-name") not in hidden]
     separator = Element("page", xmlns=_NAMESPACE.format("drawing"))
     box = SubElement(SubElement(separator, "frame"), "text-box")
     SubElement(box, "p", xmlns=_NAMESPACE.format("text")).text = SEPARATOR
     presentation[:] = [entry for slide in slides for entry in (slide, separator)]
     package.write(_CONTENT, root)
-    return split_slides(to_document(package.pack(), "odp"), list(range(1, len(slides) + 1)))
+    return to_document(package.pack(), "odp"), len(slides)
 
 
 def mark_sheets(package: Package) -> None:

@@ -74,6 +74,10 @@ class Package:
                 found.append(Relationship(link.get("Id", ""), link.get("Type", "").rpartition("/")[2], part))
         return found
 
+    def main_part(self) -> str:
+        """Return the name of the document, workbook or presentation, or "" if this is not Office Open XML."""
+        return next(iter(self.related("", "officeDocument")), "")
+
     def related(self, source: str, *kinds: str) -> list[str]:
         """Return the parts of these kinds that `source` links to."""
         return [link.part for link in self.relationships(source) if link.kind in kinds]

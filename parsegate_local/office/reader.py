@@ -6,7 +6,8 @@ sheets and slides are skipped, as the provider does by default.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import BinaryIO, Final, TypeVar
 from xml.parsers.expat import ExpatError
 
@@ -30,13 +31,13 @@ from parsegate_local.archives import (
 )
 from parsegate_local.file_kind import FileKind, file_size
 from parsegate_local.office.epub import mark_chapters
-from parsegate_local.office.markdown import plain_text, render_page, table_rows
+from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import Package, descendants, relationships_xml
 from parsegate_local.office.rtf import mark_rtf
 from parsegate_local.office.slides import read_slides, visible_slides
 from parsegate_local.office.word import read_word
-from parsegate_local.office.workbook import read_sheets, sheet_page, visible_sheets
+from parsegate_local.office.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
 
 _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
 _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, ValueError, *ARCHIVE_ERRORS)
@@ -60,9 +61,10 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
     """
     content.seek(0)
     head = content.read(5)
-    try:
+    with translated_errors():
         if head.startswith(b"PK"):
-            return _read_archive(content, kind, select_pages)
+            package = load_package(content, kind)
+            return _read_package(package, detect_format(package, kind), select_pages)
         if kind != "old_office" and head != b"{\\rtf":
             raise _unsupported_error()
         if file_size(content) > MAX_UNPACKED_BYTES:
@@ -75,6 +77,13 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
         if format_name == "rtf":
             data = mark_rtf(data)
         return list(_select(_read_whole(data, format_name), select_pages).values())
+
+
+@contextmanager
+def translated_errors() -> Iterator[None]:
+    """Turn the errors of anydoc, the XML parser and `zipfile` into `DocumentRefused`."""
+    try:
+        yield
     except UnsupportedError as error:
         raise _unsupported_error() from error
     except EncryptedError as error:
@@ -85,12 +94,14 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
         raise broken_archive_error() from error
 
 
-def _read_archive(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+def load_package(content: BinaryIO, kind: FileKind, *, allow_any_ratio: bool = False) -> Package:
+    """Check a zip-based document and load its parts. Call this inside `translated_errors`."""
     with Archive(content) as archive:
         names = set(archive.names)
         if kind == "unknown" and not names & _PACKAGE_MARKERS:
             raise _unsupported_error()
-        archive.check_safe_to_load(allow_doctype=kind == "unknown" and "_rels/.rels" not in names)
+        allow_doctype = kind == "unknown" and "_rels/.rels" not in names
+        archive.check_safe_to_load(allow_doctype=allow_doctype, allow_any_ratio=allow_any_ratio)
         package = Package.unpack(archive)
     if "META-INF/rights.xml" in names or (
         _MANIFEST in names and descendants(package.read(_MANIFEST), "encryption-data")
@@ -98,14 +109,19 @@ def _read_archive(content: BinaryIO, kind: FileKind, select_pages: PageSelector)
         raise _encrypted_error()
     if kind in _MAIN_PARTS and not package.related("", "officeDocument"):
         package.parts["_rels/.rels"] = relationships_xml(officeDocument=_MAIN_PARTS[kind])
+    return package
+
+
+def detect_format(package: Package, kind: FileKind) -> Format:
+    """Return the format that a package's content shows. Raises `DocumentRefused` if it shows none."""
     format_name = format_from_bytes(package.pack())
     if format_name is None:
         raise _unsupported_error() if kind == "unknown" else broken_archive_error()
-    return _read_package(package, format_name, select_pages)
+    return format_name
 
 
 def _read_package(package: Package, format_name: Format, select_pages: PageSelector) -> list[ParsedPage]:
-    main = next(iter(package.related("", "officeDocument")), "")
+    main = package.main_part()
     match format_name:
         case "xlsx" if not main.endswith(".bin"):
             return read_sheets(package, main, _select(visible_sheets(package, main), select_pages))
@@ -131,13 +147,7 @@ def _read_whole(data: bytes, format_name: Format) -> list[ParsedPage]:
     document = to_document(data, format_name)
     if format_name not in {"xlsx", "ods"}:
         return [render_page(1, document.blocks, document.notes)]
-    pages: list[ParsedPage] = []
-    name = ""
-    for block in document.blocks:
-        if table := block.table:
-            pages.append(sheet_page(len(pages) + 1, name, table_rows(table)))
-        else:
-            name = plain_text([block])
+    pages = [sheet_page(number, name, rows) for number, (name, rows) in enumerate(sheets_in(document), 1)]
     return pages or [ParsedPage(1)]
 
 

@@ -37,18 +37,23 @@ _FOOTER: Final = re.compile(rb'<(?:\w+:)?ph\s[^<>]*?\btype="(?:ftr|dt)"[^<>]*/>'
 _FORMATTING: Final = re.compile(rb"""\b(?:baseline=["']-?[1-9]|hidden=["'][1t])""")
 
 
-def visible_slides(package: Package, main: str) -> list[str]:
-    """Return the relationship id of each slide that is not hidden."""
+def visible_slides(package: Package, main: str, *, include_hidden: bool = False) -> list[str]:
+    """Return the relationship id of each slide that is shown."""
     parts = {link.id: link.part for link in package.relationships(main)}
     slides = [attribute(slide, "id") for slide in descendants(package.read(main), "sldId")]
     # The sections of a presentation repeat the slides without a relationship id.
-    return [slide for slide in slides if slide and not _HIDDEN.search(package.parts[parts[slide]])]
+    return [slide for slide in slides if slide and (include_hidden or not _HIDDEN.search(package.parts[parts[slide]]))]
 
 
 def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[ParsedPage]:
     """Read PowerPoint slides, given as page numbers and relationship ids. Speaker notes follow as a quotation."""
     if not slides:
         return []
+    return slide_pages(convert_slides(package, main, list(slides.values())), list(slides))
+
+
+def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
+    """Convert one or more slides to anydoc's model, with a separator after each. This changes `package`."""
     for part in package.related(main, "slide"):
         package.parts[part] = _FOOTER.sub(b"", package.parts[part])
         for name in (part, *package.related(part, "notesSlide", "diagramData")):
@@ -60,13 +65,13 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
     order = next(element for element in presentation if local_name(element) == "sldIdLst")
     order[:] = [
         Element(order[0].tag, {"xmlns:link": RELATIONSHIP_TYPES, "link:id": entry})
-        for slide in slides.values()
+        for slide in slides
         for entry in (slide, SEPARATOR)
     ]
     package.parts[_SEPARATOR_PART] = _SEPARATOR_SLIDE
     package.write(relationships_part(main), links)
     package.write(main, presentation)
-    return split_slides(to_document(package.pack(), "pptx"), list(slides))
+    return to_document(package.pack(), "pptx")
 
 
 def _apply_formatting(root: Element) -> Element:
@@ -86,16 +91,22 @@ def _is_hidden(shape: Element) -> bool:
     return properties is not None and properties.get("hidden") in {"1", "true"}
 
 
-def split_slides(document: Document, numbers: list[int]) -> list[ParsedPage]:
-    """Return a page for the blocks before each separator, with the slide's title first."""
+def split_slides(document: Document) -> list[list[Block]]:
+    """Return the blocks before each separator."""
     slides: list[list[Block]] = [[]]
     for block in document.blocks:
         if block.kind == "paragraph" and plain_text([block]) == SEPARATOR:
             slides.append([])
         else:
             slides[-1].append(block)
-    pages, notes = [], document.notes
-    for number, blocks in zip(numbers, slides[:-1], strict=True):
+    return slides[:-1]
+
+
+def slide_pages(document: Document, numbers: list[int]) -> list[ParsedPage]:
+    """Return a page for each slide of a converted presentation, with the slide's title first."""
+    pages = []
+    notes = document.notes
+    for number, blocks in zip(numbers, split_slides(document), strict=True):
         title = next((block for block in blocks if block.kind == "heading"), None)
         pages.append(render_page(number, [block for block in blocks if block is not title], notes, title=title))
     return pages

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
-from anydoc import Block, to_document
+from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import TAB, plain_text, render_page
@@ -39,8 +39,22 @@ _SYMBOLS: Final = {
 """The common characters of the symbol fonts, which have their own encodings."""
 
 
+class WordContent(NamedTuple):
+    """A Word document's body with its notes, and the blocks of its distinct headers and footers."""
+
+    headers: list[Block]
+    body: Document
+    footers: list[Block]
+
+
 def read_word(package: Package, main: str) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
+    content = convert_word(package, main)
+    return render_page(1, [*content.headers, *content.body.blocks, *content.footers], content.body.notes)
+
+
+def convert_word(package: Package, main: str) -> WordContent:
+    """Convert a Word document to anydoc's model. This changes `package`."""
     formatter = RunFormatter(package, main)
     for name in (main, *package.related(main, "footnotes", "endnotes", "header", "footer")):
         if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
@@ -49,9 +63,8 @@ def read_word(package: Package, main: str) -> ParsedPage:
             formatter.apply(root)
             package.write(name, root)
         package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])
-    document = to_document(package.pack(), "docx")
-    blocks = [*_margin_blocks(package, main, "header"), *document.blocks, *_margin_blocks(package, main, "footer")]
-    return render_page(1, blocks, document.notes)
+    body = to_document(package.pack(), "docx")
+    return WordContent(_margin_blocks(package, main, "header"), body, _margin_blocks(package, main, "footer"))
 
 
 def _margin_blocks(package: Package, main: str, kind: str) -> list[Block]:

@@ -8,15 +8,19 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Final
 from xml.etree.ElementTree import Element
+
+from anydoc import Document
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.archives import xml_parser
 from parsegate_local.clean_text import clean, markdown_table, plain_table
 from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
+from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 
@@ -36,16 +40,24 @@ _Runs = list[tuple[Marks | None, str]]
 """Rich text. A run without marks of its own has those of its cell."""
 
 
-def visible_sheets(package: Package, main: str) -> list[tuple[str, str]]:
-    """Return the name and part of each worksheet that is not hidden."""
+def visible_sheets(package: Package, main: str, *, include_hidden: bool = False) -> list[tuple[str, str]]:
+    """Return the name and part of each worksheet that is shown."""
     links = {link.id: link for link in package.relationships(main)}
-    sheets = [sheet for sheet in descendants(package.read(main), "sheet") if sheet.get("state", "visible") == "visible"]
+    sheets = descendants(package.read(main), "sheet")
+    if not include_hidden:
+        sheets = [sheet for sheet in sheets if sheet.get("state", "visible") == "visible"]
     named = [(sheet.get("name", ""), links[attribute(sheet, "id")]) for sheet in sheets]
     return [(name, link.part) for name, link in named if link.kind == "worksheet"]
 
 
 def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]]) -> list[ParsedPage]:
     """Read sheets from `visible_sheets`, given by page number."""
+    all_rows = read_rows(package, main, [part for _, part in sheets.values()])
+    return [sheet_page(number, sheets[number][0], rows) for number, rows in zip(sheets, all_rows, strict=True)]
+
+
+def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[list[list[str]]]:
+    """Yield the rows of each worksheet part: every cell as Excel shows it, with its inline marks."""
     workbook = package.read(main)
     styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
     formats = NumberFormats(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
@@ -53,13 +65,21 @@ def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]])
     reader = _CellReader(fonts, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
     for part in package.related(main, "sharedStrings"):
         reader.read(package.parts[part])
-    pages = []
-    for number, (name, part) in sheets.items():
+    for part in parts:
         rows = reader.read(package.parts[part])
         shown = formats.apply({cell for row in rows for cell in row if isinstance(cell, tuple)})
         shown = {cell: fonts.get(cell[0], _UNMARKED).wrap(text) for cell, text in shown.items()}
-        pages.append(sheet_page(number, name, [[c if isinstance(c, str) else shown[c] for c in row] for row in rows]))
-    return pages
+        yield [[cell if isinstance(cell, str) else shown[cell] for cell in row] for row in rows]
+
+
+def sheets_in(document: Document) -> Iterator[tuple[str, list[list[str]]]]:
+    """Yield the name and rows of each sheet with content, from a workbook that anydoc converted whole."""
+    name = ""
+    for block in document.blocks:
+        if table := block.table:
+            yield name, table_rows(table)
+        else:
+            name = plain_text([block])
 
 
 def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:

@@ -7,7 +7,6 @@ at the provider, only PDFs and images can do without a known extension.
 from __future__ import annotations
 
 import re
-import zipfile
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,11 +16,8 @@ import pypdfium2
 import pypdfium2.raw
 
 from llamaparse.simulator.api.parse_request import PageSelection, ParseParams
-from llamaparse.simulator.formats.epub import read_epub
 from llamaparse.simulator.formats.markup import csv_pages, html_pages, rtf_pages, text_pages
-from llamaparse.simulator.formats.office import main_part, read_office
-from llamaparse.simulator.formats.opendocument import read_opendocument
-from llamaparse.simulator.formats.packages import ARCHIVE_ERRORS
+from llamaparse.simulator.formats.office import read_package
 from llamaparse.simulator.formats.pages import (
     CHARS_PER_PAGE,
     NO_TEXT_LAYER,
@@ -98,7 +94,7 @@ class DocumentReader:
         if Path(name).suffix.lower() not in KNOWN_SUFFIXES:
             raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
         if head.startswith(b"PK\x03\x04"):
-            return _read_package(path, params)
+            return read_package(path, name, params.input_options)
         if size > self.max_pages * CHARS_PER_PAGE * MAX_BYTES_PER_CHAR:
             raise UnreadableDocument("DOCUMENT_TOO_LARGE")
         text = _decode(path.read_bytes())
@@ -142,19 +138,6 @@ class DocumentReader:
             return page
         text, markdown = (value.encode()[:limit].decode(errors="ignore") for value in (page.text, page.markdown))
         return replace(page, text=text, markdown=markdown)
-
-
-def _read_package(path: Path, params: ParseParams) -> Content:
-    """Read a zip-based format. Raises `UnreadableDocument` if it is unknown, damaged or too large."""
-    try:
-        with zipfile.ZipFile(path) as archive:
-            if name := main_part(archive):
-                return read_office(archive, name, params.input_options)
-            return read_opendocument(archive) if "content.xml" in archive.namelist() else read_epub(archive)
-    except FileNotFoundError:
-        raise
-    except ARCHIVE_ERRORS as error:
-        raise UnreadableDocument("UNSUPPORTED_FILE_TYPE") from error
 
 
 def _open_pdf(path: Path) -> Any:

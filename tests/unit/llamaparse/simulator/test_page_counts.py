@@ -1,9 +1,11 @@
 """The pages that the simulator finds in files other than PDFs."""
 
+import re
 import zipfile
 
 import docx
 import pytest
+from docx.enum.text import WD_BREAK
 
 from tests.unit.llamaparse.simulator.test_documents import read, reason
 
@@ -14,6 +16,7 @@ NAMESPACES = " ".join(
         **{"fo": "xsl-fo-compatible", "draw": "drawing"},
     }.items()
 )
+SLIDE = "<draw:page><draw:frame><draw:text-box><text:p>slide</text:p></draw:text-box></draw:frame></draw:page>"
 
 
 def package(path, parts):
@@ -28,7 +31,9 @@ def opendocument(path, body):
     content = (
         f"<office:document-content {NAMESPACES}>{style}<office:body>{body}</office:body></office:document-content>"
     )
-    return package(path, {"content.xml": content, "Pictures/photo.jpg": bytes(500_000)})
+    kind = re.match(r"<office:(\w+)>", body)[1]
+    mimetype = f"application/vnd.oasis.opendocument.{kind}"
+    return package(path, {"mimetype": mimetype, "content.xml": content, "Pictures/photo.jpg": bytes(500_000)})
 
 
 def texts(reading):
@@ -61,6 +66,26 @@ def test_word_text_and_tables_flow_onto_further_pages(tmp_path):
     assert all("| --- |" in page.markdown for page in pages[3:])
 
 
+def test_page_breaks_inside_one_word_paragraph_split_its_text(tmp_path):
+    document = docx.Document()
+    document.add_heading("one", 2).add_run().add_break(WD_BREAK.PAGE)
+    run = document.add_paragraph().add_run("two")
+    run.bold = True
+    run.add_break(WD_BREAK.PAGE)
+    run.add_text("three")
+    document.save(tmp_path / "a.docx")
+    assert [page.markdown for page in read(tmp_path / "a.docx").pages] == ["## one", "two", "three"]
+
+
+def test_a_long_word_list_keeps_its_numbers_across_pages(tmp_path):
+    document = docx.Document()
+    for _ in range(60):
+        document.add_paragraph("Item", style="List Number")
+    document.save(tmp_path / "a.docx")
+    _, second = read(tmp_path / "a.docx").pages
+    assert second.markdown.endswith("60. Item")
+
+
 def test_the_main_part_of_a_word_file_may_have_any_name(tmp_path):
     document = docx.Document()
     document.add_paragraph("Saved online.")
@@ -78,7 +103,7 @@ def test_the_main_part_of_a_word_file_may_have_any_name(tmp_path):
     [
         ("<office:text><text:p>Dear <text:span>reader</text:span></text:p></office:text>", ["Dear reader"]),
         ('<office:text><text:h>one</text:h><text:p text:style-name="P1">two</text:p></office:text>', ["one", "two"]),
-        ("<draw:page><draw:frame><text:p>slide</text:p></draw:frame></draw:page>" * 3, ["slide"] * 3),
+        (f"<office:presentation>{SLIDE * 3}</office:presentation>", ["slide"] * 3),
     ],
 )
 def test_opendocument_pages_ignore_pictures(tmp_path, body, pages):
