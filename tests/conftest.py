@@ -115,10 +115,10 @@ def _unique(prefix: str) -> str:
 
 @contextmanager
 def fresh_database(template: str = "template1") -> Iterator[str]:
-    """The URL of a PostgreSQL database of its own, dropped afterwards together with whoever is still connected.
+    """Yield the URL of a new PostgreSQL database. Afterwards, close its connections and drop it.
 
     Args:
-        template: the name of the one that it is a copy of; by default an empty one.
+        template: the database to copy. By default the new one is empty.
     """
     server, name = server_url("PARSEGATE_TEST_DATABASE_URL"), _unique("parsegate_test")
     with psycopg.connect(server, autocommit=True) as connection:
@@ -217,7 +217,7 @@ def decoy() -> Iterator[RawServer]:
 
 @pytest.fixture
 def start_program(tmp_path: Path) -> Iterator[Callable[..., Program]]:
-    """Start `parsegate ARGUMENTS` with `environment`; everything started ends with the test, all at the same time."""
+    """Start `parsegate ARGUMENTS` with `environment`. All programs are stopped together after the test."""
     started: list[Program] = []
     with ExitStack() as running:
 

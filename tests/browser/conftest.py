@@ -41,7 +41,7 @@ class Visit:
         return self.context.new_page()
 
     def watch(self, page: Page) -> None:
-        """Keep what a page complains about, and what it asks of anybody but the gateway."""
+        """Record a page's console errors and its requests to hosts other than the gateway."""
         page.on(
             "console",
             lambda message: self.complaints.append(message.text) if message.type in {"error", "warning"} else None,
@@ -101,14 +101,14 @@ def gateway(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gateway]
 
 @pytest.fixture
 def dead_queues(fresh_amqp_url: str) -> Iterator[DeadLetterQueues]:
-    """Dead letters, for a test to make."""
+    """Queues in which a test can create dead letters."""
     with dead_letter_queues(fresh_amqp_url) as made:
         yield made
 
 
 @pytest.fixture
 def visit(browser: Browser, gateway: Gateway, request: pytest.FixtureRequest) -> Iterator[Visit]:
-    """A visit, with `request.param` for its context; at its end nothing may have been complained about."""
+    """A browser context with the options in `request.param`. The test fails if a page reported an error."""
     context = browser.new_context(**({"viewport": WIDE, "locale": "en-GB"} | getattr(request, "param", {})))
     context.set_default_timeout(15_000)
     made = Visit(gateway, context)

@@ -153,7 +153,7 @@ def budgets(now: datetime) -> None:
 
 
 def seed_day(now: datetime = NOON, past: Sequence[int] = (5200, 4700, 5900, 5100, 4900)) -> None:
-    """Budgets, days before this one, this day's hours, what is on its way, and two drifts."""
+    """Create budgets, spending for earlier days and for today, open reservations and two billing discrepancies."""
     budgets(now)
     for number, amount in enumerate(past, start=1):
         spend(amount, now - timedelta(days=number))

@@ -18,7 +18,7 @@ class InputDriver:
     keys: bool
 
     def press(self, what: Locator) -> None:
-        """A link, a button or what opens."""
+        """Activate a link, a button or a disclosure."""
         if self.keys:
             self._reach(what)
             self.page.keyboard.press("Enter")
@@ -34,7 +34,7 @@ class InputDriver:
             box.click()
 
     def write(self, field: Locator, text: str) -> None:
-        """Text in place of what a field has."""
+        """Replace a field's text."""
         if self.keys:
             self._reach(field)
             self.page.keyboard.press("ControlOrMeta+a")
@@ -43,7 +43,7 @@ class InputDriver:
             field.fill(text)
 
     def choose(self, field: Locator, option: str) -> None:
-        """An option of a list, by the words that it shows."""
+        """Select an option by its label."""
         if self.keys:
             self._reach(field)
             self.page.keyboard.type(option)
@@ -51,7 +51,7 @@ class InputDriver:
             field.select_option(label=option)
 
     def pick(self, choice: Locator) -> None:
-        """One of several radio buttons: Tab leads to the one that is picked, arrows to the others."""
+        """Select a radio button. Tab reaches the selected one, and the arrow keys reach the others."""
         if not self.keys:
             choice.check()
             return

@@ -33,7 +33,7 @@ class Member(RabbitMQ):
         self.user, self.password = first.user, first.password
 
     def join(self) -> None:
-        """Become a part of the cluster; what this node had is forgotten."""
+        """Join the cluster, discarding this node's data."""
         self.stop_app()
         self.control("reset")
         self.control("join_cluster", self.first.node)
@@ -78,7 +78,7 @@ def clustered(folder: Path) -> Iterator[Clustered]:
 
 
 def spread_queues(first: RabbitMQ, nodes: Sequence[RabbitMQ]) -> None:
-    """Have every queue on every node: the first one declared them before it had company."""
+    """Replicate every queue to every node. The first node declared them before the others joined."""
     for member in nodes[1:]:
         first.control("grow", member.node, "all", program="rabbitmq-queues")
     output = first.control("list_queues", "-p", first.vhost, "--silent", "name", "members")

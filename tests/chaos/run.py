@@ -36,7 +36,7 @@ EVER: Final = datetime.min.replace(tzinfo=UTC)
 
 @dataclass(frozen=True)
 class Admitted:
-    """The jobs that were let in until a budget was raised. An outage may put their billing off until later.
+    """The jobs that were admitted before a budget was raised. An outage may delay their billing.
 
     Args:
         room: credits that the budget had for them.
@@ -120,9 +120,9 @@ def run_scenario(site: Site, scenario: Scenario[Any], documents: int) -> Scenari
 
 
 def admitted_within(site: Site, allowed: float) -> Admitted:
-    """What a limit of so many credits has let in, as soon as the gateway is there to say it.
+    """Return the jobs that a budget limit admitted, as soon as the gateway responds.
 
-    The jobs of earlier scenarios are among them: what those still hold would be room for too many otherwise.
+    The jobs of earlier scenarios are among them: otherwise their reservations would count as room.
     """
     limit, waiting = time.monotonic() + BUDGET_S, {JobState.RECEIVED, JobState.DEFERRED}
     while time.monotonic() < limit:
@@ -152,7 +152,7 @@ def recovery_of(
 
 
 def wait_for_end(site: Site, broken: Sequence[ScenarioRun], limit_s: float) -> int:
-    """Wait until every document has ended, but no longer than that; answers how many are left."""
+    """Wait until every document has finished or the time is up, and return how many are left."""
     wanted = {str(submission.document_id) for each in broken for submission in each.submissions}
     limit, left = time.monotonic() + limit_s, len(wanted)
     while left and time.monotonic() < limit:

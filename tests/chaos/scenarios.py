@@ -66,7 +66,7 @@ class Scenario(Generic[_S]):
     """A way to break an installation.
 
     Args:
-        strike: breaks it for about so many seconds, with dice of its own.
+        strike: injects faults for about the given seconds, with its own random generator.
         most_recovery_s: how long after the end of the faults the flow may take to be going again.
     """
 
@@ -78,10 +78,10 @@ class Scenario(Generic[_S]):
 def repeat_fault(
     strike: Callable[[], datetime], seconds: float, random: Random, shortest_s: float, longest_s: float
 ) -> FaultReport:
-    """Strike after a while, and after another, until the time is over; once at least.
+    """Inject a fault repeatedly, with pauses, until the time is up, and at least once.
 
     Args:
-        strike: answers when it began to put things right.
+        strike: injects the fault, and returns when its repair began.
     """
     end, faults = time.monotonic() + seconds, 0
     while True:
@@ -114,7 +114,7 @@ def kill_everything(site: Site, seconds: float, random: Random) -> FaultReport:
 
 
 def stop_broker(site: Distributed, seconds: float, random: Random) -> FaultReport:
-    """RabbitMQ says goodbye, and refuses connections."""
+    """Stop RabbitMQ cleanly, so that it refuses connections."""
 
     def strike() -> datetime:
         site.rabbitmq.stop_app()
@@ -160,17 +160,17 @@ def kill_database(site: Distributed, seconds: float, random: Random) -> FaultRep
 
 
 def webhook_returns(site: Distributed, status: int) -> bool:
-    """Whether the gateway answers a rightly signed event so. It is about a job that nobody knows."""
+    """Whether a correctly signed event for an unknown job gets this status."""
     body, job_id = json.dumps({"event_type": "parse.running"}).encode(), str(UUID(int=0, version=4))
     headers = {"LC-Signature": sign(job_id, body, SECRET_KEY)}
     return site.http.post(f"/webhooks/llamaparse/{job_id}", content=body, headers=headers).status_code == status
 
 
 def alarm(raised: tuple[str, str], cleared: tuple[str, str]) -> Callable[[Distributed, float, Random], FaultReport]:
-    """RabbitMQ takes nothing in: events are answered 503, and 204 afterwards.
+    """Raise a RabbitMQ alarm. Events get 503 during it, and 204 afterwards.
 
     Args:
-        raised, cleared: what `rabbitmqctl` is told.
+        raised, cleared: the arguments for `rabbitmqctl`.
     """
 
     def strike(site: Distributed, seconds: float, random: Random) -> FaultReport:

@@ -37,7 +37,7 @@ SIMULATOR: Final = ("--parse-limit", "100/1", "--upload-limit", "200/1", "--late
 
 @dataclass(kw_only=True)
 class Site:
-    """An installation, and what stands around it.
+    """An installation with its servers and clients.
 
     Args:
         http: an admin's client of the gateway.
@@ -74,7 +74,7 @@ class Site:
         return answer.status_code == 200
 
     def stats(self) -> dict[str, Any]:
-        """What really happened at the provider."""
+        """Return the simulator's counters."""
         return dict(self.simulator.get("/_sim/stats").raise_for_status().json())
 
     def struck(self) -> int:

@@ -62,7 +62,7 @@ def split_by_transport(
 
 
 class UploadService:
-    """Sends every other order over HTTP, the rest by message where there is a RabbitMQ.
+    """Sends every other submission over HTTP, and the rest by message if there is a broker.
 
     Args:
         http: a client of the gateway.

@@ -13,7 +13,7 @@ from models.lifecycle import Environment, apply
 
 
 class Arranged(events.Event):
-    """Whatever `build` does to the change. The transition tables still apply."""
+    """An event that lets `build` edit the change. The transition tables still apply."""
 
     build: Callable[[Change], None]
 
@@ -29,7 +29,7 @@ def happen(job_id, event, now):
 
 
 def step(job_id, before, after, *, who="test", why="test", now, due_at, **columns):
-    """Move a job, and nothing that goes with it. False if it is not in the state `before`."""
+    """Change only a job's state. False if it is not in the state `before`."""
 
     def build(change):
         if change.state != before:
@@ -41,7 +41,7 @@ def step(job_id, before, after, *, who="test", why="test", now, due_at, **column
 
 
 def step_attempt(attempt, before, after, *, why="test", now, **columns):
-    """Move an attempt, and nothing that goes with it. False if it is not in the state `before`."""
+    """Change only an attempt's state. False if it is not in the state `before`."""
 
     def build(change):
         change.attempt(attempt.attempt_id, before)

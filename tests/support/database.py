@@ -24,7 +24,7 @@ atexit.register(_KEPT.close)
 
 @contextmanager
 def database_of(kind: str, folder: Path) -> Iterator[str]:
-    """The URL of an empty database of a kind."""
+    """Yield the URL of an empty SQLite or PostgreSQL database."""
     if kind == "sqlite":
         yield f"sqlite:///{folder / 'state.db'}"
     else:
@@ -34,7 +34,7 @@ def database_of(kind: str, folder: Path) -> Iterator[str]:
 
 @contextmanager
 def state_of(kind: str, folder: Path) -> Iterator[str]:
-    """A migrated database of a kind, which the models are bound to."""
+    """Bind the models to a migrated SQLite or PostgreSQL database."""
     with _copy_of(_migrated(kind), kind, folder) as url:
         open_database(url)
         try:

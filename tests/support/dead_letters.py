@@ -23,7 +23,7 @@ class DeadLetterQueues:
     channel: Any
 
     def add_dead_letter(self, queue: str, body: bytes, reason: str) -> None:
-        """Put a dead letter there as a worker of Parsegate does."""
+        """Publish a dead letter the way a worker does."""
         properties = pika.BasicProperties(delivery_mode=2, headers={REASON_HEADER: reason}, timestamp=int(time.time()))
         self.channel.basic_publish("", f"{queue}.XQ", body, properties, mandatory=True)
 
@@ -36,7 +36,7 @@ class DeadLetterQueues:
         self._until(f"{queue}.XQ", before + 1)
 
     def reject(self, queue: str, body: bytes) -> None:
-        """Publish a message, and refuse it."""
+        """Publish a message and reject it."""
         before = self.count(f"{queue}.XQ")
         self.channel.basic_publish("", queue, body, pika.BasicProperties(delivery_mode=2), mandatory=True)
         self.channel.basic_reject(self._get(queue), requeue=False)
@@ -69,7 +69,7 @@ class DeadLetterQueues:
 
 @contextmanager
 def dead_letter_queues(amqp_url: str) -> Iterator[DeadLetterQueues]:
-    """Every queue declared, and a channel whose publishes are confirmed."""
+    """Declare every queue, and open a channel with publisher confirms."""
     connection = pika.BlockingConnection(pika.URLParameters(amqp_url))
     try:
         channel = connection.channel()

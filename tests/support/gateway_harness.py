@@ -54,7 +54,7 @@ EVENT: Final = {
 
 @dataclass
 class RecordingPublisher:
-    """A publisher that keeps what it is given, and fails when told to."""
+    """A publisher that records messages and can be made to fail."""
 
     sent: list[Message] = field(default_factory=list)
     enqueued: list[Message] = field(default_factory=list)
@@ -67,13 +67,13 @@ class RecordingPublisher:
         """Nothing to do."""
 
     async def send(self, message: Message) -> None:
-        """Keep it, unless `ready` is False."""
+        """Record the message, or fail if `ready` is False."""
         if not self.ready:
             raise StoreUnavailable("RabbitMQ at secret-host is not connected")
         self.sent.append(message)
 
     async def nudge(self, message: Message) -> None:
-        """Keep it."""
+        """Record the message."""
         self.enqueued.append(message)
 
 
@@ -112,7 +112,7 @@ class Gateway:
         signature: str | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> httpx.Response:
-        """An event, signed rightly unless told otherwise."""
+        """Post an event, by default with a valid signature."""
         sent = json.dumps(EVENT).encode() if body is None else body
         signed = sign(job_id, sent) if signature is None else signature
         url = f"{self.url}/webhooks/llamaparse/{job_id}"
@@ -120,12 +120,12 @@ class Gateway:
 
 
 def sign(job_id: str, body: bytes, key: str = SECRET_KEY) -> str:
-    """The right signature of an event."""
+    """Return an event's valid signature."""
     return lc_signature(job_secret(bytes.fromhex(key), job_id), body)
 
 
 def settings_of(**environment: str) -> Settings:
-    """Settings by their environment names, over a secret key."""
+    """Build settings from environment variables, with a default secret key."""
     values = {"PARSEGATE_SECRET_KEY": SECRET_KEY, "PARSEGATE_DAILY_BUDGET_USD": "10"} | PRO_PLAN | environment
     return Settings.model_validate({name: value for name, value in values.items() if value})
 
@@ -151,9 +151,9 @@ def running_gateway(
     """A gateway over the database that the models are bound to, its store in `folder`.
 
     Args:
-        publisher: makes it, from the pool; a `RecordingPublisher` by default.
-        store: another one than `folder` itself.
-        clock: the present moment, for the database's side and the event loop's.
+        publisher: builds the publisher from the pool. The default is a `RecordingPublisher`.
+        store: a store to use instead of `folder`.
+        clock: the current time, for both the database and the event loop.
     """
     settings = settings or settings_of()
     store = store or Store(str(folder))
@@ -188,7 +188,7 @@ def running_gateway(
 
 
 def complete(gateway: Gateway, job_id: str, pages: Sequence[ParsedPage]) -> ParsedDocument:
-    """Let a job be completed with these pages, as the actors would."""
+    """Complete a job with these pages, as the actors would."""
     job = get_job(uuid_of(job_id))
     document, parsed = job.document, ParsedDocument(tuple(pages))
     stored_pages = [
@@ -253,11 +253,11 @@ class RawConnection:
         self.socket.close()
 
     def send(self, head: str, body: bytes = b"") -> None:
-        """A request: lines of a head, and raw bytes after it."""
+        """Send a request line and headers, followed by raw bytes."""
         self.socket.sendall("\r\n".join([*head.strip().splitlines(), "", ""]).encode("latin-1") + body)
 
     def answer(self) -> tuple[int, dict[str, str], bytes]:
-        """The next answer: status, headers in lower case, body."""
+        """Read the next response: its status, lower-case headers and body."""
         status = int(self._reader.readline().split(b" ")[1])
         headers: dict[str, str] = {}
         while line := self._reader.readline().strip():

@@ -53,7 +53,7 @@ def standalone_gateway(folder: Path, database: str, broker: str, **settings: str
 
 @contextmanager
 def open_files(limit: int) -> Iterator[None]:
-    """Let this process, and what it starts, open so many files."""
+    """Set the limit on open files for this process and its children."""
     before, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
     try:
@@ -74,7 +74,7 @@ def process_tree(pid: int) -> list[int]:
 
 
 def memory_mb(pid: int, name: str = "VmRSS") -> float:
-    """Memory of a process and all that come from it: resident now, or (`VmHWM`) at each one's peak."""
+    """The memory of a process and its descendants: resident now, or (`VmHWM`) at each one's peak."""
     total = 0
     for one in process_tree(pid):
         with suppress(FileNotFoundError, ProcessLookupError):
@@ -84,7 +84,7 @@ def memory_mb(pid: int, name: str = "VmRSS") -> float:
 
 
 def reset_peak_memory(pid: int) -> None:
-    """Let each one's `VmHWM` begin at what is resident now."""
+    """Reset each process's `VmHWM` to its current resident size."""
     for one in process_tree(pid):
         Path(f"/proc/{one}/clear_refs").write_text("5")
 
@@ -96,7 +96,7 @@ def p99_ms(seconds: Sequence[float]) -> float:
 
 @dataclass(frozen=True)
 class Normal:
-    """A request as anybody may send it, and the status that it must meet."""
+    """An ordinary request and its expected status."""
 
     method: str
     sent: bytes
@@ -112,7 +112,7 @@ def normal_requests(target: Target) -> list[Normal]:
 
 
 def timed_requests(target: Target, count: int, asked: Sequence[Normal] = ()) -> list[float]:
-    """The seconds that requests took, by turns, each on a connection of its own.
+    """Send the requests in rotation, each on a new connection, and return their durations in seconds.
 
     Args:
         asked: others than `normal_requests`.

@@ -44,13 +44,13 @@ def add_attempt(job: Job, estimate: int, now: datetime, *, billed: int | None = 
 
 
 def defer(job: Job, due_at: datetime, turn: int = 1) -> None:
-    """Let a job wait for a budget."""
+    """Defer a job until a budget has room."""
     with transaction():
         Job.update(state=JobState.DEFERRED, due_at=due_at, turn=turn).where(Job.job_id == job.job_id).execute()
 
 
 def pdf(pages: int) -> bytes:
-    """A PDF of so many pages, each with a line of text."""
+    """Build a PDF with a line of text on each page."""
     made = new_pdf()
     for number in range(pages):
         made.add_page()

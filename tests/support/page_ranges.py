@@ -24,7 +24,7 @@ def daily_budget(site, credits):
 
 
 def submit(site, content, name="book.pdf", tier="fast", options=None, **fields):
-    """Upload a file, or a PDF of so many pages, and return its job's id."""
+    """Upload a file, or a PDF with this number of pages, and return its job's id."""
     file = pdf(content) if isinstance(content, int) else content
     data = {"tier": tier, "options": json.dumps(options or {}), **fields}
     return site.http.post("/v1/documents", files={"file": (name, file)}, data=data).raise_for_status().json()["job_id"]

@@ -63,7 +63,7 @@ def site_of(simulator, folder, provider_url=None, kind="sqlite", **variables):
 
 
 def changing_results(change):
-    """A stand-in's change_response that calls `change` with each response about a completed job."""
+    """Return a response hook that calls `change` with each response about a completed job."""
 
     def change_response(exchange):
         is_job = exchange.method == "GET" and exchange.path.startswith(f"{PARSE}/") and exchange.status == 200

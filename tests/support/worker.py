@@ -33,7 +33,7 @@ from tests.support.world import KEY, World
 
 @dataclass
 class Worker:
-    """A worker of one thread around a world; what its actors did is in `ran`."""
+    """A single-threaded worker for a `World`. `ran` records the actors that ran."""
 
     world: World
     broker: EmbeddedBroker
@@ -49,7 +49,7 @@ class Worker:
         self.idle(message.queue_name)
 
     def drain(self) -> None:
-        """Handle what the world has queued, and what that sends, until nothing is left."""
+        """Handle the queued messages, and those that they enqueue, until the queue is empty."""
         while self.world.queue:
             self.drain_one()
 
@@ -61,7 +61,7 @@ class Worker:
         self.idle(message.queue_name)
 
     def run_until(self, job: Job, *states: JobState, step: timedelta = timedelta(seconds=1), rounds: int = 100) -> Job:
-        """Drain and sweep, time running on by `step` with each round, until the job is in one of `states`."""
+        """Drain and sweep until the job is in one of `states`. Each round advances the clock by `step`."""
         wanted, found = states or tuple(FINAL), job
         for _ in range(rounds):
             self.drain()
@@ -110,10 +110,10 @@ def working(
 
 
 class _Closing(Middleware):
-    """A worker's thread leaves no connection behind."""
+    """Closes a worker thread's database connection."""
 
     def before_worker_thread_shutdown(self, broker: Broker, thread: Any) -> None:
-        """In the thread itself."""
+        """Dramatiq calls this in the worker thread."""
         close_connection()
 
 

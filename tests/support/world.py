@@ -66,7 +66,7 @@ class World:
     services: Context = field(init=False)
 
     def now(self) -> datetime:
-        """The test's present."""
+        """The test's current time."""
         return datetime.now(UTC) + self.ahead
 
     def handle(self, message: Message) -> None:
@@ -75,7 +75,7 @@ class World:
         run_actor(self.services, validated.actor_name, validated.kwargs)
 
     def drain(self) -> None:
-        """Handle what is queued, and what that sends, until nothing is left."""
+        """Handle the queued messages, and those that they enqueue, until the queue is empty."""
         while self.queue:
             self.handle(self.queue.popleft())
 
@@ -110,7 +110,7 @@ class World:
         return self.submit_file(path, **fields)
 
     def run_until(self, job: Job, *states: JobState, rounds: int = 400) -> Job:
-        """Drain and sweep, time running a second faster with each round, until the job is in one of `states`."""
+        """Drain and sweep until the job is in one of `states`. Each round advances the clock by a second."""
         wanted, found = states or tuple(FINAL), job
         for _ in range(rounds):
             self.drain()
@@ -123,7 +123,7 @@ class World:
         raise AssertionError(f"{job.job_id} is {found.state} ({found.message}), wanted {wanted}")
 
     def settle_simulator(self) -> None:
-        """Wait, a second at most, until the simulator has ended the jobs that it is going to end."""
+        """Wait up to a second for the simulator to finish the jobs that can finish."""
         for _ in poll_ticks(1.0):
             counts = self.stats()["jobs"]
             if not counts["PENDING"] + counts["RUNNING"]:
@@ -134,12 +134,12 @@ class World:
         until(lambda: self.stats()["jobs"]["COMPLETED"], what="the provider has completed nothing")
 
     def stats(self) -> dict[str, Any]:
-        """What really happened at the provider."""
+        """Return the simulator's counters."""
         answer = httpx.get(f"{self.simulator.base_url}/_sim/stats")
         return dict(answer.json())
 
     def faults(self, **rates: float) -> None:
-        """Switch faults, underscores for hyphens."""
+        """Set the simulator's faults. Their names use underscores instead of hyphens."""
         body = {name.replace("_", "-"): rate for name, rate in rates.items()}
         httpx.put(f"{self.simulator.base_url}/_sim/faults", json=body).raise_for_status()
 

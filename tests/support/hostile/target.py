@@ -43,7 +43,7 @@ _HEADER: Final = re.compile(rb"([!#$%&'*+.^_`|~0-9A-Za-z-]+):[ \t]*([\x20-\x7e\t
 
 
 class Fault(Exception):
-    """The target did what it must not."""
+    """The target behaved incorrectly."""
 
 
 @dataclass(frozen=True)
@@ -134,7 +134,7 @@ class Target:
 
 
 def own_settings(folder: Path) -> dict[str, str]:
-    """A target's settings: mock mode, and secrets that must not be told."""
+    """A target's settings: mock mode, and secrets that must not leak."""
     return {
         "PARSEGATE_DATA_DIR": str(folder / "data"),
         "PARSEGATE_SECRET_KEY": SECRET_KEY,
@@ -168,7 +168,7 @@ def check_afterwards(target: Target) -> None:
 
 
 def check_log(target: Target) -> None:
-    """Nothing is in the log that must not be there."""
+    """Check that the log leaks nothing."""
     log = target.program.log.read_bytes()
     token_file = str(target.folder / "data" / "admin-token").encode()  # `up` names it when it says how to log in
     assert target.find_leak(log.replace(token_file, b"")) is None

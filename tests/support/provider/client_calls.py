@@ -69,7 +69,7 @@ def assert_secret_free(error: BaseException) -> None:
 
 
 def error_of(ask: Ask, script: Script, **options: float) -> ParsegateError:
-    """The error that a call ends with; the request was sent once at most, and nothing of the error shows the key."""
+    """Return a call's error. Check that the request was sent at most once and that the error hides the key."""
     with RawServer(script) as server, connect(server, deadline_s=options.get("deadline_s", 10.0)) as client:
         with pytest.raises(ParsegateError) as caught:
             ask(client)

@@ -62,7 +62,7 @@ class Money:
 
 @dataclass(frozen=True)
 class JobSnapshot:
-    """All that an event could change of a job."""
+    """Everything about a job that an event could change."""
 
     state: str
     status_003: str
@@ -117,7 +117,7 @@ class Submitted:
 
 
 class UploadService:
-    """Stores a raw file, orders it, by message where there is a broker, and watches its job.
+    """Stores a raw file, submits it (by message if there is a broker) and watches its job.
 
     Args:
         store: the folder that it shares with Parsegate.
@@ -167,7 +167,7 @@ class UploadService:
         return str(items[0]["job_id"]) if items else None
 
     def job(self, ordered: Submitted) -> dict[str, Any]:
-        """Its job as it stands."""
+        """Return the document's current job."""
         return dict(self.http.get(f"/v1/documents/{ordered.job_id}").raise_for_status().json())
 
     def wait_for(self, submitted: Submitted, status: str) -> JobSnapshot:
@@ -208,7 +208,7 @@ class UploadService:
         return [name for name, _ in groupby(STATUS[step["after"]] for step in steps)]
 
     def event(self, submitted: Submitted) -> dict[str, Any]:
-        """The one event that told of the job's end."""
+        """Return the one event that reported the job's end."""
         assert self.system is not None
         assert self.system.job_of(submitted.upload.document_id) == submitted.job_id
         return dict(self.system.events[str(submitted.upload.document_id)])
@@ -227,12 +227,12 @@ class MockParser:
         self._provider.close()
 
     def faults(self, **rates: float) -> None:
-        """What goes wrong at the provider from now on."""
+        """Set the simulator's faults."""
         body = {name.replace("_", "-"): rate for name, rate in rates.items()}
         self._provider.put("/_sim/faults", json=body).raise_for_status()
 
     def requests(self) -> int:
-        """How often the provider was asked anything."""
+        """Count the requests that the provider received."""
         return int(self._provider.get("/_sim/stats").json()["requests"])
 
     def parse_jobs(self) -> dict[str, dict[str, Any]]:
@@ -248,7 +248,7 @@ class MockParser:
         headers: Sequence[tuple[str, str]] | None = None,
         secret: str = SECRET,
     ) -> httpx.Response:
-        """An event, signed unless told otherwise, to the route that names a job, or to the other one."""
+        """Post an event, signed by default, to the route with a job id or the one without."""
         raw = body if isinstance(body, bytes) else json.dumps(body).encode()
         if headers is None:
             headers = [("X-Webhook-Signature", signature(raw, secret))]
@@ -277,7 +277,7 @@ class Pipeline:
     programs: Sequence[Program]
 
     def money(self) -> Money:
-        """Where all the money is."""
+        """Return the gateway's spend and reservations, and the provider's bill."""
         day = next(
             budget
             for budget in self.service.http.get("/v1/budget").raise_for_status().json()["budgets"]
@@ -294,7 +294,7 @@ class Pipeline:
         )
 
     def parsing(self, count: int) -> list[Submitted]:
-        """So many documents whose parse is under way."""
+        """Submit documents and wait until they are being parsed."""
         submitted = [self.service.submit(Upload()) for _ in range(count)]
         until(lambda: all(self.service.job(one)["state"] == "parsing" for one in submitted), "not all are being parsed")
         made = self.mock.parse_jobs()
@@ -314,7 +314,7 @@ class Pipeline:
         return [json.loads(line) for line in lines if line.startswith("{") and line.endswith("}")]
 
     def rejected(self, submitted: Submitted) -> list[str]:
-        """Why events about a job were not taken in, oldest first."""
+        """Return the reasons why a job's events were rejected, oldest first."""
         items = self.service.http.get("/v1/webhooks/rejected?limit=1000").raise_for_status().json()["items"]
         return [item["reason"] for item in reversed(items) if item["job_id"] == submitted.job_id]
 

@@ -21,16 +21,16 @@ PARSE: Final = "/api/v2/parse"
 
 @dataclass
 class Exchange:
-    """A request, and once it was forwarded its answer.
+    """A request and, once it has been forwarded, its response.
 
     Args:
         path: without the query.
         headers: of the request; a change is forwarded.
-        request_json: the request's JSON, if it has some; a change is forwarded.
+        request_json: the request's JSON, if any. A change is forwarded.
         sent: the request's body as it seen.
-        status: of the answer; if it is set before, nothing is forwarded.
-        response_json: the answer's JSON, if it has some.
-        response_headers: headers that the answer gets.
+        status: the response's status. If a request hook sets it, the request is not forwarded.
+        response_json: the response's JSON, if any.
+        response_headers: headers to add to the response.
     """
 
     method: str
@@ -48,7 +48,7 @@ Hook = Callable[[Exchange], None]
 
 
 def nothing(exchange: Exchange) -> None:
-    """Leave it as it is."""
+    """A hook that changes nothing."""
 
 
 @dataclass
@@ -63,11 +63,11 @@ class ProxyHooks:
     failed: list[BaseException] = field(default_factory=list)
 
     def before(self, exchange: Exchange) -> None:
-        """A call has come."""
+        """Run the request hook."""
         self._do(self.on_request, exchange)
 
     def after(self, exchange: Exchange) -> None:
-        """It is about to be answered."""
+        """Run the response hook."""
         self._do(self.on_response, exchange)
 
     def _do(self, hook: Hook, exchange: Exchange) -> None:
@@ -108,7 +108,7 @@ def provider_proxy(provider_url: str, on_request: Hook = nothing, on_response: H
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
-        wbufsize = -1  # an answer in two pieces would wait for the first one's acknowledgement
+        wbufsize = -1  # a response in two packets would wait for the first one's acknowledgement
 
         def forward(self) -> None:
             body = self.rfile.read(int(self.headers.get("Content-Length") or 0))

@@ -23,7 +23,7 @@ LIMIT_S = 240.0
 
 @dataclass(frozen=True)
 class Load:
-    """So many documents, at a provider that lets through `count` of them in `seconds`."""
+    """A number of documents, and a provider that accepts `count` of them in `seconds`."""
 
     count: int
     seconds: int
@@ -31,7 +31,7 @@ class Load:
 
     @property
     def permitted_s(self) -> float:
-        """How long so many documents take at the permitted rate."""
+        """The seconds that the documents take at the permitted rate."""
         return self.documents * self.seconds / self.count
 
     @property

@@ -91,7 +91,7 @@ class Provider:
 
 @dataclass
 class Clock:
-    """A clock that stands still until it is told to go on. Seconds."""
+    """A clock, in seconds, that moves only when the test advances it."""
 
     now: float = 1_000.0
 
@@ -117,7 +117,7 @@ class Received:
 
 @dataclass
 class Receiver:
-    """A little web server: takes webhooks and gives files.
+    """A small web server that receives webhooks and serves files.
 
     Attributes:
         statuses: what to answer to the next POSTs, in order; then 200.
@@ -134,7 +134,7 @@ class Receiver:
 
 
 def until(found: Callable[[], Any], what: str) -> Any:
-    """What `found` answers, once that is true; the simulator is quick."""
+    """Poll `found` and return its first truthy result."""
     return waiting.until(found, DEADLINE_S, what=what)
 
 
@@ -158,7 +158,7 @@ def parse(sdk: LlamaCloud, file_id: str, **options: Any) -> str:
 
 
 def credits_of(sdk: LlamaCloud, job_id: str) -> float | None:
-    """What `usage` says once the job has ended."""
+    """Return the credits in `usage` once the job has finished."""
     usage = finished(sdk, job_id, ["usage"]).job.usage
     assert usage is not None
     return usage.credits

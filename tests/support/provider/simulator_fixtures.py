@@ -1,6 +1,6 @@
 """The simulator's fixtures: servers, SDK clients and a receiver of webhooks.
 
-The SDK-facing cases know only two fixtures: `provider` (a base URL, and what turns its knobs) and `sdk` (the official
+The SDK-facing cases know only two fixtures: `provider` (a base URL, and its control API) and `sdk` (the official
 client). A module that defines fixtures of these names runs the same cases against another server.
 """
 

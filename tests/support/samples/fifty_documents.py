@@ -60,7 +60,7 @@ def wait_for_jobs(http: httpx.Client, job_ids: Sequence[str], settled: Callable[
 
 
 def check_result(http: httpx.Client, document: TestDocument, job: Mapping[str, Any]) -> None:
-    """The result is the document's own text, page by page, or the failure that it must be."""
+    """Check that the result has the document's text on each page, or the expected failure."""
     if document.failure is not None:
         assert (job["state"], job["reason"]) == ("failed", document.failure), document.filename
         return
@@ -79,7 +79,7 @@ def check_result(http: httpx.Client, document: TestDocument, job: Mapping[str, A
 
 
 def in_order(words: Sequence[str], text: str) -> bool:
-    """True if every word stands in the text, each after the one before it."""
+    """True if the text contains all the words in this order."""
     position = 0
     for word in words:
         position = text.find(word, position)
@@ -90,7 +90,7 @@ def in_order(words: Sequence[str], text: str) -> bool:
 
 
 def stats_of(simulator_url: str) -> dict[str, Any]:
-    """What really happened at the provider."""
+    """Return the simulator's counters."""
     return dict(httpx.get(f"{simulator_url}/_sim/stats").raise_for_status().json())
 
 

@@ -58,7 +58,7 @@ class Installation:
         channel.close()
 
     def job_of(self, document_id: UUID) -> str:
-        """The job id of a document, from the event that told of its end."""
+        """Return a document's job id, from its final event."""
         until = time.monotonic() + LIMIT_S
         while str(document_id) not in self.events:
             assert time.monotonic() < until, f"no event about {document_id}"
@@ -158,6 +158,6 @@ def installation(
 
 
 def run_to_end(program: Program) -> str:
-    """A command's output, once it has ended well."""
+    """Wait for a command to succeed, and return its output."""
     assert program.process.wait(timeout=60) == 0, program.output
     return program.output

@@ -32,7 +32,7 @@ FOLDER: Final = "PARSEGATE_TEST_TURNS"
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Tell pytest of the mark, and the workers where the locks are."""
+    """Register the marks, and pass the folder of the locks to the workers."""
     for mark, words in MARKS.items():
         config.addinivalue_line("markers", f"{mark}: {words}")
     if not hasattr(config, "workerinput"):

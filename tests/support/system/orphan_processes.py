@@ -17,13 +17,13 @@ PR_SET_CHILD_SUBREAPER: Final = 36
 
 
 def adopt_orphans() -> None:
-    """From now on; elsewhere than on Linux nothing happens."""
+    """Become the parent of orphaned descendants. This has an effect only on Linux."""
     with suppress(AttributeError):
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 
 def end_children() -> None:
-    """Kill every child that is left, and those that become ours by that."""
+    """Kill the remaining children, and the orphans that they leave behind."""
     while children := list(_children()):
         for child in children:
             with suppress(ProcessLookupError):

@@ -21,11 +21,11 @@ _numbers = itertools.count(1)
 
 
 class ProgramFailed(Exception):
-    """A program ended or stayed silent; the text ends with the last lines of its output."""
+    """A program exited or timed out. The message ends with the last lines of its output."""
 
 
 def environment_without_settings() -> dict[str, str]:
-    """This process's environment without Parsegate's settings, nor a terminal's size: a program has its own."""
+    """Return this process's environment without Parsegate's settings and the terminal's size."""
     return {key: value for key, value in os.environ.items() if not key.startswith(OWN_SETTINGS)}
 
 
@@ -82,12 +82,12 @@ class Program:
 
     @property
     def output(self) -> str:
-        """What it has written so far, both streams."""
+        """The program's standard output and standard error so far."""
         return self.log.read_text(errors="replace")
 
     @property
     def has_crashed(self) -> bool:
-        """True if it had said that it is ready, and has ended without having been stopped or killed."""
+        """True if the program became ready and then exited without being stopped or killed."""
         has_ended = self.process.poll() is not None and not self._is_asked and not self._ended
         return has_ended and re.search(r"\bready\b", self.output) is not None
 
@@ -110,11 +110,11 @@ class Program:
             time.sleep(0.05)
 
     def ready_url(self, timeout_s: float = 60.0) -> str:
-        """The address it says it is ready on, without a slash at the end."""
+        """Wait for the ready line and return its URL, without a trailing slash."""
         return self.wait_for(r"ready on (\S+)$", timeout_s)[1].rstrip("/")
 
     def wait(self, timeout_s: float = 60.0) -> int:
-        """Its exit status, once it has ended by itself.
+        """Wait for the program to exit, and return its status.
 
         Raises:
             ProgramFailed: time is up.
@@ -125,20 +125,20 @@ class Program:
             raise self._failed(f"was still running after {timeout_s:.0f} s") from expired
 
     def stop(self, timeout_s: float = 15.0) -> int:
-        """Ask it to end, and after a while insist. Its exit status; a negative one is the signal that ended it."""
+        """Send SIGTERM, then SIGKILL after a delay. Return the exit status, which is negative for a signal."""
         self.terminate()
         with suppress(subprocess.TimeoutExpired):
             self.process.wait(timeout_s)
         return self.kill()
 
     def terminate(self) -> None:
-        """SIGTERM, once: a second one would end it at once. Nothing if it has ended."""
+        """Send SIGTERM if the program is running. Only once, because a second one would stop it immediately."""
         was_asked, self._is_asked = self._is_asked, True
         if not was_asked and self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
 
     def kill(self) -> int:
-        """End it and its children at once, as a power cut would."""
+        """Kill the program and its children, as a power cut would."""
         if not self._ended:
             self._ended = True
             with suppress(ProcessLookupError):

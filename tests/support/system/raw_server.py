@@ -65,7 +65,7 @@ class Conversation:
         return received
 
     def discard_body(self, length: int) -> int:
-        """Read and forget a body; how many bytes came."""
+        """Discard a body and return its length."""
         came = len(self._buffer)
         self._buffer.clear()
         while came < length:
@@ -82,22 +82,22 @@ class Conversation:
         self._buffer += piece
 
     def send(self, data: bytes) -> None:
-        """All of it, at once."""
+        """Send all the bytes."""
         self.sock.sendall(data)
 
     def drip(self, data: bytes, every_s: float = 0.02) -> None:
-        """A byte at a time, until the test ends."""
+        """Send one byte at a time until the test ends."""
         for byte in data:
             self.send(bytes([byte]))
             if self.closing.wait(every_s):
                 return
 
     def hang(self) -> None:
-        """Nothing, until the test ends."""
+        """Send nothing until the test ends."""
         self.closing.wait(LONGEST_WAIT_S)
 
     def reset(self) -> None:
-        """Close with a TCP reset instead of a good-bye."""
+        """Close the connection with a TCP reset."""
         self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.sock.close()
 
@@ -179,7 +179,7 @@ def reply(
     content_type: str | None = "application/json",
     headers: Mapping[str, str] | None = None,
 ) -> bytes:
-    """A whole answer; a body that is neither bytes nor text is written as JSON."""
+    """Build a response. A body that is neither bytes nor text is written as JSON."""
     raw = body if isinstance(body, bytes) else (body if isinstance(body, str) else json.dumps(body)).encode()
     fields = {"Content-Length": str(len(raw))}
     if content_type is not None:

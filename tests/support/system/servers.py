@@ -96,7 +96,7 @@ class Server:
 
     @property
     def logs(self) -> list[Path]:
-        """What it wrote."""
+        """The server's log output."""
         return [self.output]
 
     def start(self) -> Self:
@@ -135,12 +135,12 @@ class Server:
         self.launch()
 
     def kill(self) -> None:
-        """End it at once, as a power cut would; `launch` brings it back."""
+        """Kill the server, as a power cut would. `launch` starts it again."""
         if self.main is not None:
             _end_group(self.main)
 
     def stop(self) -> None:
-        """End everything this object started, for good. Its data is not worth an orderly stop."""
+        """Kill every process that this object started. The data is discarded, so no clean shutdown is needed."""
         with self._lock:
             self._closed = True
         self._end_processes()
@@ -250,7 +250,7 @@ class RabbitMQ(Server):
         self.control("start_app")
 
     def control(self, *arguments: str, program: str = "rabbitmqctl") -> str:
-        """Run `rabbitmqctl`, or another of RabbitMQ's tools, for this node; answers what it said."""
+        """Run `rabbitmqctl`, or another of RabbitMQ's tools, for this node, and return its output."""
         command = [self._program(program), *arguments]
         environment = _plain_environment() | self._environment()
         done = subprocess.run(
@@ -333,7 +333,10 @@ class RabbitMQ(Server):
 
 
 class Postgres(Server):
-    """One PostgreSQL cluster over TCP only, with fsync on. Run by root it belongs to another user, as it insists."""
+    """One PostgreSQL cluster over TCP only, with fsync on.
+
+    It refuses to run as root, so root runs it as another user.
+    """
 
     name = "PostgreSQL"
     package = "postgresql"

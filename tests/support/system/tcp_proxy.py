@@ -32,7 +32,7 @@ class TcpProxy:
 
     @property
     def url(self) -> str:
-        """Where the server is, over this line."""
+        """The server's URL through this proxy."""
         return f"http://{HOST}:{self.port}"
 
     def resume(self) -> None:
@@ -44,7 +44,7 @@ class TcpProxy:
         self._run(self._reset())
 
     def stop(self) -> None:
-        """Cut it for good."""
+        """Stop the proxy permanently."""
         self.cut()
         self._run(_cancel_other_tasks())
         self._loop.call_soon_threadsafe(self._loop.stop)
