@@ -102,9 +102,20 @@ def _add_blocks(parts: list[Block | Table], rows: list[Line], *, is_typewritten:
     if not rows:
         return
     first, *others = column_blocks(rows, is_typewritten=is_typewritten)
-    if parts and isinstance(last := parts[-1], Block) and continues(last, first):
+    last = _last_before_footnotes(parts, first)
+    if last is not None and continues(last, first):
         last.lines += first.lines
         last.breaks |= first.breaks
     else:
         parts.append(first)
     parts += others
+
+
+def _last_before_footnotes(parts: list[Block | Table], following: Block) -> Block | None:
+    """A paragraph may run on into the next column past the smaller notes at the foot of its own."""
+    for part in reversed(parts):
+        if not isinstance(part, Block):
+            return None
+        if part.lines[-1].size > 0.93 * following.lines[0].size:
+            return part
+    return None

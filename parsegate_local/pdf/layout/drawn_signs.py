@@ -1,4 +1,4 @@
-"""Turn the signs that some programs draw as shapes into characters: bullets, and the underscores of TeX."""
+"""Turn the signs that some programs draw as shapes into characters: bullets, blanks, and the underscores of TeX."""
 
 from __future__ import annotations
 
@@ -14,12 +14,14 @@ _MAX_INDENT_EM: Final = 2.5
 _MAX_DOT_EM: Final = 0.55
 _UNDERSCORE_WIDTHS_EM: Final = (0.2, 0.7)
 _MAX_DASH_PT: Final = 25.0
+_MIN_BLANK_PT: Final = 12.0
 _MAX_SIGNS: Final = 200
 
 
 def with_drawn_signs(words: list[Word], marks: list[Mark]) -> tuple[list[Word], bool]:
     """Return the words with these signs among them, and whether a line also has a short stroke that is neither."""
     words, has_stray_stroke = _with_underscores(_with_bullets(words, marks), marks)
+    words = _with_blanks(words, marks)
     for order, word in enumerate(words):
         word.order = order
     return words, has_stray_stroke
@@ -63,6 +65,27 @@ def _with_underscores(words: list[Word], marks: list[Mark]) -> tuple[list[Word],
         else:
             has_stray_stroke = True
     return words, has_stray_stroke
+
+
+def _with_blanks(words: list[Word], marks: list[Mark]) -> list[Word]:
+    """A line to write on, between two words of a sentence."""
+    rules = [mark for mark in marks if mark.is_rule and mark.width > _MIN_BLANK_PT][:_MAX_SIGNS]
+    if not rules:
+        return words
+    result = words[:1]
+    for last, word in pairwise(words):
+        if word.left - last.right > _MIN_BLANK_PT and any(_is_blank_between(rule, last, word) for rule in rules):
+            margin = last.size / 4
+            blank = replace(last, left=last.right + margin, right=word.left - margin, text="____", is_attached=False)
+            result.append(blank)
+        result.append(word)
+    return result
+
+
+def _is_blank_between(rule: Mark, last: Word, word: Word) -> bool:
+    is_level = abs(last.baseline - word.baseline) < 1 and 0 <= rule.middle - last.baseline < 0.3 * last.size
+    fills_gap = abs(rule.left - last.right) < last.size and abs(rule.right - word.left) < last.size
+    return is_level and fills_gap
 
 
 def _lone_strokes(marks: list[Mark]) -> list[Mark]:

@@ -82,11 +82,15 @@ def _level(size_ratio: float) -> int:
 def mark_list_depths(blocks: list[Block]) -> None:
     """Give each list item its depth, from the indents of the items before it."""
     indents: list[float] = []
+    top = 0.0
     for block in blocks:
         if block.kind is not Kind.LIST_ITEM:
             indents.clear()
             continue
         line = block.lines[0]
+        if line.top < top:
+            indents.clear()  # a new column
+        top = block.lines[-1].top
         while indents and line.left < indents[-1] + 0.8 * line.size:
             indents.pop()
         block.level = min(len(indents), _MAX_LIST_DEPTH)

@@ -29,6 +29,8 @@ def ends_sentence(line: Line) -> bool:
 def list_marker(line: Line) -> str:
     """Return the bullet or number with which a line begins, if it has one."""
     first = line.marker or line.text.partition(" ")[0]
+    if is_bullet(first) and line.text.endswith(first):
+        return ""  # a page number between dashes
     if is_bullet(first) or is_number(first) or line.marker == "o":
         return first if first != line.text else ""
     return first[0] if first[0] in "•●■▪◦" and len(first) > 1 else ""
@@ -174,6 +176,7 @@ def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
         for upper, lower in pairs
         if _is_row(upper) or _is_row(lower) or (upper in short and right - upper.right > 0.3 * upper.width)
     }
+    broken |= {line for line in lines[:-1] if line in short and right - line.right > line.width}
     if len(pairs) == len(lines) - 1 and 2 * len(broken) >= len(pairs) > 1:
         return {upper for upper, _ in pairs}
     return broken

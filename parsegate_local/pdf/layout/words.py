@@ -100,8 +100,8 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
 
 def _tracking(run: list[Glyph]) -> float:
     """Return the extra space between all letters, in ems. Titles are often set that way."""
-    sample = pairwise(run[:30])
-    gaps = [(second.start - first.end) / first.style.size for first, second in sample if first.text.isalpha()]
+    sample = [(first, second) for first, second in pairwise(run[:30]) if (first.text + second.text).isalpha()]
+    gaps = [(second.start - first.end) / first.style.size for first, second in sample]
     if len(gaps) < 3:
         return 0.0
     usual = sorted(gaps)[len(gaps) // 3]

@@ -28,6 +28,12 @@ def is_address(text: str) -> bool:
     return _ADDRESS.search(text[:500]) is not None
 
 
+def begins_address(before: str, after: str) -> bool:
+    """Whether a line ends inside the "https://" of an address."""
+    start = before.lstrip("([<")
+    return bool(start) and (start + after).startswith(("http://", "https://"))
+
+
 def continues_address(address: str, after: str, *, is_line_full: bool) -> Continuation:
     """Judge the word `after`, which begins the next line."""
     if address.endswith(_UNFINISHED):
@@ -37,6 +43,10 @@ def continues_address(address: str, after: str, *, is_line_full: bool) -> Contin
     if _ADDRESS_PART.search(after) or (address.endswith(".") and after.rstrip(".,)") in _ENDINGS):
         is_likely = is_line_full or (address.endswith((".", "/")) and after[0].islower())
         return Continuation.YES if is_likely else Continuation.UNSURE
-    if not is_line_full or (_PLAIN_WORD.fullmatch(after) and not after.islower()):
+    if not is_line_full or (_PLAIN_WORD.fullmatch(after) and _begins_sentence_or_aside(after)):
         return Continuation.NO
     return Continuation.UNSURE
+
+
+def _begins_sentence_or_aside(word: str) -> bool:
+    return word.istitle() or not word[0].isalpha()

@@ -23,7 +23,8 @@ _SYLLABLE: Final = re.compile(
     "|co[mn]|dis?|de|un|im|p[ae]r|[clmnrst][ai]"
 )
 """The word lists have these too, but they are far more often parts of a name or a rare word."""
-_PREFIXES: Final = frozenset({"anti", "micro", "multi", "non", "post", "pre", "semi", "sub"})
+_LOOSE_PREFIXES: Final = frozenset({"anti", "micro", "multi", "non", "semi"})
+_PREFIXES: Final = _LOOSE_PREFIXES | {"post", "pre", "sub"}
 _HYPHENATED_FIRSTS: Final = frozenset({
     "self", "well", "long", "short", "high", "low", "full", "part", "cross", "real", "large", "small", "first",
     "second", "third", "one", "two", "three", "four", "five",
@@ -82,19 +83,34 @@ class Vocabulary:
             return Hyphen.DROPPED
         if _changes_case(first_match[0], second_match[0]):
             return Hyphen.KEPT
-        language = guess_language(self._counts)
-        is_compound = _are_words(first, second, language)
+        language = self.language
         if is_word(first + second, language):
-            return Hyphen.KEPT if is_compound and self._never_splits_words(language) else Hyphen.DROPPED
+            return self._judge_listed(first, second, language)
         if second in _CONJUNCTIONS.get(language, ()) and after.rstrip(".") == second:
             return Hyphen.SUSPENDED
-        if len(first) == 1 or self._never_splits_words(language):
+        if len(first) == 1 or len(second) == 1 or self._never_splits_words(language):
             return Hyphen.KEPT
-        if not is_compound:
+        if not has_word_list(language):
+            # German joins its compounds. Elsewhere, two words of the document may well have a hyphen between them.
+            is_pair = language != "de" and self._counts[first] and self._counts[second] and len(second) > 3
+            return Hyphen.UNSURE if is_pair else Hyphen.DROPPED
+        if not _are_words(first, second, language):
             return Hyphen.DROPPED
-        return (
-            Hyphen.KEPT if _is_usually_hyphenated(first, second) or not self._splits_words(language) else Hyphen.UNSURE
-        )
+        is_sure = _is_usually_hyphenated(first, second) or not self._splits_words(language)
+        return Hyphen.KEPT if is_sure else Hyphen.UNSURE
+
+    @property
+    def language(self) -> str:
+        """The code of the language that the document seems to be in."""
+        return guess_language(self._counts)
+
+    def _judge_listed(self, first: str, second: str, language: str) -> Hyphen:
+        """The parts make a listed word, which some writers still spell with a hyphen."""
+        if not _are_words(first, second, language):
+            return Hyphen.DROPPED
+        if first in _LOOSE_PREFIXES:
+            return Hyphen.UNSURE if self._splits_words(language) else Hyphen.KEPT
+        return Hyphen.KEPT if self._never_splits_words(language) else Hyphen.DROPPED
 
     def _never_splits_words(self, language: str) -> bool:
         """Most word processors and browsers break a line only at a hyphen that is already there."""

@@ -50,7 +50,12 @@ class RunningText:
                 following[0].separator = _WRAP
             else:
                 is_full = right - upper.right < _MAX_FULL_SLACK * upper.width
-                joint = joiner.judge(self._last_word(), lower.text.partition(" ")[0], is_line_full=is_full)
+                joint = joiner.judge(
+                    self._last_word(),
+                    lower.text.partition(" ")[0],
+                    is_line_full=is_full,
+                    is_alone=" " not in upper.text,
+                )
                 following[0].separator = _SEPARATORS[joint]
                 if joint is Joint.SPLIT_WORD:
                     self._pieces[-1].text = self._pieces[-1].text[:-1]
@@ -91,11 +96,12 @@ def _unwrapped(text: str) -> str:
 def _pieces_of(line: Line) -> list[_Piece]:
     pieces = []
     last = None
+    part_of = {word: part for part in line.parts if len(part.text) > 3 for word in part.words}
     for word in line.words:
         separator = " " if last is not None and is_spaced(last, word) else ""
         if last is not None and last.text.endswith(("http:", "https:")) and word.text.startswith("//"):
             separator = ""  # LaTeX stretches an address there
-        marks = Marks(_script(word, line), word.is_struck)
+        marks = Marks(_script(word, part_of.get(word, line)), word.is_struck)
         pieces.append(_Piece(separator, word.text, marks, "*" * (2 * word.style.is_bold + word.style.is_italic)))
         last = word
     return pieces

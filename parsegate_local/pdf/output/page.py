@@ -62,7 +62,8 @@ def _note(text: str) -> _Written:
 
 
 def _escaped(markdown: str) -> str:
-    return "\n".join(map(escape_markdown_line, markdown.split("\n")))
+    lines = map(escape_markdown_line, markdown.split("\n"))
+    return "\n".join(f"\\{line}" if line.startswith("- ") else line for line in lines)
 
 
 def _write(part: Block | Table, joiner: Joiner) -> _Written:

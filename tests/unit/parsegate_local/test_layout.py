@@ -93,6 +93,8 @@ def test_the_numbers_of_a_list_are_not_taken_for_line_numbers():
         ("see https://example.org/annual-", "report for more", "example.org/annual-report for"),
         ("see https://example.org/reports/an", "nual/2026.html today", "example.org/reports/annual/2026.html today"),
         ("see https://example.org/reports/", "Pages: 12 to 14", "example.org/reports/ Pages:"),
+        ("as the court has held (htt", "ps://example.org/case) today", "(https://example.org/case)"),
+        ("the owner may offer a non-", "traditional lease", "non-traditional"),
     ],
 )
 def test_a_hyphen_or_dash_at_the_end_of_a_line(first, second, expected):
@@ -111,6 +113,25 @@ def test_a_hyphen_or_dash_at_the_end_of_a_line(first, second, expected):
 )
 def test_a_line_end_that_could_be_joined_in_two_ways_is_paid_for(texts):
     assert reasons(pdf(lines(60, 200, texts))) == ["layout"]
+
+
+def test_a_word_that_is_cut_by_a_narrow_cell_is_paid_for_and_joined_in_local_mode():
+    cut = grid([("Operatio", "Limit"), ("Fire", "250")]) + text(64, 319, "n", size=6)
+    content = pdf(paragraph(60, 200, LEASE) + cut.replace(text(64, 314, "Operatio"), text(64, 309, "Operatio", size=6)))
+    assert reasons(content) == ["layout"]
+    assert "| Operation | Limit |" in parse(content, "a.pdf").markdown
+
+
+def test_a_blank_in_a_sentence_is_kept():
+    drawing = text(60, 200, "Pay within", font="M", size=10) + box(123, 201, 34, 0.5) + text(160, 200, "days.")
+    assert blocks(drawing) == [r"Pay within \_\_\_\_ days."]
+
+
+def test_a_paragraph_runs_on_into_the_next_column_past_a_footnote():
+    wrapped = textwrap.wrap(f"{LEASE} {RENT}", 42)
+    note = "See the second schedule of the lease."
+    drawing = lines(60, 200, wrapped[:4]) + text(60, 262, note, size=8) + lines(320, 200, wrapped[4:])
+    assert blocks(drawing) == [f"{LEASE} {RENT}", note]
 
 
 def test_the_heading_of_a_second_column_is_not_taken_for_a_running_header():
