@@ -10,7 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from domain.job.states import JobState
-from models.admin.tokens import TokenScope
+from models.admin.tokens import Scope
 from models.db.database import open_database
 from models.migrations import migrate
 from tests.support.gateway_harness import running_gateway
@@ -51,4 +51,4 @@ if __name__ == "__main__":
         world_of(SimpleNamespace(base_url=simulator_url), Path(folder), PARSEGATE_DAILY_BUDGET_USD="0.075") as world,
         running_gateway(Path(folder) / "store", settings=world.services.settings) as gateway,
     ):
-        print(json.dumps(write_jobs(world, gateway.client(TokenScope.ADMIN))))
+        print(json.dumps(write_jobs(world, gateway.client(Scope.ADMIN))))
