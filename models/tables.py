@@ -129,7 +129,8 @@ class Job(Base):
     copied from other documents. `absent_from` is the first page that an estimated document is known not to have.
     `has_old_work_key` marks the rows whose work key has yet to be upgraded.
 
-    `replaced_by` is the job of the corrected submission that replaced this job's.
+    `replaced_by` is the job of the corrected submission that replaced this job's, and `replaced_filename` the name
+    that this job's file had until then.
 
     `simulated` marks a trial's job that an earlier release left in live data; see `models.trial.open_data`.
 
@@ -198,6 +199,7 @@ class Job(Base):
     routing_saved = BigIntegerField(default=0)
     simulated = BooleanField(default=False)
     replaced_by = UUIDField(null=True)
+    replaced_filename = TextField(null=True)
     own_pages = TextField(default="")
     absent_from = IntegerField(null=True)
     copied_pages = IntegerField(default=0)

@@ -43,7 +43,7 @@ class JobView:
             pages = f"{parsed} of {job.pages}"
         return cls(
             job.job_id,
-            job.document.filename,
+            job.replaced_filename or job.document.filename,
             job.tenant,
             JobState(job.state),
             job.provenance if shows_result(job) else None,

@@ -57,7 +57,7 @@ def replace_submission(document: Document, columns: Mapping[str, Any], *, job_id
         raw_sha256=document.raw_sha256,
     )
     is_earlier = (Job.document == document.document_id) & (Job.job_id != job_id) & Job.replaced_by.is_null()
-    Job.update(replaced_by=job_id).where(is_earlier).execute()
+    Job.update(replaced_by=job_id, replaced_filename=document.filename).where(is_earlier).execute()
     expect_new_file(document, **columns)
 
 

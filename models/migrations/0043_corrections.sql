@@ -10,6 +10,7 @@ CREATE TABLE replaced_submission (
 CREATE INDEX replaced_submission_of_document ON replaced_submission (document_id);
 
 ALTER TABLE job ADD COLUMN replaced_by {uuid};
+ALTER TABLE job ADD COLUMN replaced_filename TEXT;
 
 -- Counts towards the tenant's storage in place of raw_bytes, until the corrected file is in place.
 ALTER TABLE document ADD COLUMN pending_bytes BIGINT NOT NULL DEFAULT 0;

@@ -116,7 +116,13 @@ def _blank(document_id: UUID, now: datetime) -> None:
         Document.document_id == document_id
     ).execute()
     Job.update(
-        erased_at=now, user_metadata=None, reader_format=None, callback_url=None, work_key=None, partial_bytes=0
+        erased_at=now,
+        user_metadata=None,
+        reader_format=None,
+        callback_url=None,
+        work_key=None,
+        partial_bytes=0,
+        replaced_filename=None,
     ).where(Job.document == document_id).execute()
     _blank_texts(document_id)
 

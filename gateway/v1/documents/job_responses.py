@@ -116,7 +116,7 @@ class JobResponse(ResponseModel):
             document_id=job.document.given_id,
             user_id=job.document.given_user_id,
             tenant=job.tenant,
-            filename=job.document.filename,
+            filename=job.replaced_filename or job.document.filename,
             state=JobState(job.state),
             status_003=STATUS_003[JobState(job.state)],
             tier=job.tier,

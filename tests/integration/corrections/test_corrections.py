@@ -18,6 +18,7 @@ from parsegate_client import Client, JobFailed
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, page_numbers, retry, run, submit
+from tests.support.provider.scenarios import everything_stored
 
 BROKEN = b"%PDF-1.4 and no more"
 
@@ -63,6 +64,14 @@ def test_a_corrected_file_replaces_the_broken_one_and_repeats_stay_idempotent(si
     assert site.http.get(f"/v1/documents/{first}/result").status_code == 422
     assert site.http.post(f"/v1/documents/{first}/retry").status_code == 409
     assert Job.select().count() == 2
+
+
+def test_a_replaced_job_keeps_its_file_name_until_the_document_is_deleted(site):
+    first = failed_job(site, name="secret.pdf")
+    post(site, b"Plain words", "book.txt")
+    assert [job["filename"] for job in site.http.get("/v1/documents").json()["items"]] == ["book.txt", "secret.pdf"]
+    site.http.delete(f"/v1/documents/{first}").raise_for_status()
+    assert "secret.pdf" not in everything_stored(site.folder / "store")
 
 
 def test_the_client_follows_the_advice_to_choose_a_cheaper_tier(site):

@@ -19,7 +19,7 @@ SHARED_COLUMNS = {
         *("due_at", "tries", "message", "message_code", "waits_for", "estimate"),  # scheduling
         *("has_webhooks", "reader_format", "reader_finished", "archive_bytes", "warnings", "work_key"),
         *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes"),  # erasure
-        *("replaced_by", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
+        *("replaced_by", "replaced_filename", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
     },
     "Attempt": {
         *("due_at", "tries", "fetch_failures", "download_failures", "unreachable_since"),  # scheduling
