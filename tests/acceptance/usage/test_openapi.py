@@ -32,7 +32,7 @@ from models.money import drifts
 from models.outbox import deliveries, endpoints
 from models.storage.result_archive import write_archive
 from models.tables import Job
-from tests.acceptance.usage.signing import SECRET_003
+from tests.acceptance.usage.schemathesis_hooks import SECRET_003
 from tests.support import arrange
 from tests.support.database import state_of
 from tests.support.dead_letters import dead_letter_queues
