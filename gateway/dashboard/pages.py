@@ -28,11 +28,12 @@ from gateway.dashboard.session import HOME, FailedLogins, Sessions, current_sess
 from gateway.dashboard.static import StaticFile
 from gateway.dependencies import Dependencies
 from gateway.http.auth import MAX_TOKEN_LENGTH, bearer_of
+from gateway.http.bodies import validate_object
 from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
 from gateway.http.urls import path_prefix
 from gateway.resource import Resource, requires
-from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, parse_note
+from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, Explanation
 from gateway.webhooks.rejections import RejectionLog
 from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
 from models.money import drifts
@@ -174,7 +175,9 @@ class DriftPage(Page):
         """Explain a discrepancy, like ``POST /v1/drifts/{drift_id}/explain``."""
         fields = await read_form(req, current_session(req))
         try:
-            explanation = parse_note(fields.get("explanation"), _parse_credits(fields.get("billed_credits", "")))
+            billed = _parse_credits(fields.get("billed_credits", ""))
+            body = {"explanation": fields.get("explanation", ""), "billed_credits": billed}
+            explanation = validate_object(Explanation, body)
             await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
         except RequestRejected as error:
             await self._render_page(

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, AsyncIterator
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import falcon.asgi
+from pydantic import BaseModel, ValidationError
 
+from domain.errors import RequestRejected
 from domain.wire.strict_json import MAX_DEPTH, NotFinite, check_text, parse_json
 from gateway.http.middleware import header_text, raw_headers, recheck_token
 from gateway.http.problems import Problem
@@ -25,7 +27,10 @@ __all__ = [
     "read_body",
     "read_json",
     "read_json_body",
+    "validate_object",
 ]
+
+_Model = TypeVar("_Model", bound=BaseModel)
 
 SMALL_BODY_BYTES: Final = 16 * 1024
 """Bodies up to this size need no quota: the connection limit bounds them, and large ones cannot crowd them out."""
@@ -119,6 +124,36 @@ def parse_json_body(body: bytes) -> Any:
         return parse_json(body)
     except ValueError as error:
         raise Problem(400, "malformed_json", f"Invalid request body: {error}") from None
+
+
+def validate_object(model: type[_Model], value: object, what: str = "The request body") -> _Model:
+    """Validate a JSON value by its model. `what` names the value at the start of a sentence.
+
+    Raises:
+        RequestRejected: the message names the first invalid field, but not its value, which may be a secret.
+    """
+    if not isinstance(value, dict):
+        raise RequestRejected(f"{what} must be a JSON object.")
+    # Checked first, because pydantic would build an error for every unknown field.
+    unknown = value.keys() - model.model_fields.keys()
+    if unknown and model.model_config.get("extra") == "forbid":
+        raise RequestRejected(f"Unknown field {min(unknown)[:80]!r}. Valid fields: {', '.join(model.model_fields)}.")
+    try:
+        return model.model_validate(value)
+    except ValidationError as error:
+        raise RequestRejected(_describe(error)) from None
+
+
+def _describe(error: ValidationError) -> str:
+    first = error.errors(include_url=False, include_input=False)[0]
+    field = ".".join(str(part)[:80] for part in first["loc"])
+    if first["type"] == "missing":
+        return f"Field {field!r} is required."
+    if first["type"] == "model_type":
+        return f"Field {field!r} must be a JSON object."
+    if first["type"] == "value_error":
+        return f"{field} {first['ctx']['error']}."
+    return f"Invalid {field}. {first['msg']}."
 
 
 def declared_length(req: falcon.asgi.Request) -> int | None:

@@ -1,129 +1,256 @@
-"""Query parameters, declared once for both parsing and OpenAPI. An invalid value raises a 400 `Problem`."""
+"""Query parameters, declared once for both parsing and OpenAPI. An invalid value raises a `Problem`."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from enum import StrEnum
-from typing import Annotated, Generic, TypeVar
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Iterable
+from dataclasses import KW_ONLY, dataclass
+from datetime import UTC, datetime
+from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import falcon.asgi
 from pydantic import Field, WithJsonSchema
 
 from domain.ids import ID_RULE, ID_SCHEMA, CallerId, parse_caller_id
 from domain.spelling import canonical_name, parse_boolean
+from domain.time_ranges import BOUND_HINT, parse_bound
+from domain.wire.strict_json import check_text
 from gateway.http.problems import Problem
+from gateway.http.text_formats import TimeBoundText, TimeText
 from gateway.openapi.description import Parameter
 
-_T = TypeVar("_T", bound=StrEnum)
+_Choice = TypeVar("_Choice", bound=str)
 
 
 @dataclass(frozen=True)
-class IntParameter:
-    """An integer within bounds."""
+class Rejection:
+    """The status and reason code with which a route answers an invalid parameter."""
+
+    status: int
+    reason: str
+
+    def problem(self, detail: str) -> Problem:
+        return Problem(self.status, self.reason, detail)
+
+
+BAD_PARAMETER: Final = Rejection(400, "bad_parameter")
+
+
+@dataclass(frozen=True)
+class QueryParameter(ABC):
+    """A query parameter. Each subclass has a `parse` method that returns its value from a request."""
 
     name: str
-    default: int
-    minimum: int
-    maximum: int
     description: str
+    _: KW_ONLY
+    rejection: Rejection = BAD_PARAMETER
+
+    @property
+    def openapi(self) -> Parameter:
+        return Parameter(self.name, self._schema(), self.description)
+
+    @abstractmethod
+    def _schema(self) -> Any:
+        """Return a type that pydantic can describe."""
+
+    def _text(self, req: falcon.asgi.Request) -> str | None:
+        """Return the text, if any. A repeated parameter is ambiguous."""
+        text = req.params.get(self.name)
+        if isinstance(text, list):
+            raise self.rejection.problem(f"Parameter {self.name!r} was given {len(text)} times. Send it once.")
+        if text is not None:
+            self._check_storable(text)
+        return text
+
+    def _check_storable(self, text: str) -> None:
+        try:
+            check_text(text)
+        except ValueError as error:
+            raise self.rejection.problem(f"Invalid {self.name}: {error}") from None
+
+    def _invalid(self, text: str | None, hint: str) -> Problem:
+        return self.rejection.problem(f"Invalid value {text!r:.42} for {self.name!r}. {hint}")
+
+    def _must_be(self, rule: str) -> Problem:
+        return self.rejection.problem(f"{self.name} must be {rule}.")
+
+
+@dataclass(frozen=True, kw_only=True)
+class TextParameter(QueryParameter):
+    """Optional text. With `max_length`, it cannot be empty either.
+
+    Args:
+        schema: a more exact type for OpenAPI, if the route parses the text further.
+    """
+
+    max_length: int | None = None
+    schema: Any = None
+
+    def parse(self, req: falcon.asgi.Request) -> str | None:
+        text = self._text(req)
+        if text is not None and self.max_length is not None and not 0 < len(text) <= self.max_length:
+            raise self.rejection.problem(f"{self.name} must have 1 to {self.max_length} characters.")
+        return text
+
+    def _schema(self) -> Any:
+        if self.schema is not None:
+            return self.schema
+        if self.max_length is None:
+            return str
+        return Annotated[str, Field(min_length=1, max_length=self.max_length)]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ListParameter(QueryParameter):
+    """A list, given as repeated `name` or `name[]` parameters, or comma-separated."""
+
+    schema: Any = list[str]
+
+    def parse(self, req: falcon.asgi.Request) -> list[str]:
+        values: list[str] = []
+        for key in (self.name, f"{self.name}[]"):
+            for text in req.get_param_as_list(key, default=[]):
+                self._check_storable(text)
+                values += [part for part in text.split(",") if part]
+        return values
+
+    def _schema(self) -> Any:
+        return self.schema
+
+
+@dataclass(frozen=True, kw_only=True)
+class IntParameter(QueryParameter):
+    """An integer within bounds. `max_digits` includes leading zeros."""
+
+    default: int
+    minimum: int = 1
+    maximum: int
+    max_digits: int = 18
 
     def parse(self, req: falcon.asgi.Request) -> int:
-        text = single_param(req, self.name)
+        text = self._text(req)
         if text is None:
             return self.default
         # int() also accepts signs, spaces, underscores and non-ASCII digits.
-        if not text.isascii() or not text.isdigit() or len(text) > 18 or not self.minimum <= int(text) <= self.maximum:
-            detail = f"{self.name} must be a whole number from {self.minimum} to {self.maximum}."
-            raise Problem(400, "bad_parameter", detail)
+        is_number = text.isascii() and text.isdigit() and len(text) <= self.max_digits
+        if not is_number or not self.minimum <= int(text) <= self.maximum:
+            raise self._must_be(f"a whole number from {self.minimum} to {self.maximum}")
         return int(text)
 
-    @property
-    def openapi(self) -> Parameter:
-        kind = Annotated[int, Field(ge=self.minimum, le=self.maximum, json_schema_extra={"default": self.default})]
-        return Parameter(self.name, kind, self.description)
+    def _schema(self) -> Any:
+        return Annotated[int, Field(ge=self.minimum, le=self.maximum, json_schema_extra={"default": self.default})]
 
 
-@dataclass(frozen=True)
-class BoolParameter:
+class BoolParameter(QueryParameter):
     """A boolean that defaults to false."""
 
-    name: str
-    description: str
-
     def parse(self, req: falcon.asgi.Request) -> bool:
-        text = single_param(req, self.name)
+        text = self._text(req)
         try:
             return text is not None and parse_boolean(text)
         except ValueError as error:
-            raise Problem(400, "bad_parameter", f"{self.name} {error}.") from None
+            raise self.rejection.problem(f"{self.name} {error}.") from None
 
-    @property
-    def openapi(self) -> Parameter:
-        return Parameter(self.name, bool, self.description)
-
-
-@dataclass(frozen=True)
-class EnumParameter(Generic[_T]):
-    """An optional member of an enumeration, by value."""
-
-    name: str
-    kind: type[_T]
-    description: str
-
-    def parse(self, req: falcon.asgi.Request) -> _T | None:
-        text = single_param(req, self.name)
-        try:
-            return None if text is None else self.kind(canonical_name(text, self.kind))
-        except ValueError:
-            raise Problem(400, "bad_parameter", f"{self.name} must be one of {', '.join(self.kind)}.") from None
-
-    @property
-    def openapi(self) -> Parameter:
-        return Parameter(self.name, self.kind, self.description)
+    def _schema(self) -> Any:
+        return bool
 
 
-@dataclass(frozen=True)
-class UuidParameter:
+@dataclass(frozen=True, kw_only=True)
+class ChoiceParameter(QueryParameter, Generic[_Choice]):
+    """An optional choice among strings or the members of a `StrEnum`.
+
+    Case, spaces, hyphens and underscores are ignored unless `is_exact`.
+    """
+
+    choices: Iterable[_Choice]
+    is_exact: bool = False
+
+    def parse(self, req: falcon.asgi.Request) -> _Choice | None:
+        text = self._text(req)
+        if text is None:
+            return None
+        name = text if self.is_exact else canonical_name(text, self.choices)
+        for choice in self.choices:
+            if choice == name:
+                return choice
+        raise self._invalid(text, f"Use one of {', '.join(self.choices)}.")
+
+    def _schema(self) -> Any:
+        if isinstance(self.choices, type):
+            return self.choices
+        return Literal[tuple(self.choices)]
+
+
+class UuidParameter(QueryParameter):
     """An optional UUID."""
 
-    name: str
-    description: str
-
     def parse(self, req: falcon.asgi.Request) -> UUID | None:
-        text = single_param(req, self.name)
+        text = self._text(req)
         try:
             return None if text is None else UUID(text)
         except ValueError:
-            raise Problem(400, "bad_parameter", f"{self.name} must be a UUID.") from None
+            raise self._must_be("a UUID") from None
 
-    @property
-    def openapi(self) -> Parameter:
-        return Parameter(self.name, UUID, self.description)
+    def _schema(self) -> Any:
+        return UUID
 
 
-@dataclass(frozen=True)
-class CallerIdParameter:
+class CallerIdParameter(QueryParameter):
     """An optional id of a document or user."""
 
-    name: str
-    description: str
-
     def parse(self, req: falcon.asgi.Request) -> CallerId | None:
-        text = single_param(req, self.name)
+        text = self._text(req)
         try:
             return None if text is None else parse_caller_id(text)
         except ValueError:
-            raise Problem(400, "bad_parameter", f"{self.name} must be {ID_RULE}.") from None
+            raise self._must_be(ID_RULE) from None
 
-    @property
-    def openapi(self) -> Parameter:
-        return Parameter(self.name, Annotated[str, WithJsonSchema(ID_SCHEMA)], self.description)
+    def _schema(self) -> Any:
+        return Annotated[str, WithJsonSchema(ID_SCHEMA)]
 
 
-def single_param(req: falcon.asgi.Request, name: str) -> str | None:
-    """Return a parameter's text, if any. A repeated parameter is ambiguous and raises a 400 `Problem`."""
-    text = req.params.get(name)
-    if isinstance(text, list):
-        raise Problem(400, "bad_parameter", f"Parameter {name!r} was given {len(text)} times. Send it once.")
-    return text
+class TimeParameter(QueryParameter):
+    """An optional RFC 3339 time, taken as UTC if it has no offset."""
+
+    def parse(self, req: falcon.asgi.Request) -> datetime | None:
+        text = self._text(req)
+        if text is None:
+            return None
+        try:
+            # An unescaped plus sign arrives as a space. Any character is valid between the date and the time.
+            parsed = datetime.fromisoformat(text.replace(" ", "+"))
+            return parsed.replace(tzinfo=UTC) if parsed.tzinfo is None else parsed.astimezone(UTC)
+        except (ValueError, OverflowError):
+            raise self._must_be("a timestamp, such as 2026-11-25T18:00:00Z") from None
+
+    def _schema(self) -> Any:
+        return TimeText
+
+
+@dataclass(frozen=True, kw_only=True)
+class TimeBoundParameter(QueryParameter):
+    """An optional start or end of a period: a time, a day or an age."""
+
+    is_end: bool = False
+
+    def parse(self, req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> datetime | None:
+        text = self._text(req)
+        try:
+            return None if text is None else parse_bound(text, now, zone, is_end=self.is_end)
+        except ValueError:
+            raise self._invalid(text, BOUND_HINT) from None
+
+    def _schema(self) -> Any:
+        return TimeBoundText
+
+
+def first_unknown(req: falcon.asgi.Request, known: Collection[QueryParameter]) -> str | None:
+    """Return the start of the name of a parameter that is not among `known`, or None if there is none."""
+    unknown = set(req.params) - {parameter.name for parameter in known}
+    return min(unknown)[:80] if unknown else None
+
+
+def names_of(parameters: Collection[QueryParameter]) -> str:
+    return ", ".join(sorted(parameter.name for parameter in parameters))

@@ -33,7 +33,7 @@ from domain.job.submission import Submission
 from domain.wire.signatures import BadSignature
 from gateway.dashboard.html import send_error_page
 from gateway.http.middleware import correlation_id, is_dashboard, route_of
-from gateway.http.serializers import Id
+from gateway.http.text_formats import IdText
 from gateway.http.urls import url
 
 MEDIA_TYPE: Final = "application/problem+json"
@@ -47,7 +47,9 @@ class ProblemDetails(TypedDict):
     status: Annotated[int, Field(description="The HTTP status code.")]
     detail: Annotated[str, Field(description="What happened and what to do, for people. The wording may change.")]
     instance: Annotated[str, Field(description="The request's path.")]
-    correlation_id: Annotated[Id, Field(description="The request id. It appears in every log line about the request.")]
+    correlation_id: Annotated[
+        IdText, Field(description="The request id. It appears in every log line about the request.")
+    ]
 
 
 class InvalidPart(TypedDict):
@@ -62,7 +64,7 @@ class LlamaCloudProblem(TypedDict):
     """An error in LlamaCloud's format."""
 
     detail: str | list[InvalidPart]
-    correlation_id: NotRequired[Id]
+    correlation_id: NotRequired[IdText]
 
 
 FIELD_NAMES: Final = frozenset({*Submission.model_fields, "documents", "pages"})

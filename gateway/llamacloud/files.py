@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import json
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from datetime import timedelta
 from typing import Annotated, Any, Final, Literal
 from uuid import UUID, uuid4
 
 import falcon.asgi
-from pydantic import BaseModel, ConfigDict, Field
-from typing_extensions import TypedDict
+from pydantic import BaseModel, Field
 
 from domain.clock import parse_utc
-from domain.errors import RequestRejected
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
-from gateway.http.bodies import parse_json
-from gateway.http.problems import Problem
+from gateway.http.bodies import parse_json, validate_object
+from gateway.http.parameters import ChoiceParameter, IntParameter, ListParameter, TextParameter
 from gateway.http.responses import (
     ResponseModel,
     Time,
@@ -27,16 +25,9 @@ from gateway.http.responses import (
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
 from gateway.llamacloud.links import LIFETIME_S, MAX_LIFETIME_S, LinkSigner
-from gateway.llamacloud.parameters import (
-    MAX_PAGE_SIZE,
-    PAGINATION_PARAMETERS,
-    id_list_param,
-    int_param,
-    page_size_param,
-    text_param,
-)
+from gateway.llamacloud.parameters import INVALID, MAX_DIGITS, MAX_PAGE_SIZE, PAGE_SIZE, PAGE_TOKEN, parse_ids
 from gateway.llamacloud.views import FileResponse, parse_id
-from gateway.openapi.description import FORM, JSON, NO_CONTENT, Parameter, json_response
+from gateway.openapi.description import FORM, JSON, NO_CONTENT, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import Bearer, TokenScope
@@ -52,32 +43,50 @@ MAX_QUERY: Final = 64 * 1024
 MAX_EXTERNAL_ID_CHARS: Final = 255
 ExternalId = Annotated[str, Field(max_length=MAX_EXTERNAL_ID_CHARS)]
 
+ORDER_BY: Final = ChoiceParameter(
+    "order_by", "The sort key. Default: `created_at`.", choices=SORT_KEYS, is_exact=True, rejection=INVALID
+)
+EXTERNAL_ID: Final = TextParameter("external_file_id", "Return only files with this external id.", rejection=INVALID)
+FILE_NAME: Final = TextParameter("file_name", "Return only files with this name.", rejection=INVALID)
+FILE_IDS: Final = ListParameter("file_ids", "Return only files with these ids.", rejection=INVALID)
+LIFETIME: Final = IntParameter(
+    "expires_at_seconds",
+    f"The lifetime of the URL in seconds. Default: {LIFETIME_S}.",
+    default=LIFETIME_S,
+    maximum=MAX_LIFETIME_S,
+    max_digits=MAX_DIGITS,
+    rejection=INVALID,
+)
 
-class FileForm(BaseModel):
-    """A file and its purpose. An empty field counts as omitted."""
 
-    model_config = ConfigDict(extra="forbid")
+class FileFields(BaseModel, extra="forbid"):
+    """The text fields of an upload."""
 
-    file: FILE
     purpose: Literal[PURPOSES]  # type: ignore[valid-type]
     external_file_id: ExternalId = ""
     project_id: str = ""
 
 
-class FilesFilter(TypedDict, total=False):
+class FileForm(FileFields):
+    """A file and its purpose. An empty field counts as omitted."""
+
+    file: FILE
+
+
+class FilesFilter(BaseModel):
     """Filters for a file query."""
 
-    external_file_id: str | None
-    file_name: str | None
-    file_ids: list[str] | None
+    external_file_id: str | None = None
+    file_name: str | None = None
+    file_ids: Annotated[list[str], Field(fail_fast=True)] | None = None
 
 
-class FileQueryRequest(TypedDict, total=False):
+class FileQueryRequest(BaseModel):
     """A file query: filters and pagination."""
 
-    filter: FilesFilter | None
-    page_size: Annotated[int, Field(ge=1)] | None
-    page_token: str | None
+    filter: FilesFilter | None = None
+    page_size: Annotated[int, Field(ge=1, strict=True)] | None = None
+    page_token: str | None = None
 
 
 class FileListResponse(ResponseModel):
@@ -120,20 +129,16 @@ class Files(Resource):
             resp.media = await run_in(self._pool, self._save, upload, bearer)
 
     def _save(self, upload: Upload, bearer: Bearer) -> FileResponse:
-        fields = {name: values[0] for name, values in upload.fields.items() if values[0]}
-        if fields.get("purpose") not in PURPOSES:
-            raise RequestRejected(f"Invalid purpose. Use one of {', '.join(PURPOSES)}.")
-        external_id = fields.get("external_file_id")
-        if external_id is not None and len(external_id) > MAX_EXTERNAL_ID_CHARS:
-            raise RequestRejected(f"external_file_id must have at most {MAX_EXTERNAL_ID_CHARS} characters.")
+        given = {name: values[0] for name, values in upload.fields.items() if values[0]}
+        fields = validate_object(FileFields, given)
         file_id = uuid4()
         file = UploadFile(
             file_id=file_id,
             tenant=bearer.tenant,
             user_id=bearer.user_id,
             name=upload.filename or "document",
-            purpose=fields["purpose"],
-            external_file_id=external_id,
+            purpose=fields.purpose,
+            external_file_id=fields.external_file_id or None,
             sha256=upload.content.sha256,
             bytes=upload.content.size,
             path=f"files/uploads/{file_id}",
@@ -154,11 +159,7 @@ class Files(Resource):
         {200: json_response(FileListResponse)},
         errors=(422,),
         parameters=[
-            Parameter("order_by", Literal[SORT_KEYS], "The sort key. Default: `created_at`."),
-            Parameter("external_file_id", str, "Return only files with this external id."),
-            Parameter("file_name", str, "Return only files with this name."),
-            Parameter("file_ids", list[str], "Return only files with these ids."),
-            *PAGINATION_PARAMETERS,
+            parameter.openapi for parameter in (ORDER_BY, EXTERNAL_ID, FILE_NAME, FILE_IDS, PAGE_SIZE, PAGE_TOKEN)
         ],
     )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -167,17 +168,16 @@ class Files(Resource):
         Raises:
             Problem: 422.
         """
-        requested_order = text_param(req, "order_by")
-        order_by = SORT_KEYS[0] if requested_order is None else requested_order
-        if order_by not in SORT_KEYS:
-            raise Problem(422, "bad_parameter", f"Invalid order_by. Use one of {', '.join(SORT_KEYS)}.")
+        order_by = ORDER_BY.parse(req) or SORT_KEYS[0]
+        file_ids = FILE_IDS.parse(req)
         file_filter = FileFilter(
             bearer_of(req).tenant,
-            text_param(req, "external_file_id"),
-            id_list_param(req, "file_ids"),
-            text_param(req, "file_name"),
+            EXTERNAL_ID.parse(req),
+            parse_ids(file_ids) if file_ids else None,
+            FILE_NAME.parse(req),
         )
-        size, token = page_size_param(req), text_param(req, "page_token")
+        size = PAGE_SIZE.parse(req)
+        token = PAGE_TOKEN.parse(req)
         resp.media = await run_in(self._pool, _list_page, file_filter, order_by, size, token)
 
 
@@ -189,7 +189,7 @@ class FilesQuery(Resource):
         "queryFiles",
         {200: json_response(FileListResponse)},
         errors=(415, 422),
-        parameters=PAGINATION_PARAMETERS[:1],
+        parameters=[PAGE_SIZE.openapi],
         body={JSON: FileQueryRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -199,21 +199,13 @@ class FilesQuery(Resource):
             Problem: 400, 415, 422.
         """
         body = await self._dependencies.read_json(req, MAX_QUERY, 'Send a JSON body, such as {"filter": {...}}.')
-        filters = body.get("filter") if isinstance(body, dict) else body
-        filters = {} if isinstance(body, dict) and filters is None else filters
-        if not isinstance(body, dict) or not isinstance(filters, dict):
-            raise RequestRejected("The request body and its filter must be JSON objects.")
-        file_filter = FileFilter(
-            bearer_of(req).tenant,
-            _string_field(filters, "external_file_id"),
-            _file_ids_field(filters),
-            _string_field(filters, "file_name"),
-        )
-        default_size, size, token = page_size_param(req), body.get("page_size"), _string_field(body, "page_token")
-        size = default_size if size is None else size
-        if not isinstance(size, int) or isinstance(size, bool) or size <= 0:
-            raise RequestRejected("page_size must be a whole number greater than 0.")
-        resp.media = await run_in(self._pool, _list_page, file_filter, "created_at", min(size, MAX_PAGE_SIZE), token)
+        query = validate_object(FileQueryRequest, body)
+        filters = query.filter or FilesFilter()
+        file_ids = None if filters.file_ids is None else parse_ids(filters.file_ids)
+        file_filter = FileFilter(bearer_of(req).tenant, filters.external_file_id, file_ids, filters.file_name)
+        default_size = PAGE_SIZE.parse(req)
+        size = min(query.page_size or default_size, MAX_PAGE_SIZE)
+        resp.media = await run_in(self._pool, _list_page, file_filter, "created_at", size, query.page_token)
 
 
 class FileItem(Resource):
@@ -252,13 +244,6 @@ class FileItem(Resource):
         delete_file(file)
 
 
-_EXPIRES: Final = Parameter(
-    "expires_at_seconds",
-    Annotated[int, Field(ge=1, le=MAX_LIFETIME_S)],
-    f"The lifetime of the URL in seconds. Default: {LIFETIME_S}.",
-)
-
-
 class FileContent(Resource):
     """``GET /api/v1/beta/files/{file_id}/content``."""
 
@@ -267,7 +252,9 @@ class FileContent(Resource):
         self._links = links
 
     @requires(TokenScope.READ)
-    @operation("getFileContent", {200: json_response(DownloadUrlResponse)}, errors=(404, 422), parameters=[_EXPIRES])
+    @operation(
+        "getFileContent", {200: json_response(DownloadUrlResponse)}, errors=(404, 422), parameters=[LIFETIME.openapi]
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
         """Get a temporary download URL for a file.
 
@@ -276,7 +263,7 @@ class FileContent(Resource):
             Problem: 422.
         """
         file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
-        seconds = int_param(req, "expires_at_seconds", default=LIFETIME_S, maximum=MAX_LIFETIME_S)
+        seconds = LIFETIME.parse(req)
         expires_at = self._host_clock() + timedelta(seconds=seconds)
         url = self._links.sign(req, "file", file.file_id, expires_at)
         resp.media = DownloadUrlResponse(url=url, expires_at=expires_at, form_fields=None)
@@ -306,24 +293,6 @@ def _decode_page_token(token: str, order_by: str) -> tuple[Any, UUID]:
         keys: Mapping[str, Callable[[str], Any]] = {"created_at": parse_utc, "name": str, "id": UUID}
         return keys[order_by](key), UUID(file_id)
     except (ValueError, TypeError, AttributeError, OverflowError):
-        raise Problem(
-            422,
-            "bad_parameter",
-            "Invalid page_token. Pass next_page_token from the previous page, with the same order_by.",
+        raise INVALID.problem(
+            "Invalid page_token. Pass next_page_token from the previous page, with the same order_by."
         ) from None
-
-
-def _string_field(fields: Mapping[str, Any], name: str) -> str | None:
-    value = fields.get(name)
-    if value is not None and not isinstance(value, str):
-        raise RequestRejected(f"{name} must be a string.")
-    return value
-
-
-def _file_ids_field(fields: Mapping[str, Any]) -> Sequence[UUID] | None:
-    value = fields.get("file_ids")
-    if value is None:
-        return None
-    if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-        raise RequestRejected("file_ids must be a list of strings.")
-    return [parsed for parsed in map(parse_id, value) if parsed is not None]

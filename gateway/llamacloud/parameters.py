@@ -1,29 +1,33 @@
-"""Parse the query parameters and create requests of the LlamaCloud-compatible API."""
+"""The shared query parameters and the create requests of the LlamaCloud-compatible API."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
 from typing import Annotated, Any, Final
 from uuid import UUID
 
-import falcon.asgi
-from pydantic import Field
+from pydantic import Field, TypeAdapter, ValidationError
 
 from domain.errors import RequestRejected
 from domain.money.pricing import billable_pages, check_options
-from gateway.http.bodies import check_text
+from gateway.http.parameters import IntParameter, Rejection, TextParameter
 from gateway.http.problems import Problem
 from gateway.llamacloud.views import MAX_METADATA_ENTRIES, parse_id
-from gateway.openapi.description import Parameter
 
 DEFAULT_PAGE_SIZE: Final = 50
 MAX_PAGE_SIZE: Final = 1000
-PageSize = Annotated[int, Field(ge=1, le=MAX_PAGE_SIZE)]
-PAGINATION_PARAMETERS: Final = (
-    Parameter("page_size", PageSize, f"Maximum number of items per page. Default: {DEFAULT_PAGE_SIZE}."),
-    Parameter("page_token", str, "The `next_page_token` of the previous page."),
+INVALID: Final = Rejection(422, "bad_parameter")
+"""LlamaCloud answers an invalid parameter with 422."""
+MAX_DIGITS: Final = 9
+PAGE_SIZE: Final = IntParameter(
+    "page_size",
+    f"Maximum number of items per page. Default: {DEFAULT_PAGE_SIZE}.",
+    default=DEFAULT_PAGE_SIZE,
+    maximum=MAX_PAGE_SIZE,
+    max_digits=MAX_DIGITS,
+    rejection=INVALID,
 )
+PAGE_TOKEN: Final = TextParameter("page_token", "The `next_page_token` of the previous page.", rejection=INVALID)
 MAX_KEY_CHARS: Final = 64
 MAX_VALUE_CHARS: Final = 512
 NON_OPTION_FIELDS: Final = frozenset(
@@ -34,6 +38,7 @@ Metadata = Annotated[
     dict[Annotated[str, Field(max_length=MAX_KEY_CHARS)], Annotated[str, Field(max_length=MAX_VALUE_CHARS)]],
     Field(max_length=MAX_METADATA_ENTRIES),
 ]
+_METADATA: Final = TypeAdapter[dict[str, str] | None](Metadata | None)
 UNSUPPORTED_FIELDS: Final[Mapping[str, str]] = {
     "configuration_id": "Parsegate cannot price a saved configuration. Send its options instead.",
     "http_proxy": "Parsegate fetches documents itself and does not use the caller's proxy.",
@@ -73,76 +78,18 @@ def parse_create_request(body: object) -> tuple[dict[str, Any], dict[str, str] |
 
 
 def _parse_metadata(metadata: object) -> dict[str, str] | None:
-    if metadata is None:
-        return None
-    if not isinstance(metadata, dict) or len(metadata) > MAX_METADATA_ENTRIES:
+    # Checked first, because pydantic would build an error for every entry.
+    if isinstance(metadata, dict) and len(metadata) > MAX_METADATA_ENTRIES:
         raise RequestRejected(f"user_metadata must be an object with at most {MAX_METADATA_ENTRIES} entries.")
-    for name, value in metadata.items():
-        if not isinstance(value, str) or len(name) > MAX_KEY_CHARS or len(value) > MAX_VALUE_CHARS:
-            raise RequestRejected(
-                f"user_metadata must map keys of at most {MAX_KEY_CHARS} characters to strings "
-                f"of at most {MAX_VALUE_CHARS} "
-                "characters."
-            )
-    return dict(metadata)
-
-
-def page_size_param(req: falcon.asgi.Request) -> int:
-    return int_param(req, "page_size", default=DEFAULT_PAGE_SIZE, maximum=MAX_PAGE_SIZE)
-
-
-def int_param(req: falcon.asgi.Request, name: str, *, default: int, maximum: int) -> int:
-    """Return an integer from 1 to `maximum`, or `default` if absent. Raise a 422 `Problem` otherwise."""
-    value = text_param(req, name)
-    if value is None:
-        return default
-    if not value.isascii() or not value.isdigit() or len(value) > 9 or not 0 < int(value) <= maximum:
-        raise Problem(422, "bad_parameter", f"{name} must be a whole number from 1 to {maximum}.")
-    return int(value)
-
-
-def list_param(req: falcon.asgi.Request, name: str) -> list[str]:
-    """Return a list given as repeated `name` or `name[]` parameters, or comma-separated."""
-    values: list[str] = []
-    for key in (name, f"{name}[]"):
-        for value in req.get_param_as_list(key, default=[]):
-            values += [part for part in value.split(",") if part]
-    for value in values:
-        _check(name, value)
-    return values
-
-
-def id_list_param(req: falcon.asgi.Request, name: str) -> Sequence[UUID] | None:
-    """Return a list of ids, or None if absent. Malformed ids are dropped, so they match nothing."""
-    values = list_param(req, name)
-    return [parsed for parsed in map(parse_id, values) if parsed is not None] if values else None
-
-
-def time_param(req: falcon.asgi.Request, name: str) -> datetime | None:
-    """Return an RFC 3339 time, taken as UTC if it has no offset. Raise a 422 `Problem` if it is malformed."""
-    value = text_param(req, name)
-    if value is None:
-        return None
     try:
-        # An unescaped plus sign arrives as a space. Any character is valid between the date and the time.
-        parsed = datetime.fromisoformat(value.replace(" ", "+"))
-        return parsed.replace(tzinfo=UTC) if parsed.tzinfo is None else parsed.astimezone(UTC)
-    except (ValueError, OverflowError, TypeError):
-        raise Problem(422, "bad_parameter", f"{name} must be a timestamp, such as 2026-11-25T18:00:00Z.") from None
+        return _METADATA.validate_python(metadata)
+    except ValidationError:
+        raise RequestRejected(
+            f"user_metadata must be an object that maps keys of at most {MAX_KEY_CHARS} characters "
+            f"to strings of at most {MAX_VALUE_CHARS} characters."
+        ) from None
 
 
-def text_param(req: falcon.asgi.Request, name: str) -> str | None:
-    """Return a parameter's value. Raise a 422 `Problem` if it is repeated or contains invalid characters."""
-    value = req.params.get(name)
-    if isinstance(value, list):
-        raise Problem(422, "bad_parameter", f"Parameter {name!r} was given {len(value)} times. Send it once.")
-    if value is not None:
-        _check(name, value)
-    return value
-
-
-def _check(name: str, value: str) -> None:
-    try:
-        check_text(value)
-    except ValueError as error:
-        raise Problem(422, "bad_parameter", f"Invalid {name}: {error}") from None
+def parse_ids(texts: Sequence[str]) -> list[UUID]:
+    """Parse the ids of a filter. Malformed ones are dropped, so they match nothing."""
+    return [parsed for parsed in map(parse_id, texts) if parsed is not None]

@@ -20,37 +20,29 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
 from gateway.http.bodies import parse_json, read_json_body
+from gateway.http.parameters import ChoiceParameter, ListParameter, TimeParameter
 from gateway.http.problems import Problem
 from gateway.http.responses import (
     Id,
     ResponseModel,
-    Time,
 )
 from gateway.http.threads import run_in
 from gateway.http.uploads import UploadReceiver
 from gateway.llamacloud.create import JobCreator, ParseFileRequest, ParseUrlRequest
 from gateway.llamacloud.expansions import Expansion, expand, join_fields, null_fields, validate_expansions
 from gateway.llamacloud.links import LIFETIME_S, LinkSigner
-from gateway.llamacloud.parameters import (
-    PAGINATION_PARAMETERS,
-    id_list_param,
-    list_param,
-    page_size_param,
-    text_param,
-    time_param,
-)
+from gateway.llamacloud.parameters import INVALID, PAGE_SIZE, PAGE_TOKEN, parse_ids
 from gateway.llamacloud.views import (
     STATES,
     CreditsResponse,
     ParseJobResponse,
-    Status,
     parse_id,
     settled_credits,
     tenant_project_id,
     with_parsegate_metadata,
     with_warnings,
 )
-from gateway.openapi.description import FORM, JSON, Parameter, json_response
+from gateway.openapi.description import FORM, JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.erasure import Eraser
 from gateway.v1.documents.filters import decode_cursor, encode_cursor
@@ -71,6 +63,23 @@ MAX_JSON: Final = 1024 * 1024
 USAGE: Final = 'Send a JSON body, such as {"tier": "cost_effective", "version": "latest", "file_id": "..."}.'
 LIFETIME: Final = timedelta(seconds=LIFETIME_S)
 _STATE_HEADER: Final = {"Parsegate_State": "The job's state in the `/v1` API."}
+
+STATUS: Final = ChoiceParameter(
+    "status", "Return only jobs with this status.", choices=tuple(STATES), is_exact=True, rejection=INVALID
+)
+JOB_IDS: Final = ListParameter("job_ids", "Return only jobs with these ids.", rejection=INVALID)
+SINCE: Final = TimeParameter(
+    "created_at_on_or_after", "Return only jobs created at or after this time.", rejection=INVALID
+)
+UNTIL: Final = TimeParameter(
+    "created_at_on_or_before", "Return only jobs created at or before this time.", rejection=INVALID
+)
+EXPAND: Final = ListParameter(
+    "expand", "The parts of the result to include.", schema=list[Expansion], rejection=INVALID
+)
+IMAGE_FILENAMES: Final = ListParameter(
+    "image_filenames", "Comma-separated. List only these in `images_content_metadata`.", schema=str, rejection=INVALID
+)
 
 
 class UploadForm(BaseModel):
@@ -146,13 +155,7 @@ class ParseJobs(Resource):
         "listParseJobs",
         {200: json_response(ParseJobListResponse)},
         errors=(422,),
-        parameters=[
-            Parameter("status", Status, "Return only jobs with this status."),
-            Parameter("job_ids", list[str], "Return only jobs with these ids."),
-            Parameter("created_at_on_or_after", Time, "Return only jobs created at or after this time."),
-            Parameter("created_at_on_or_before", Time, "Return only jobs created at or before this time."),
-            *PAGINATION_PARAMETERS,
-        ],
+        parameters=[parameter.openapi for parameter in (STATUS, JOB_IDS, SINCE, UNTIL, PAGE_SIZE, PAGE_TOKEN)],
     )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the tenant's parse jobs, newest first.
@@ -160,22 +163,20 @@ class ParseJobs(Resource):
         Raises:
             Problem: 422.
         """
-        status = text_param(req, "status")
-        if status is not None and status not in STATES:
-            raise Problem(422, "bad_parameter", f"Invalid status. Use one of {', '.join(STATES)}.")
+        status = STATUS.parse(req)
+        job_ids = JOB_IDS.parse(req)
         job_filter = JobFilter(
             tenant=bearer_of(req).tenant,
             states=None if status is None else STATES[status],
-            job_ids=id_list_param(req, "job_ids"),
-            since=time_param(req, "created_at_on_or_after"),
-            until=time_param(req, "created_at_on_or_before"),
+            job_ids=parse_ids(job_ids) if job_ids else None,
+            since=SINCE.parse(req),
+            until=UNTIL.parse(req),
         )
-        size, token = page_size_param(req), text_param(req, "page_token")
+        size = PAGE_SIZE.parse(req)
+        token = PAGE_TOKEN.parse(req)
         cursor = None if token is None else decode_cursor(token)
         if token is not None and cursor is None:
-            raise Problem(
-                422, "bad_parameter", "Invalid page_token. Pass next_page_token from the previous page unchanged."
-            )
+            raise INVALID.problem("Invalid page_token. Pass next_page_token from the previous page unchanged.")
         jobs = await run_in(self._pool, lambda: list_jobs(job_filter, size + 1, cursor))
         completeness = await run_in(self._pool, completeness_by_job, jobs)
         next_token = encode_cursor(jobs[size - 1]) if len(jobs) > size else None
@@ -245,10 +246,7 @@ class ParseJob(Resource):
         "getParseJob",
         {200: replace(json_response(ExpandedJob, **_STATE_HEADER), optional_headers=HEADERS)},
         errors=(400, 404, 422),
-        parameters=[
-            Parameter("expand", list[Expansion], "The parts of the result to include."),
-            Parameter("image_filenames", str, "Comma-separated. List only these in `images_content_metadata`."),
-        ],
+        parameters=[EXPAND.openapi, IMAGE_FILENAMES.openapi],
     )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: str) -> None:
         """Get a parse job and the result parts named in `expand`.
@@ -257,7 +255,8 @@ class ParseJob(Resource):
             NotFound: 404.
             Problem: 400, an expansion is unknown or unavailable.
         """
-        requested, filenames = list_param(req, "expand"), {name.strip() for name in list_param(req, "image_filenames")}
+        requested = EXPAND.parse(req)
+        filenames = {name.strip() for name in IMAGE_FILENAMES.parse(req)}
         headers, resp.data = await run_in(self._pool, self._build_response, req, parse_id(job_id), requested, filenames)
         resp.content_type = falcon.MEDIA_JSON
         resp.set_headers(headers)
@@ -319,7 +318,8 @@ class ParseCancel(Resource):
         _send_job(resp, await run_in(self._pool, self._cancel, parse_id(job_id), bearer))
 
     def _cancel(self, job_id: UUID | None, bearer: Bearer) -> Job:
-        job, now = get_tenant_job(job_id, bearer.tenant), self._clock()
+        job = get_tenant_job(job_id, bearer.tenant)
+        now = self._clock()
         check_user(job.document.user_id, bearer)
         if job.state in FINAL:
             raise Problem(400, "job_has_ended", "Job is already in a terminal state and can't be cancelled")

@@ -27,7 +27,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.bodies import ByteQuota, read_body
 from gateway.http.middleware import raw_headers
 from gateway.http.problems import Problem
-from gateway.http.serializers import Id, Time
+from gateway.http.text_formats import IdText, TimeText
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Parameter, json_response
 from gateway.publishing.publisher import send_deadline
@@ -58,9 +58,9 @@ class Webhook003Response(TypedDict):
 
     success: Literal[True]
     message: str
-    job_id: Id
-    document_id: Id
-    processed_at: Time
+    job_id: IdText
+    document_id: IdText
+    processed_at: TimeText
 
 
 class Webhook003(Resource, public=True):

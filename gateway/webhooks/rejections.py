@@ -32,7 +32,7 @@ from models.admin.rejected_webhooks import MAX_KEPT, Rejection, count_rejections
 from models.admin.tokens import TokenScope
 
 FLUSH_S: Final = 1.0
-LIMIT: Final = IntParameter("limit", 100, 1, MAX_KEPT, "Maximum number of rejected webhooks to return.")
+LIMIT: Final = IntParameter("limit", "Maximum number of rejected webhooks to return.", default=100, maximum=MAX_KEPT)
 MAX_HEADERS: Final = 40
 MAX_TEXT_LENGTH: Final = 500
 MAX_HEADER_CHARACTERS: Final = 4 * 1024

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import falcon.asgi
 
-from gateway.http.parameters import EnumParameter, IntParameter
+from gateway.http.parameters import ChoiceParameter, IntParameter
 from gateway.http.responses import (
     ResponseModel,
     Time,
@@ -17,11 +17,11 @@ from gateway.resource import Resource, operation, requires
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope
 
-WHAT: Final = EnumParameter("what", ChangeKind, "Return only changes of this kind.")
-LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of changes to return.")
+WHAT: Final = ChoiceParameter("what", "Return only changes of this kind.", choices=ChangeKind)
+LIMIT: Final = IntParameter("limit", "Maximum number of changes to return.", default=100, maximum=1000)
 MAX_ID: Final = 9_223_372_036_854_775_807
 BEFORE: Final = IntParameter(
-    "before", MAX_ID, 1, 999_999_999_999_999_999, "Return only changes older than this `change_id`."
+    "before", "Return only changes older than this `change_id`.", default=MAX_ID, maximum=999_999_999_999_999_999
 )
 
 

@@ -40,7 +40,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.jobs.corrections import find_replaced_job, why_not_correctable
 from models.jobs.records import find_job, latest_job
 
-LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of dead letters to return per queue.")
+LIMIT: Final = IntParameter("limit", "Maximum number of dead letters to return per queue.", default=100, maximum=1000)
 FREE_QUEUES: Final = frozenset({"result-ingest", "notify"})
 PAID_STATES: Final = FINAL | {JobState.PARSING, JobState.INGESTING}
 REPLAY_IS_UNCHANGED: Final = "A replay sends the message unchanged. To change it, publish a new message."

@@ -11,7 +11,7 @@ from pydantic import AfterValidator
 from domain.config.servers import redact_query
 from domain.errors import RequestConflict
 from gateway.http.auth import bearer_of
-from gateway.http.parameters import EnumParameter, IntParameter, UuidParameter
+from gateway.http.parameters import ChoiceParameter, IntParameter, UuidParameter
 from gateway.http.responses import (
     Id,
     ResponseModel,
@@ -27,8 +27,8 @@ from models.outbox.endpoints import enable, list_endpoints
 from models.outbox.job_webhooks import urls_of
 from models.tables import Delivery
 
-LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of deliveries to return.")
-STATE: Final = EnumParameter("state", DeliveryState, "Return only deliveries in this state.")
+LIMIT: Final = IntParameter("limit", "Maximum number of deliveries to return.", default=100, maximum=1000)
+STATE: Final = ChoiceParameter("state", "Return only deliveries in this state.", choices=DeliveryState)
 JOB: Final = UuidParameter("job_id", "Return only deliveries for this job.")
 
 RedactedUrl = Annotated[str, AfterValidator(redact_query)]

@@ -30,7 +30,9 @@ from models.ratelimit.overrides import MAX_IN_FLIGHT, NAMES, NONE, prepare_overr
 from models.ratelimit.status import LimitStatus, list_limits, list_waiting_jobs
 
 MAX_BODY: Final = 16 * 1024
-WAITING: Final = IntParameter("waiting", 100, 0, 1000, "Maximum number of waiting jobs to return.")
+WAITING: Final = IntParameter(
+    "waiting", "Maximum number of waiting jobs to return.", default=100, minimum=0, maximum=1000
+)
 USAGE: Final = (
     'Send JSON such as {"parse": "50/10"}. Valid names: '
     + ", ".join(NAMES)

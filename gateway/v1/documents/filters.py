@@ -15,13 +15,18 @@ from domain.clock import parse_utc
 from domain.job.id_prefix import PREFIX_PATTERN, PREFIX_RULE, parse_id_prefix
 from domain.job.states import JobState
 from domain.spelling import canonical_name
-from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import check_text
-from gateway.http.parameters import BoolParameter, CallerIdParameter, IntParameter, UuidParameter, single_param
+from gateway.http.parameters import (
+    BoolParameter,
+    CallerIdParameter,
+    IntParameter,
+    TextParameter,
+    TimeBoundParameter,
+    UuidParameter,
+    first_unknown,
+    names_of,
+)
 from gateway.http.problems import Problem
-from gateway.http.serializers import TimeBound
-from gateway.openapi.description import Parameter
 from models.admin.tokens import TokenScope
 from models.jobs.listing import JobCursor, JobFilter
 from models.tables import Job
@@ -29,29 +34,33 @@ from models.tables import Job
 MAX_TEXT_LENGTH: Final = 200
 MAX_CONCURRENT_SEARCHES: Final = 2
 """A text search scans every file name, and must not starve other requests."""
-LIMIT: Final = IntParameter("limit", 50, 1, 1000, "Maximum number of jobs per page.")
-Text = Annotated[str, Field(min_length=1, max_length=MAX_TEXT_LENGTH)]
+LIMIT: Final = IntParameter("limit", "Maximum number of jobs per page.", default=50, maximum=1000)
 _STATE: Final = f"({'|'.join(JobState)})"
 States = Annotated[str, Field(pattern=f"^{_STATE}(,{_STATE})*$")]
 DOCUMENT: Final = CallerIdParameter("document_id", "Return only jobs for this document.")
 USER: Final = CallerIdParameter("user_id", "Return only this user's jobs.")
 BATCH: Final = UuidParameter("batch_id", "Return only jobs in this batch.")
 LATEST: Final = BoolParameter("latest", "Leave out jobs that a retry or re-parse has replaced.")
-LIST_PARAMETERS: Final = (
-    Parameter("state", States, "Return only jobs in these states, comma-separated."),
-    *(parameter.openapi for parameter in (DOCUMENT, USER, BATCH, LATEST)),
-    Parameter(
-        "id_prefix",
-        Annotated[str, Field(pattern=PREFIX_PATTERN)],
-        "Return only jobs whose id starts with these hex digits, at least four. Adds `deleted_job_ids`.",
-    ),
-    Parameter("since", TimeBound, "Return only jobs submitted since a time, the beginning of a day, or an age (`7d`)."),
-    Parameter("tenant", Text, "Return only this tenant's jobs. Other tenants require the admin scope."),
-    Parameter("q", Text, "Search by part of the file name, or by job, document or correlation id."),
-    LIMIT.openapi,
-    Parameter("cursor", Text, "The `next_cursor` of the previous page."),
+STATE: Final = TextParameter(
+    "state", "Return only jobs in these states, comma-separated.", max_length=MAX_TEXT_LENGTH, schema=States
 )
-PARAMETER_NAMES: Final = frozenset(parameter.name for parameter in LIST_PARAMETERS)
+ID_PREFIX: Final = TextParameter(
+    "id_prefix",
+    "Return only jobs whose id starts with these hex digits, at least four. Adds `deleted_job_ids`.",
+    max_length=MAX_TEXT_LENGTH,
+    schema=Annotated[str, Field(pattern=PREFIX_PATTERN)],
+)
+SINCE: Final = TimeBoundParameter(
+    "since", "Return only jobs submitted since a time, the beginning of a day, or an age (`7d`)."
+)
+TENANT: Final = TextParameter(
+    "tenant", "Return only this tenant's jobs. Other tenants require the admin scope.", max_length=MAX_TEXT_LENGTH
+)
+SEARCH: Final = TextParameter(
+    "q", "Search by part of the file name, or by job, document or correlation id.", max_length=MAX_TEXT_LENGTH
+)
+CURSOR: Final = TextParameter("cursor", "The `next_cursor` of the previous page.", max_length=MAX_TEXT_LENGTH)
+LIST_PARAMETERS: Final = (STATE, DOCUMENT, USER, BATCH, LATEST, ID_PREFIX, SINCE, TENANT, SEARCH, LIMIT, CURSOR)
 
 
 def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> JobFilter:
@@ -60,12 +69,12 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
     Raises:
         Problem: 400 unknown or invalid parameter, 403 another tenant.
     """
-    unknown = sorted(set(req.params) - PARAMETER_NAMES)
-    if unknown:
+    if (unknown := first_unknown(req, LIST_PARAMETERS)) is not None:
         raise Problem(
-            400, "unknown_parameter", f"Unknown parameter {unknown[0][:80]!r}. Valid parameters: {_valid_names()}."
+            400, "unknown_parameter", f"Unknown parameter {unknown!r}. Valid parameters: {names_of(LIST_PARAMETERS)}."
         )
-    bearer, tenant = bearer_of(req), _text(req, "tenant")
+    bearer = bearer_of(req)
+    tenant = TENANT.parse(req)
     if not bearer.has_scope(TokenScope.ADMIN):
         if tenant not in (None, bearer.tenant):
             raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
@@ -76,20 +85,16 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
         document_id=DOCUMENT.parse(req),
         user_id=USER.parse(req),
         batch_id=BATCH.parse(req),
-        text=_text(req, "q"),
+        text=SEARCH.parse(req),
         id_prefix=_id_prefix(req),
-        since=_since(req, now, zone),
+        since=SINCE.parse(req, now, zone),
         latest=LATEST.parse(req),
     )
 
 
-def parse_limit(req: falcon.asgi.Request) -> int:
-    return LIMIT.parse(req)
-
-
 def parse_cursor(req: falcon.asgi.Request) -> JobCursor | None:
     """Return the position after which the page starts, or None. Raise a 400 `Problem` for an invalid cursor."""
-    cursor = _text(req, "cursor")
+    cursor = CURSOR.parse(req)
     if cursor is None:
         return None
     position = decode_cursor(cursor)
@@ -113,7 +118,7 @@ def encode_cursor(job: Job) -> str:
 
 
 def _states(req: falcon.asgi.Request) -> list[JobState] | None:
-    text = _text(req, "state")
+    text = STATE.parse(req)
     if text is None:
         return None
     try:
@@ -126,33 +131,8 @@ def _states(req: falcon.asgi.Request) -> list[JobState] | None:
 
 
 def _id_prefix(req: falcon.asgi.Request) -> str | None:
-    text = _text(req, "id_prefix")
+    text = ID_PREFIX.parse(req)
     try:
         return None if text is None else parse_id_prefix(text)
     except ValueError:
         raise Problem(400, "bad_parameter", f"id_prefix must be {PREFIX_RULE}.") from None
-
-
-def _since(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> datetime | None:
-    text = _text(req, "since")
-    try:
-        return None if text is None else parse_bound(text, now, zone)
-    except ValueError:
-        raise Problem(400, "bad_parameter", f"Invalid value {text!r:.42} for 'since'. {BOUND_HINT}") from None
-
-
-def _text(req: falcon.asgi.Request, name: str) -> str | None:
-    text = single_param(req, name)
-    if text is None:
-        return None
-    try:
-        check_text(text)
-    except ValueError as error:
-        raise Problem(400, "bad_parameter", f"Invalid {name}: {error}") from None
-    if not 0 < len(text) <= MAX_TEXT_LENGTH:
-        raise Problem(400, "bad_parameter", f"{name} must have 1 to {MAX_TEXT_LENGTH} characters.")
-    return text
-
-
-def _valid_names() -> str:
-    return ", ".join(sorted(PARAMETER_NAMES))

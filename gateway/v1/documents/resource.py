@@ -27,12 +27,12 @@ from gateway.openapi.description import FORM, JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.erasure import Eraser, ErasureResponse
 from gateway.v1.documents.filters import (
+    LIMIT,
     LIST_PARAMETERS,
     MAX_CONCURRENT_SEARCHES,
     encode_cursor,
     parse_cursor,
     parse_filters,
-    parse_limit,
 )
 from gateway.v1.documents.job_responses import (
     HistoryEntryResponse,
@@ -78,7 +78,12 @@ class Documents(Resource):
         self._searches = asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
 
     @requires(TokenScope.READ)
-    @operation("listJobs", {200: json_response(JobListResponse)}, errors=(400,), parameters=LIST_PARAMETERS)
+    @operation(
+        "listJobs",
+        {200: json_response(JobListResponse)},
+        errors=(400,),
+        parameters=[parameter.openapi for parameter in LIST_PARAMETERS],
+    )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List jobs.
 
@@ -88,7 +93,7 @@ class Documents(Resource):
             Problem: 400, 403.
         """
         filters = parse_filters(req, self._clock(), self._settings.budget_timezone)
-        limit = parse_limit(req)
+        limit = LIMIT.parse(req)
         position = parse_cursor(req)
         async with nullcontext() if filters.text is None else self._searches:
             # One extra row shows whether there is a next page.

@@ -34,7 +34,8 @@ FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 _BOOLEANS: Final = {"true": True, "false": False, "null": None}
 """Matched without case, because Python's HTTP clients send `True`."""
 
-HttpUrl = Annotated[UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"})]
+HTTP_URL_SCHEMA: Final[dict[str, Any]] = {"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"}
+HttpUrl = Annotated[UrlText, Field(json_schema_extra=HTTP_URL_SCHEMA)]
 SourceUrl = Annotated[
     UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^([Hh][Tt][Tt][Pp][Ss]?|[Ss]3)://"})
 ]

@@ -23,7 +23,7 @@ from domain.money.amounts import (
     parse_amount_or_unlimited,
 )
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, parse_budget_key
-from gateway.http.serializers import Duration, Time
+from gateway.http.text_formats import DurationText, TimeText
 
 LIMIT_FIELDS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
 EXTRA_FIELDS: Final = ("extra_usd", "extra_credits")
@@ -83,28 +83,28 @@ class ExtraUsd(_BudgetSelector):
     """Increase a limit by an amount in dollars until the given time."""
 
     extra_usd: PositiveUsd
-    until: Time | Duration
+    until: TimeText | DurationText
 
 
 class ExtraCredits(_BudgetSelector):
     """Increase a limit by an amount in credits until the given time."""
 
     extra_credits: PositiveCredits
-    until: Time | Duration
+    until: TimeText | DurationText
 
 
 class NoExtraUsd(_BudgetSelector):
     """Remove a temporary increase."""
 
     extra_usd: Literal[0]
-    until: NotRequired[Time]
+    until: NotRequired[TimeText]
 
 
 class NoExtraCredits(_BudgetSelector):
     """Remove a temporary increase."""
 
     extra_credits: Literal[0]
-    until: NotRequired[Time]
+    until: NotRequired[TimeText]
 
 
 BudgetChangeBody = DailyLimitUsd | LimitUsd | LimitCredits | ExtraUsd | ExtraCredits | NoExtraUsd | NoExtraCredits

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from decimal import Decimal
-from typing import Annotated, Any, Final, NotRequired, Self
+from typing import Annotated, Final, Self
 
 import falcon.asgi
-from pydantic import ConfigDict, Field
-from typing_extensions import TypedDict
+from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, WithJsonSchema
 
-from domain.errors import RequestConflict, RequestRejected
+from domain.errors import RequestConflict
 from domain.job.events import CostCorrected
 from domain.money.amounts import MAX_CREDITS, MILLI, Millicredits, to_credits
 from domain.money.settlement import DriftKind
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import read_json
+from gateway.http.bodies import read_json, validate_object
 from gateway.http.parameters import BoolParameter, IntParameter
 from gateway.http.responses import (
     Id,
@@ -35,7 +33,7 @@ from models.money import drifts
 from models.tables import Drift
 
 MAX_BODY: Final = 16 * 1024
-LIMIT: Final = IntParameter("limit", 100, 1, 1000, "Maximum number of discrepancies to return.")
+LIMIT: Final = IntParameter("limit", "Maximum number of discrepancies to return.", default=100, maximum=1000)
 ALL: Final = BoolParameter("all", "Include discrepancies that have been explained.")
 MAX_EXPLANATION_LENGTH: Final = 500
 USAGE: Final = (
@@ -44,15 +42,33 @@ USAGE: Final = (
 )
 
 
-class Explanation(TypedDict):
+def _stripped(text: str) -> str:
+    if not text.strip():
+        raise ValueError(f"must be a string of 1 to {MAX_EXPLANATION_LENGTH} characters")
+    return text.strip()
+
+
+def _not_text(value: object) -> object:
+    if isinstance(value, str):
+        raise ValueError("must be a number, not a string")
+    return value
+
+
+BilledCredits = Annotated[
+    Decimal,
+    Field(ge=0, le=MAX_CREDITS, decimal_places=3),
+    BeforeValidator(_not_text),
+    WithJsonSchema({"type": "number", "minimum": 0, "maximum": float(MAX_CREDITS), "multipleOf": 0.001}),
+]
+
+
+class Explanation(BaseModel, extra="forbid"):
     """An operator's explanation. Set `billed_credits` if the provider did not report the bill and you know it."""
 
-    __pydantic_config__ = ConfigDict(extra="forbid")  # type: ignore[misc]
-
-    explanation: Annotated[str, Field(max_length=MAX_EXPLANATION_LENGTH, pattern=r"\S")]
-    billed_credits: NotRequired[
-        Annotated[float, Field(ge=0, le=float(MAX_CREDITS), json_schema_extra={"multipleOf": 0.001})] | None
+    explanation: Annotated[
+        str, Field(max_length=MAX_EXPLANATION_LENGTH, json_schema_extra={"pattern": r"\S"}), AfterValidator(_stripped)
     ]
+    billed_credits: BilledCredits | None = None
 
 
 class DriftResponse(ResponseModel):
@@ -149,67 +165,34 @@ class DriftExplanation(Resource):
             NotFound: there is no such drift.
             RequestRejected: 422; 409 if its cost is known, and can't be corrected.
         """
-        note = _parse_body(await read_json(req, MAX_BODY, USAGE))
+        note = validate_object(Explanation, await read_json(req, MAX_BODY, USAGE))
         resp.media = DriftResponse.from_drift(
             await run_in(self._pool, self._service.explain, drift_id, note, bearer_of(req))
         )
 
 
-@dataclass(frozen=True)
-class OperatorNote:
-    """An operator's explanation of a billing discrepancy.
-
-    Args:
-        billed: the amount billed, if the provider never reported it and the operator knows it.
-    """
-
-    explanation: str
-    billed: Millicredits | None
-
-
 class DriftService(Service):
     """Records explanations for both the API and the dashboard."""
 
-    def explain(self, drift_id: int, note: OperatorNote, bearer: Bearer) -> Drift:
+    def explain(self, drift_id: int, note: Explanation, bearer: Bearer) -> Drift:
         """Record an explanation. If it gives the amount billed, correct the assumed cost in the ledger.
 
         Raises:
             NotFound: there is no such drift.
             RequestConflict: the cost is confirmed and cannot be corrected.
         """
-        drift, now = drifts.get_drift(drift_id), self._clock()
+        drift = drifts.get_drift(drift_id)
+        now = self._clock()
         environment = Environment(now, instance_id(now), self._has_exchange)
         with locked(drift.attempt.job_id) as snapshot:
-            if note.billed is not None:
-                why, again = f"{bearer.name}: {note.explanation}", drifts.is_manually_explained(drift)
-                if not apply(
-                    snapshot,
-                    CostCorrected(attempt_id=drift.attempt_id, billed=note.billed, why=why, again=again),
-                    environment,
-                ):
+            if note.billed_credits is not None:
+                correction = CostCorrected(
+                    attempt_id=drift.attempt_id,
+                    billed=Millicredits(int(note.billed_credits * MILLI)),
+                    why=f"{bearer.name}: {note.explanation}",
+                    again=drifts.is_manually_explained(drift),
+                )
+                if not apply(snapshot, correction, environment):
                     raise RequestConflict("This cost is confirmed. Only an assumed cost can be corrected.")
             drifts.explain(drift, note.explanation, now=now, by=bearer.name)
         return drifts.get_drift(drift_id)
-
-
-def parse_note(explanation: object, billed: object) -> OperatorNote:
-    """Validate an explanation and the optional amount billed, in credits.
-
-    Raises:
-        RequestRejected: the explanation is missing or too long, or the amount is invalid.
-    """
-    if not isinstance(explanation, str) or not explanation.strip() or len(explanation) > MAX_EXPLANATION_LENGTH:
-        raise RequestRejected(f"explanation must be a string of 1 to {MAX_EXPLANATION_LENGTH} characters.")
-    if billed is None:
-        return OperatorNote(explanation.strip(), None)
-    is_number = isinstance(billed, int | float | Decimal) and not isinstance(billed, bool)
-    amount = Decimal(str(billed)) if is_number else Decimal(-1)
-    if not amount.is_finite() or not 0 <= amount <= MAX_CREDITS or amount * MILLI % 1:
-        raise RequestRejected(f"billed_credits must be a number from 0 to {MAX_CREDITS:,} with at most three decimals.")
-    return OperatorNote(explanation.strip(), Millicredits(int(amount * MILLI)))
-
-
-def _parse_body(body: Any) -> OperatorNote:
-    if not isinstance(body, dict) or set(body) - {"explanation", "billed_credits"}:
-        raise RequestRejected(USAGE)
-    return parse_note(body.get("explanation"), body.get("billed_credits"))

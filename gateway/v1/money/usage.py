@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncio
 import csv
 import io
-from collections.abc import Mapping
 from datetime import datetime
-from typing import Final, Literal, Self
+from typing import Final, Self
 from zoneinfo import ZoneInfo
 
 import falcon.asgi
@@ -15,31 +14,51 @@ from pydantic import Field
 
 from domain.errors import RequestRejected
 from domain.money.amounts import to_credits
-from domain.spelling import canonical_name
-from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
+from gateway.http.parameters import (
+    ChoiceParameter,
+    Rejection,
+    TextParameter,
+    TimeBoundParameter,
+    first_unknown,
+    names_of,
+)
 from gateway.http.responses import (
     Number,
     Omittable,
     ResponseModel,
     Time,
 )
-from gateway.http.serializers import TimeBound
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Parameter, ResponseSpec
+from gateway.openapi.description import JSON, ResponseSpec
 from gateway.resource import Resource, operation, requires
-from models.admin.tokens import Bearer, TokenScope
+from models.admin.tokens import TokenScope
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
 MAX_CONCURRENT_REPORTS: Final = 2
 """A report may aggregate years of data, on the same thread pool that accepts submissions."""
 COLUMNS: Final = ("key", "documents", "pages", "credits", "usd")
-PARAMETERS: Final = ("by", "since", "until", "tenant", "format")
 FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")
 """Characters that can start a spreadsheet formula (OWASP, CSV injection)."""
 
 CSV: Final = "text/csv; charset=utf-8"
+
+_INVALID: Final = Rejection(422, RequestRejected.reason)
+BY: Final = ChoiceParameter("by", "How to group the rows. Default: `day`.", choices=GroupBy, rejection=_INVALID)
+SINCE: Final = TimeBoundParameter(
+    "since", "The start of the period: a time, the beginning of a day, or an age (`7d`).", rejection=_INVALID
+)
+UNTIL: Final = TimeBoundParameter(
+    "until", "The end of the period: a time, the end of a day, or an age.", is_end=True, rejection=_INVALID
+)
+TENANT: Final = TextParameter(
+    "tenant", "Report only this tenant. Other tenants require the admin scope.", rejection=_INVALID
+)
+FORMAT: Final = ChoiceParameter(
+    "format", "The response format. Default: `json`.", choices=("json", "csv"), rejection=_INVALID
+)
+PARAMETERS: Final = (BY, SINCE, UNTIL, TENANT, FORMAT)
 
 
 class UsageSums(ResponseModel):
@@ -125,13 +144,7 @@ class UsageResource(Resource):
         "getUsage",
         {200: ResponseSpec({JSON: UsageResponse, CSV: str})},
         errors=(422,),
-        parameters=[
-            Parameter("by", GroupBy, "How to group the rows. Default: `day`."),
-            Parameter("since", TimeBound, "The start of the period: a time, the beginning of a day, or an age (`7d`)."),
-            Parameter("until", TimeBound, "The end of the period: a time, the end of a day, or an age."),
-            Parameter("tenant", str, "Report only this tenant. Other tenants require the admin scope."),
-            Parameter("format", Literal["json", "csv"], "The response format. Default: `json`."),
-        ],
+        parameters=[parameter.openapi for parameter in PARAMETERS],
     )
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a usage report.
@@ -139,13 +152,14 @@ class UsageResource(Resource):
         A non-admin token sees only its own tenant's usage.
 
         Raises:
-            RequestRejected: 422, a parameter is unknown or malformed.
+            Problem: 422, a parameter is unknown or malformed.
+            RequestRejected: 422, another tenant, or a period that ends before it starts.
         """
-        params = _read_parameters(req)
-        by, format_name = _parse_grouping(params), canonical_name(params.get("format", "json"), ("json", "csv"))
-        if format_name not in {"json", "csv"}:
-            raise RequestRejected(f"Invalid format {format_name[:40]!r}. Use json or csv.")
-        span = _parse_span(params, bearer_of(req), self._clock(), self._settings.budget_timezone)
+        if (unknown := first_unknown(req, PARAMETERS)) is not None:
+            raise _INVALID.problem(f"Unknown parameter {unknown!r}. Valid parameters: {names_of(PARAMETERS)}.")
+        by = BY.parse(req) or GroupBy.DAY
+        format_name = FORMAT.parse(req)
+        span = _parse_span(req, self._clock(), self._settings.budget_timezone)
         async with self._report_limit:
             report = await run_in(self._pool, lambda: usage_report(by, span, Calendar.from_settings(self._settings)))
         if format_name == "csv":
@@ -164,7 +178,8 @@ def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
         for_excel: always add the savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
             every cell, because in some locales a semicolon in a key would start a new one.
     """
-    text, has_savings = io.StringIO(), for_excel or report.total.routing_saved > 0
+    has_savings = for_excel or report.total.routing_saved > 0
+    text = io.StringIO()
     text.write("\ufeff" if for_excel else "")
     writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)
     writer.writerow([by.value, *COLUMNS[1:], *(("saved_credits", "saved_usd") if has_savings else ())])
@@ -176,41 +191,15 @@ def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
     return text.getvalue()
 
 
-def _read_parameters(req: falcon.asgi.Request) -> dict[str, str]:
-    params: dict[str, str] = {}
-    for name, value in req.params.items():
-        if name not in PARAMETERS:
-            raise RequestRejected(f"Unknown parameter {name[:40]!r}. Valid parameters: {', '.join(PARAMETERS)}.")
-        if not isinstance(value, str):
-            raise RequestRejected(f"Parameter {name!r} was given more than once. Send it once.")
-        params[name] = value
-    return params
-
-
-def _parse_grouping(params: Mapping[str, str]) -> GroupBy:
-    name = canonical_name(params.get("by", GroupBy.DAY.value), GroupBy)
-    if name not in {by.value for by in GroupBy}:
-        raise RequestRejected(
-            f"Invalid value {name[:40]!r} for 'by'. Use one of {', '.join(by.value for by in GroupBy)}."
-        )
-    return GroupBy(name)
-
-
-def _parse_span(params: Mapping[str, str], bearer: Bearer, now: datetime, zone: ZoneInfo) -> UsageFilter:
-    tenant = params.get("tenant")
+def _parse_span(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> UsageFilter:
+    bearer = bearer_of(req)
+    tenant = TENANT.parse(req)
     if not bearer.has_scope(TokenScope.ADMIN):
         if tenant not in {None, bearer.tenant}:
             raise RequestRejected("This token can see only its own tenant's usage.")
         tenant = bearer.tenant
-    since, until = _parse_bound(params, "since", now, zone), _parse_bound(params, "until", now, zone)
+    since = SINCE.parse(req, now, zone)
+    until = UNTIL.parse(req, now, zone)
     if since is not None and until is not None and until <= since:
         raise RequestRejected("'until' must be later than 'since'.")
     return UsageFilter(since, until, tenant)
-
-
-def _parse_bound(params: Mapping[str, str], name: str, now: datetime, zone: ZoneInfo) -> datetime | None:
-    text = params.get(name)
-    try:
-        return None if text is None else parse_bound(text, now, zone, is_end=name == "until")
-    except ValueError:
-        raise RequestRejected(f"Invalid value {text!r:.42} for {name!r}. {BOUND_HINT}") from None

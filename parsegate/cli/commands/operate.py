@@ -13,10 +13,10 @@ import click
 from domain.clock import parse_deadline
 from domain.ids import CallerId
 from domain.job.submission import DEFAULT_TENANT
-from domain.money.amounts import from_usd
+from domain.money.amounts import from_usd, to_usd
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.settings import Settings, read_settings
-from gateway.http.serializers import json_number, usd_number
+from gateway.http.responses import json_number
 from models.admin.audit_log import OPERATOR
 from models.admin.tokens import TokenScope, create_token, list_tokens, revoke_token
 from models.db.database import close_connection, open_database, server_now, transaction
@@ -133,7 +133,7 @@ def _token_budgets(names: Sequence[str], settings: Settings, now: datetime) -> M
     keys = [BudgetKey(BudgetScope.TOKEN, period, name) for name in names for period in Period]
     price = settings.prices_at(now).usd_per_credit
     for balance in find_balances(keys, now, settings.budget_timezone):
-        limit = "unlimited" if balance.amount is None else usd_number(balance.amount, price)
+        limit = "unlimited" if balance.amount is None else json_number(to_usd(balance.amount, price))
         budgets[balance.key.subject][_BUDGET_FIELDS[balance.key.period]] = (
             limit if balance.usd is None else json_number(balance.usd)
         )
