@@ -9,26 +9,27 @@ from __future__ import annotations
 import json
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from peewee import JOIN, SQL, Case, Value, fn
+from peewee import SQL, Case, Cast, Value, fn
 
 from domain.clock import format_utc
-from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import to_usd
 from domain.money.budgets import Period, Window, window_at
 from domain.money.prices import RateHistory
 from domain.settings import Settings
 from models.db.database import database, is_postgres, reading, without_plan_cache
 from models.money.price_history import rate_history
-from models.tables import Attempt, Document, Job
+from models.money.usage_entries import Entries, all_entries, job_pages
+from models.tables import Document, Job
 
 MAX_ROWS: Final = 10_000
 NO_TAG: Final = "(no tag)"
@@ -150,12 +151,6 @@ class _Buckets:
         return _Buckets([self.days[index] for index in firsts], [self.bounds[index] for index in firsts])
 
 
-# A hit in the provider's cache is a real attempt that cost nothing.
-_WAS_CACHED: Final = (
-    (Attempt.provenance == Provenance.REAL) & (Attempt.billed == 0) & (Job.provenance == Provenance.CACHED)
-)
-# The free attempt that completes a job with the pages that it already has.
-_ONLY_ENDS: Final = (Attempt.provenance == Provenance.MOCK) & (Attempt.parsed_pages == 0)
 # The SQL expression for each grouping. For tags, it is the job's whole tag list.
 _KEYS: Final[Mapping[GroupBy, Any]] = {
     GroupBy.TENANT: Job.tenant,
@@ -166,58 +161,20 @@ _KEYS: Final[Mapping[GroupBy, Any]] = {
     GroupBy.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
     GroupBy.TAG: Job.tags.cast("TEXT"),
     GroupBy.TIER: Job.tier,
-    GroupBy.PROVENANCE: Case(
-        None, [(_WAS_CACHED, Provenance.CACHED.value), (_ONLY_ENDS, Job.provenance)], Attempt.provenance
-    ),
 }
-_PAGES: Final = Case(
-    None,
-    [(Job.parsed_pages.is_null(False), Job.parsed_pages), (Job.state == JobState.COMPLETED, fn.coalesce(Job.pages, 0))],
-    0,
-)
-_ORIGINAL: Final[Any] = Job.alias()
-# A cached result saved what its original cost. If that is not known, it saved the price of its pages.
-_SAVED: Final = Case(
-    None,
-    [
-        (
-            ((Job.provenance == Provenance.CACHED) | Job.reused_from.is_null(False))
-            & (Attempt.state == AttemptState.COMPLETED)
-            & (Attempt.billed == 0),
-            fn.coalesce(
-                _ORIGINAL.select(fn.nullif(_ORIGINAL.cost, 0)).where(_ORIGINAL.job_id == Job.reused_from),
-                fn.coalesce(Attempt.parsed_pages, _PAGES)
-                * fn.coalesce(Attempt.page_price, Job.estimate / fn.nullif(Job.pages, 0)),
-                0,
-            ),
-        )
-    ],
-    0,
-)
-_LATER: Final[Any] = Attempt.alias()
-_HAS_LATER_PAGES: Final = fn.EXISTS(
-    _LATER.select(_LATER.number).where(
-        _LATER.job == Attempt.job, _LATER.number > Attempt.number, _LATER.parsed_pages.is_null(False)
-    )
-)
-# Routing's saving counts once, with the attempt that completed the job.
-_SAVED_BY_ROUTING: Final = Case(
-    None,
-    [((Job.routing_saved == 0) | (Job.state != JobState.COMPLETED) | Attempt.parsed_pages.is_null(), 0)],
-    Case(None, [(_HAS_LATER_PAGES, 0)], Job.routing_saved),
-)
-_AMOUNTS: Final = (fn.sum(Attempt.billed), fn.sum(_SAVED), fn.sum(_SAVED_BY_ROUTING))
+_AMOUNTS: Final = tuple(fn.sum(SQL(name)) for name in ("billed_amount", "cached_amount", "routed_amount"))
+_Key = Callable[[Entries], Any]
+"""Gives the SQL expression that a kind of entry is grouped by."""
 
 
 def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
     """Build a usage report. A document with several tags counts in the row of each."""
-    where = _conditions(filters)
     with reading():
-        buckets = _days_with_usage(where, calendar.zone) if by.is_period else _Buckets([], [])
-        key = _period_expression(by, buckets) if by.is_period else _KEYS[by]
-        amounts = _sum_amounts(where, key, calendar.rates)
-        counts = _count_documents(where, key)
-        total = UsageRow(TOTAL, *_count_documents(where, Value(1)).get(1, (0, 0)))
+        buckets = _days_with_usage(filters, calendar.zone) if by.is_period else _Buckets([], [])
+        key = partial(_key_expression, by, buckets)
+        amounts = _sum_amounts(filters, key, calendar.rates)
+        counts = _count_documents(filters, key)
+        total = UsageRow(TOTAL, *_count_documents(filters, lambda entries: SQL("1")).get(1, (0, 0)))
     rows: dict[str, UsageRow] = {}
     for (raw, rate_number), (billed, cached, routed) in amounts.items():
         usd_per_credit = calendar.rates.rates[rate_number]
@@ -239,21 +196,22 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
 def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: Calendar) -> Breakdown:
     """Sum the amounts of `usage_report` by day, tenant and tier in one query. `days` must cover the filter's period."""
     buckets = _Buckets([date.fromisoformat(day.name) for day in days], [day.starts_at for day in days])
+
+    def columns(entries: Entries) -> list[Any]:
+        bucket = _bucket_expression(entries.time, buckets.bounds).alias("bucket")
+        return [bucket, Job.tenant.alias("tenant"), Job.tier.alias("tier"), *_amount_columns(entries, calendar.rates)]
+
     with reading(), without_plan_cache():
-        columns = (
-            _bucket_expression(buckets.bounds).alias("bucket"),
-            _rate_column(calendar.rates),
-            Job.tenant,
-            Job.tier,
-        )
-        query = _select_attempts(_conditions(filters), *columns, *_AMOUNTS)
-        sums = list(query.group_by(SQL("bucket"), SQL("rate_number"), Job.tenant, Job.tier).tuples())
+        groups = [SQL(name) for name in ("bucket", "rate_number", "tenant", "tier")]
+        query: Any = Job.select(*groups, *_AMOUNTS).from_(_select_entries(filters, columns))
+        sums = list(query.group_by(*groups).tuples())
     total, by_day = UsageRow(TOTAL), [UsageRow(day.name) for day in days]
     tenants: dict[str, UsageRow] = {}
     tiers: dict[str, UsageRow] = {}
     for bucket, rate_number, tenant, tier, billed, cached, routed in sums:
-        groups = tenants.setdefault(tenant, UsageRow(tenant)), tiers.setdefault(tier, UsageRow(tier))
-        for row in (total, by_day[bucket - 1], *groups):
+        tenant_row = tenants.setdefault(tenant, UsageRow(tenant))
+        tier_row = tiers.setdefault(tier, UsageRow(tier))
+        for row in (total, by_day[bucket - 1], tenant_row, tier_row):
             row.add_amounts(int(billed), int(cached), int(routed), calendar.rates.rates[int(rate_number)])
     return Breakdown(total, by_day, sorted(tenants.values(), key=_by_cost), sorted(tiers.values(), key=_by_cost))
 
@@ -270,45 +228,69 @@ def recent_days(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
     return days[::-1]
 
 
-def _conditions(filters: UsageFilter) -> list[Any]:
-    where: list[Any] = [Attempt.settled_at.is_null(False)]
+def _select(entries: Entries, filters: UsageFilter, *columns: Any) -> Any:
+    query = entries.select(*columns)
     if filters.since is not None:
-        where.append(Attempt.settled_at >= filters.since)
+        query = query.where(entries.time >= filters.since)
     if filters.until is not None:
-        where.append(Attempt.settled_at < filters.until)
+        query = query.where(entries.time < filters.until)
     if filters.tenant is not None:
-        where.append(Job.tenant == filters.tenant)
+        query = query.where(Job.tenant == filters.tenant)
     if filters.user_id is not None:
-        where.append(Document.user_id == filters.user_id)
-    return where
+        query = query.where(Document.user_id == filters.user_id)
+    return query
 
 
-def _select_attempts(where: Sequence[Any], *columns: Any) -> Any:
-    return Attempt.select(*columns).join(Job, JOIN.LEFT_OUTER).join(Document, JOIN.LEFT_OUTER).where(*where)
+def _select_entries(filters: UsageFilter, columns: Callable[[Entries], Sequence[Any]]) -> Any:
+    """The entries of every kind, as a subquery."""
+    query, *others = (_select(entries, filters, *columns(entries)) for entries in all_entries())
+    for other in others:
+        query = query.union_all(other)
+    return query.alias("entries")
 
 
-def _sum_amounts(where: Sequence[Any], key: Any, rates: RateHistory) -> dict[tuple[Any, int], tuple[int, ...]]:
+def _amount_columns(entries: Entries, rates: RateHistory) -> list[Any]:
+    return [
+        _bucket_expression(entries.time, rates.changes, "rate_of").alias("rate_number"),
+        Cast(entries.billed, "BIGINT").alias("billed_amount"),
+        Cast(entries.cached, "BIGINT").alias("cached_amount"),
+        Cast(entries.routed, "BIGINT").alias("routed_amount"),
+    ]
+
+
+def _sum_amounts(filters: UsageFilter, key: _Key, rates: RateHistory) -> dict[tuple[Any, int], tuple[int, ...]]:
     """Return the millicredits billed, saved by a cache and saved by routing, by key and the number of their rate."""
-    columns = (key.alias("report_key"), _rate_column(rates))
-    query = _select_attempts(where, *columns, *_AMOUNTS)
-    rows = query.group_by(SQL("report_key"), SQL("rate_number")).tuples()
+    found = _select_entries(
+        filters, lambda entries: [key(entries).alias("report_key"), *_amount_columns(entries, rates)]
+    )
+    groups = SQL("report_key"), SQL("rate_number")
+    rows: Any = Job.select(*groups, *_AMOUNTS).from_(found).group_by(*groups).tuples()
     return {(raw, int(number)): tuple(map(int, amounts)) for raw, number, *amounts in rows}
 
 
-def _count_documents(where: Sequence[Any], key: Any) -> dict[Any, tuple[int, int]]:
-    """Return the number of distinct documents, and the pages of their distinct jobs, by key."""
-    columns = (key.alias("report_key"), Job.job_id, Job.document, _PAGES.alias("job_pages"))
-    jobs = _select_attempts(where, *columns).distinct().alias("jobs")
-    query: Any = (
-        Attempt.select(jobs.c.report_key, fn.count(jobs.c.document_id.distinct()), fn.sum(jobs.c.job_pages))
-        .from_(jobs)
-        .group_by(jobs.c.report_key)
-    )
+def _count_documents(filters: UsageFilter, key: _Key) -> dict[Any, tuple[int, int]]:
+    """Return the number of distinct documents, and their pages, by key."""
+
+    def columns(entries: Entries) -> list[Any]:
+        pages = entries.pages.alias("pages"), job_pages().alias("job_pages")
+        return [key(entries).alias("report_key"), Job.job_id.alias("job_id"), Job.document.alias("document_id"), *pages]
+
+    # A provider that ignores a range delivers pages again, so a job counts no more than it has.
+    delivered, maximum = fn.sum(SQL("pages")), fn.max(SQL("job_pages"))
+    pages = Case(None, [(delivered > maximum, maximum), (delivered < 0, 0)], delivered)
+    report_key, document = SQL("report_key"), SQL("document_id")
+    jobs = Job.select(report_key, document, pages.alias("pages")).from_(_select_entries(filters, columns))
+    jobs = jobs.group_by(report_key, document, SQL("job_id")).alias("jobs")
+    query: Any = Job.select(report_key, SQL("count(DISTINCT document_id)"), delivered).from_(jobs).group_by(report_key)
     return {raw: (int(documents), int(pages)) for raw, documents, pages in query.tuples()}
 
 
-def _days_with_usage(where: Sequence[Any], zone: ZoneInfo) -> _Buckets:
-    first, last = _select_attempts(where, fn.min(Attempt.settled_at), fn.max(Attempt.settled_at)).tuples().get()
+def _days_with_usage(filters: UsageFilter, zone: ZoneInfo) -> _Buckets:
+    times: list[datetime] = []
+    for entries in all_entries():
+        span = _select(entries, filters, fn.min(entries.time), fn.max(entries.time)).tuples().get()
+        times += filter(None, span)
+    first, last = min(times, default=None), max(times, default=None)
     days, bounds = [], []
     while first is not None and first <= last:
         window = window_at(Period.DAY, first, zone)
@@ -318,18 +300,20 @@ def _days_with_usage(where: Sequence[Any], zone: ZoneInfo) -> _Buckets:
     return _Buckets(days, bounds)
 
 
-def _rate_column(rates: RateHistory) -> Any:
-    return _bucket_expression(rates.changes, "rate_of").alias("rate_number")
+def _key_expression(by: GroupBy, days: _Buckets, entries: Entries) -> Any:
+    match by:
+        case GroupBy.DAY:
+            return _bucket_expression(entries.time, days.bounds)
+        case GroupBy.MONTH:
+            return _bucket_expression(entries.time, days.months().bounds, "month_of")
+        case GroupBy.PROVENANCE:
+            return entries.provenance
+        case _:
+            return _KEYS[by]
 
 
-def _period_expression(by: GroupBy, days: _Buckets) -> Any:
-    if by is GroupBy.DAY:
-        return _bucket_expression(days.bounds)
-    return _bucket_expression(days.months().bounds, "month_of")
-
-
-def _bucket_expression(starts: Sequence[datetime], function: str = "bucket_of") -> Any:
-    """Return the SQL expression for the number of the bucket in which an attempt was settled.
+def _bucket_expression(time: Any, starts: Sequence[datetime], function: str = "bucket_of") -> Any:
+    """Return the SQL expression for the number of the bucket that a time is in.
 
     Args:
         function: names the SQLite function. Different buckets in one statement need different names.
@@ -338,11 +322,11 @@ def _bucket_expression(starts: Sequence[datetime], function: str = "bucket_of") 
     if not bounds:
         return Value(0)
     if is_postgres():
-        return fn.width_bucket(Attempt.settled_at, Value(bounds, unpack=False).cast("timestamptz[]"))
+        return fn.width_bucket(time, Value(bounds, unpack=False).cast("timestamptz[]"))
     # SQLite stores times as sortable text. Each thread has its own connection, and so its own function.
     connection: Any = database.connection()
     connection.create_function(function, 1, lambda text: bisect_right(bounds, text), deterministic=True)
-    return getattr(fn, function)(Attempt.settled_at)
+    return getattr(fn, function)(time)
 
 
 def _row_keys(by: GroupBy, raw: Any, buckets: _Buckets) -> Iterable[str]:

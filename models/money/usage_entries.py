@@ -1,0 +1,191 @@
+"""What a usage report sums, as SQL. Each page of a document is in one entry, under its own provenance.
+
+- A settled attempt is an entry with its bill and the pages that the provider parsed.
+- A job that has ended has an entry for each kind of page that needed no provider: local, fallback and copied.
+
+A retry or redo takes its document's pages over. Once it has completed, the earlier job no longer counts those that
+failed or needed no provider.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from peewee import JOIN, SQL, Case, Value, fn
+
+from domain.job.states import AttemptState, JobState, Provenance
+from models.db.database import is_postgres
+from models.tables import Attempt, Document, Job
+
+_HAS_FREE_PAGES: Final = SQL("(local_pages > 0 OR copied_pages > 0 OR fallback_pages IS NOT NULL)")
+"""Literally the condition of the index `job_with_free_pages`, or SQLite would not use it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Entries:
+    """One kind of entry, as expressions over a job, its document and, for `Attempt`, an attempt.
+
+    Attributes:
+        billed: in millicredits, like the savings.
+        cached: saved by the provider's cache, or by copying.
+        routed: saved by routing.
+    """
+
+    table: type[Attempt] | type[Job]
+    conditions: Sequence[Any]
+    time: Any
+    provenance: Any
+    pages: Any
+    billed: Any = 0
+    cached: Any = 0
+    routed: Any = 0
+
+    def select(self, *columns: Any) -> Any:
+        """A query for these entries."""
+        query = self.table.select(*columns)
+        if self.table is Attempt:
+            query = query.join(Job, JOIN.LEFT_OUTER)
+        return query.join(Document, JOIN.LEFT_OUTER).where(*self.conditions)
+
+
+def all_entries() -> list[Entries]:
+    """Every kind of entry."""
+    fallback_pages = Job.parsed_pages - Job.paid_pages - Job.local_pages
+    # An unfinished job's savings count once a retry has completed it. The retry inherits those of routing.
+    is_completed = Job.state == JobState.COMPLETED
+    reuse_saved = Case(None, [(is_completed | _is_superseded(Job), Job.reuse_saved)], 0)
+    routing_saved = Case(None, [(is_completed, Job.routing_saved)], 0)
+    return [
+        _attempt_entries(),
+        _job_entries(Provenance.LOCAL, Job.local_pages > 0, Job.local_pages, routed=routing_saved),
+        _job_entries(Provenance.MOCK, Job.fallback_pages.is_null(False), fallback_pages),
+        _job_entries(Provenance.CACHED, Job.copied_pages > 0, _copied_pages(), cached=reuse_saved),
+    ]
+
+
+def job_pages() -> Any:
+    """The pages of a job's result. One that came in one piece has as many as were counted."""
+    counted = Case(None, [(Job.state == JobState.COMPLETED, fn.coalesce(Job.pages, 0))], 0)
+    return fn.coalesce(Job.parsed_pages, counted)
+
+
+def _job_entries(provenance: Provenance, has_some: Any, pages: Any, cached: Any = 0, routed: Any = 0) -> Entries:
+    is_current = (Job.state == JobState.COMPLETED) & ~_is_superseded(Job)
+    # An earlier release copied a whole result by an attempt, which counts all of its pages.
+    is_released_copy = Job.reused_from.is_null(False) & (Job.copied_pages == 0)
+    counted = Case(None, [(is_current & ~is_released_copy, fn.coalesce(pages, job_pages()))], 0)
+    return Entries(
+        table=Job,
+        conditions=[_HAS_FREE_PAGES, has_some, Job.finished_at.is_null(False), counted + cached + routed > 0],
+        time=Job.finished_at,
+        provenance=Value(provenance.value).cast("TEXT"),
+        pages=counted,
+        cached=cached,
+        routed=routed,
+    )
+
+
+def _copied_pages() -> Any:
+    """A retry's `copied_pages` also has those that its document paid for on another tier, so it counts what is left."""
+    attempt: Any = Attempt.alias()
+    job: Any = Job.alias()
+    paid = (
+        attempt.select(fn.coalesce(fn.sum(_delivered_pages(attempt, job)), 0))
+        .join(job, on=attempt.job == job.job_id)
+        .where(_is_same_submission(job, Job), attempt.provenance != Provenance.MOCK)
+    )
+    return Case(
+        None,
+        [(Job.parsed_pages.is_null(), job_pages()), (Job.redoes.is_null(), Job.copied_pages)],
+        Job.paid_pages - paid,
+    )
+
+
+def _attempt_entries() -> Entries:
+    # In earlier releases, a free attempt completed a job that had all of its pages.
+    only_ends = (Attempt.provenance == Provenance.MOCK) & (fn.coalesce(Attempt.parsed_pages, 1) == 0)
+    # A hit in the provider's cache is a real attempt that cost nothing.
+    is_free = (Attempt.provenance == Provenance.REAL) & (Attempt.billed == 0)
+    is_part_of_mixed = (Job.provenance == Provenance.MIXED) & (Attempt.parsed_pages > 0)
+    was_cached = is_free & ((Job.provenance == Provenance.CACHED) | is_part_of_mixed)
+    return Entries(
+        table=Attempt,
+        conditions=[Attempt.settled_at.is_null(False), ~only_ends],
+        time=Attempt.settled_at,
+        provenance=Case(None, [(was_cached, Provenance.CACHED.value)], Attempt.provenance),
+        pages=_attempt_pages(),
+        billed=Attempt.billed,
+        cached=_saved_by_attempt(was_cached),
+    )
+
+
+def _attempt_pages() -> Any:
+    is_local = Attempt.provenance == Provenance.MOCK
+    # Release 0.1 recorded pages only on the job.
+    is_from_first_release = (Job.paid_pages == 0) & (Job.local_pages == 0) & Job.fallback_pages.is_null()
+    has_whole_result = (Attempt.state == AttemptState.COMPLETED) & (is_from_first_release | Job.parsed_pages.is_null())
+    return Case(
+        None,
+        [
+            (is_local & (Job.fallback_pages.is_null(False) | _is_superseded(Job)), 0),
+            (has_whole_result, job_pages()),
+        ],
+        _delivered_pages(Attempt, Job),
+    )
+
+
+def _delivered_pages(attempt: Any, job: Any) -> Any:
+    """An attempt's pages. A job's last attempt gives back the failed pages that a retry has parsed again."""
+    later: Any = Attempt.alias()
+    has_later_pages = fn.EXISTS(
+        later.select(later.number).where(
+            later.job == attempt.job,
+            later.number > attempt.number,
+            later.parsed_pages.is_null(False),
+            later.provenance != Provenance.MOCK,
+        )
+    )
+    length = fn.json_array_length(job.failed_pages.cast("json") if is_postgres() else job.failed_pages)
+    failed = fn.coalesce(length, 0)
+    return Case(
+        None,
+        [
+            (attempt.parsed_pages.is_null(), 0),
+            ((failed > 0) & _is_superseded(job) & ~has_later_pages, attempt.parsed_pages - failed),
+        ],
+        attempt.parsed_pages,
+    )
+
+
+def _saved_by_attempt(was_cached: Any) -> Any:
+    """A cached result saved what its original cost. If that is not known, it saved the price of its pages."""
+    original: Any = Job.alias()
+    is_released_copy = Job.reused_from.is_null(False) & (Job.copied_pages == 0)
+    original_cost = original.select(fn.nullif(original.cost, 0)).where(
+        original.job_id == Job.reused_from, is_released_copy
+    )
+    page_price = fn.coalesce(Attempt.page_price, Job.estimate / fn.nullif(Job.pages, 0))
+    price = fn.coalesce(Attempt.parsed_pages, job_pages()) * page_price
+    is_cached = was_cached | (Job.provenance == Provenance.CACHED) | is_released_copy
+    has_saved = is_cached & (Attempt.state == AttemptState.COMPLETED) & (Attempt.billed == 0)
+    return Case(None, [(has_saved, fn.coalesce(original_cost, price, 0))], 0)
+
+
+def _is_superseded(job: Any) -> Any:
+    """Whether a retry or redo of the job's submission has completed since."""
+    later: Any = Job.alias()
+    return fn.EXISTS(
+        later.select(later.job_id).where(
+            _is_same_submission(later, job),
+            later.created_at > job.created_at,
+            later.redoes.is_null(False),
+            later.state == JobState.COMPLETED,
+        )
+    )
+
+
+def _is_same_submission(job: Any, other: Any) -> Any:
+    are_current = job.replaced_by.is_null() & other.replaced_by.is_null()
+    return (job.document == other.document) & (are_current | (job.replaced_by == other.replaced_by))
