@@ -292,7 +292,7 @@ def _days_with_usage(filters: UsageFilter, zone: ZoneInfo) -> _Buckets:
         times += filter(None, span)
     first, last = min(times, default=None), max(times, default=None)
     days, bounds = [], []
-    while first is not None and first <= last:
+    while first is not None and last is not None and first <= last:
         window = window_at(Period.DAY, first, zone)
         days.append(date.fromisoformat(window.name))
         bounds.append(window.starts_at)
