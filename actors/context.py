@@ -98,8 +98,8 @@ class Context:
         return self.mode() if job.mode is None else Mode(job.mode)
 
     def engine_for(self, job: Job) -> Engine:
-        """Choose the engine for a job's unsent attempt. A job that has all its pages needs no provider."""
-        return Engine.LOCAL if job.remaining_pages == "" else self.engine_in_mode(self.mode_of(job))
+        """Choose the engine for a job's unsent attempt."""
+        return self.engine_in_mode(self.mode_of(job))
 
     def engine_in_mode(self, requested_mode: Mode | None = None) -> Engine:
         """Choose the engine for an unsent attempt. `requested_mode` overrides the current mode."""

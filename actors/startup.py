@@ -33,6 +33,7 @@ from llamaparse.client import LlamaParseClient
 from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
 from models.db.startup import configure_budget, store_url, wait_for
+from models.jobs.old_work_keys import upgrade_work_keys
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
@@ -65,10 +66,12 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         provider = LlamaParseProvider(client, private_hosts=settings.private_hosts, gate=gate)
         limiter.close_breakers(unless_key=provider.key_id)
     flags = Cached(read_flags)
+    store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S)
+    upgrade_work_keys(settings, store, clock())
     return Context(
         settings=settings,
         clock=clock,
-        store=Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S),
+        store=store,
         mode=lambda: flags().mode(settings.effective_mode).mode,
         flags=flags,
         provider=provider,

@@ -7,17 +7,15 @@ where it goes first. Smaller jobs that fit are admitted meanwhile.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import timedelta
 from typing import Final
 from uuid import UUID
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
 from actors.admission.budget_alerts import report_exhausted
 from actors.admission.page_plans import free_reservation, min_reservation, plan_of
-from actors.admission.reservations import defer, follow_duplicate, reserve_with_headroom
+from actors.admission.reservations import defer, plan_job, reserve_with_headroom, step_aside
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
-from actors.steps.reuse import completed_work_keys, find_duplicates
 from actors.transitions import apply
 from domain.errors import RequestRejected
 from domain.job import events
@@ -29,6 +27,7 @@ from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
 from models.db.database import reading
 from models.jobs import attempts, queue, records
+from models.jobs.duplicates import keys_with_pages
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
 from models.money.budgets import find_balances
@@ -40,8 +39,6 @@ MAX_UNSENT: Final = 100
 """The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that an
 urgent job or another tenant's does not wait long behind them.
 """
-DUPLICATE_WAIT: Final = timedelta(minutes=5)
-"""When a job that waits for a duplicate is checked at the latest. It is also woken when the duplicate ends."""
 
 
 def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPass:
@@ -87,7 +84,6 @@ def admit_job(
     snapshot: Snapshot,
     provenance: Provenance,
     *,
-    reused_from: UUID | None = None,
     pricing: events.Pricing | None = None,
     abort: bool = False,
 ) -> Outcome:
@@ -95,7 +91,7 @@ def admit_job(
     job = snapshot.job
 
     def event_for(reservation: events.Reservation) -> events.Admitted:
-        return events.Admitted(provenance=provenance, reservation=reservation, reused_from=reused_from, pricing=pricing)
+        return events.Admitted(provenance=provenance, reservation=reservation, pricing=pricing)
 
     if provenance is Provenance.REAL:
         # The price may have changed while the job waited, and a pass skips blocked jobs by their estimate.
@@ -118,8 +114,10 @@ def _admit_next(context: Context, admission_pass: AdmissionPass) -> bool:
             # A crash counts against this job, not the one that started the pass. An outage counts against neither.
             with attribute_errors_to(job.job_id), reading():
                 snapshot = Snapshot(job) if job.state == JobState.RECEIVED else get_snapshot(job.job_id)
-                if not _follows_duplicate(context, snapshot):
+                if (plan := plan_job(context, job)).is_ready_to_parse:
                     _admit_or_refuse(context, snapshot, admission_pass)
+                else:
+                    step_aside(context, snapshot, plan)
     except NoBudget:
         admission_pass.expects_refusals = True
     return True
@@ -148,7 +146,7 @@ def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal
         return {}
     now, zone = context.clock(), context.settings.budget_timezone
     balances = {balance.key: balance for balance in find_balances(list(set(waits_for.values())), now, zone)}
-    copyable, refused = completed_work_keys(context, heads), {}
+    copyable, refused = keys_with_pages(heads, context.settings, now), {}
     for job in heads:
         balance = balances.get(waits_for[job.job_id]) if job.job_id in waits_for else None
         if balance is None or balance.limit is None or balance.remaining is None or job.work_key in copyable:
@@ -157,22 +155,6 @@ def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal
         if is_unchanged and (job.estimate or 0) > balance.remaining and min_reservation(context, job) == job.estimate:
             refused[job.job_id] = Refusal(balance.key, balance.limit, balance.remaining, balance.window)
     return refused
-
-
-def _follows_duplicate(context: Context, snapshot: Snapshot) -> bool:
-    """Let a job copy a duplicate's result, or wait for it. Returns False if the job has to do the work itself."""
-    job = snapshot.job
-    if context.mode_of(job) is Mode.MOCK:
-        return False
-    duplicates = find_duplicates(context, job, lock_leader=True)
-    if duplicates.result_id is not None:
-        admit_job(context, snapshot, Provenance.CACHED, reused_from=duplicates.result_id)
-        queue.record_admitted(job)
-    elif duplicates.leader_id is not None and context.engine_for(job) is not Engine.LOCAL:
-        follow_duplicate(context, snapshot, duplicates.leader_id, context.clock() + DUPLICATE_WAIT)
-    else:
-        return False
-    return True
 
 
 def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: AdmissionPass) -> None:

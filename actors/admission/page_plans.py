@@ -32,10 +32,21 @@ def plan_of(context: Context, job: Job) -> PagePlan:
         whole = PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)
     if not runs_in_ranges(job):
         return whole
-    needed, limit = len(PageSet(needed_pages(job).spans[:MAX_SPANS])), None
+    missing = needed_pages(job)
+    needed = len(missing if reserves_all_pages(job) else _one_request(missing))
+    limit = None
     if job.split:
         limit = min((balance.limit for balance in _balances(context, job) if balance.limit is not None), default=None)
     return plan_range(whole, needed, job.parsed_pages or 0, split=job.split, limit=limit)
+
+
+def reserves_all_pages(job: Job) -> bool:
+    """True if a job starts only when the budget covers all its pages, even if they take several requests."""
+    return not job.split and not job.pages_guessed
+
+
+def _one_request(pages: PageSet) -> PageSet:
+    return PageSet(pages.spans[:MAX_SPANS])
 
 
 def first_choice(context: Context, job: Job, plan: PagePlan) -> int:
@@ -60,12 +71,16 @@ def min_reservation(context: Context, job: Job) -> Millicredits:
 
 def reservation_for(job: Job, plan: PagePlan, pages: int) -> Reservation:
     """The reservation for a page limit. A spreadsheet is not billed by the page, so it has no page price."""
-    amount, target = plan.amount(pages), str(needed_pages(job).first(pages)) if runs_in_ranges(job) else None
-    return Reservation(pages, amount, None if is_spreadsheet(job) else Millicredits(amount // pages), target)
+    amount = plan.amount(pages)
+    page_price = None if is_spreadsheet(job) else Millicredits(amount // pages)
+    if not runs_in_ranges(job):
+        return Reservation(pages, amount, page_price)
+    target = _one_request(needed_pages(job).first(pages))
+    return Reservation(len(target), amount, page_price, str(target))
 
 
 def free_reservation(context: Context, job: Job) -> Reservation:
-    """The empty reservation of a job that is parsed locally or copied."""
+    """The empty reservation of a job that is parsed locally."""
     if runs_in_ranges(job):
-        return Reservation(job.pages, target_pages="" if job.remaining_pages == "" else None)
+        return Reservation(job.pages)
     return Reservation(plan_of(context, job).wanted)

@@ -9,8 +9,8 @@ from typing import Final
 from actors.admission import admit
 from actors.admission.admission_pass import AdmissionPass, budget_keys
 from actors.admission.page_plans import min_reservation, plan_of
+from actors.admission.reservations import plan_again, plan_job
 from actors.context import LEASE, Context
-from actors.steps.reuse import find_duplicates
 from actors.transitions import apply
 from domain.errors import RequestRejected
 from domain.job import events
@@ -30,9 +30,14 @@ SECONDS_PER_JOB: Final = 0.2
 """How much later a queued job is reviewed for each job ahead of it: the provider accepts 50 jobs in 10 seconds."""
 
 
+def priced(job: Job, pricing: events.Pricing) -> Job:
+    """The job as it will be once its pricing is written."""
+    return build_row(Job, columns_of(job) | asdict(pricing), document=job.document)
+
+
 def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
     """Admit a job whose pages were just counted, or queue it, or reject it if it can never fit in a budget."""
-    job = build_row(Job, columns_of(snapshot.job) | asdict(pricing), document=snapshot.job.document)
+    job = priced(snapshot.job, pricing)
     if runs_in_ranges(job):
         job.estimate = min_reservation(context, job)
         pricing = replace(pricing, estimate=Millicredits(job.estimate))
@@ -63,16 +68,17 @@ def review(
 
 
 def admit_free(context: Context, job: Job) -> bool:
-    """Admit a queued job out of turn if it costs nothing: it chose `mock`, has all its pages, or its result exists."""
-    is_local = job.mode == Mode.MOCK or job.remaining_pages == ""
-    if not is_local and find_duplicates(context, job).result_id is None:
+    """Take a queued job out of turn if its next step costs nothing: it chose `mock`, or has pages to copy."""
+    plan = plan_job(context, job)
+    if plan.wait_for or (plan.is_ready_to_parse and job.mode != Mode.MOCK):
         return False
     with queue.admission_lock():
         snapshot = get_snapshot(job.job_id)
-        if is_local:
+        if snapshot.job.turn is None:
+            return False
+        if plan.is_ready_to_parse:
             return bool(admit.admit_job(context, snapshot, Provenance.MOCK))
-        source_id = None if context.mode_of(job) is Mode.MOCK else find_duplicates(context, job).result_id
-        return bool(source_id and admit.admit_job(context, snapshot, Provenance.CACHED, reused_from=source_id))
+        return bool(plan_again(context, snapshot))
 
 
 def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
@@ -85,8 +91,7 @@ def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -
             backlog = queue.backlog()
             if backlog.has_waiting or (not is_local and backlog.unsent >= admit.MAX_UNSENT):
                 return False
-            duplicates = find_duplicates(context, snapshot.job)
-            if duplicates.result_id is not None or duplicates.leader_id is not None:
+            if not plan_job(context, snapshot.job).is_ready_to_parse:
                 return False
             provenance = Provenance.MOCK if is_local else Provenance.REAL
             admit.admit_job(context, snapshot, provenance, pricing=pricing, abort=True)
@@ -96,14 +101,12 @@ def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -
 
 
 def _oversized_error(context: Context, job: Job) -> RequestRejected | None:
-    """The error for a job that exceeds a budget's whole limit, unless it can be parsed locally or copied."""
-    if context.engine_for(job) is Engine.LOCAL or admit.may_fall_back(context, job):
+    """The error for a job that exceeds a budget's whole limit, unless it can be parsed locally or has begun to pay."""
+    if context.engine_for(job) is Engine.LOCAL or admit.may_fall_back(context, job) or job.cost:
         return None
     plan = plan_of(context, job)
     for balance in find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):
-        if balance.limit is None or plan.estimate <= balance.limit:
-            continue
-        if find_duplicates(context, job).result_id is None:
+        if balance.limit is not None and plan.estimate > balance.limit and plan_job(context, job).is_ready_to_parse:
             return admit.over_a_whole_window(context, plan, balance.key, balance.limit)
     return None
 

@@ -15,18 +15,22 @@ from actors.admission.page_plans import plan_of, reservation_for
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, created_event, record_surplus
 from actors.recovery.search import is_in_doubt
-from actors.steps.reuse import work_key_of
 from actors.transitions import apply
 from domain.job import events
-from domain.job.coverage import awaits_routing, is_spreadsheet, runs_in_ranges
-from domain.job.duplicates import keyed_options, submission_tag
-from domain.job.local_version import FIRST_LOCAL_VERSION
+from domain.job.coverage import (
+    awaits_earlier_pages,
+    awaits_routing,
+    is_spreadsheet,
+    runs_in_ranges,
+)
+from domain.job.duplicates import submission_tag
 from domain.job.states import FINAL, AttemptState
 from domain.money.amounts import ZERO
 from domain.settings import Routing
 from llamaparse.provider import JobStatus, ProviderJob, Tags
 from models.db.database import transaction
 from models.jobs import attempts, records
+from models.jobs.duplicates import work_key_of
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
 from models.recovery.orphans import Orphan, record_orphan
@@ -115,7 +119,7 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
 def _lacks_first_pages(job: Job) -> bool:
     """True if a job has yet to parse its easy pages, or to take over those of an earlier job."""
     is_unfinished = job.state not in FINAL
-    return awaits_routing(job) or (is_unfinished and job.remaining_pages is not None and job.parsed_path is None)
+    return awaits_routing(job) or (is_unfinished and awaits_earlier_pages(job))
 
 
 def _adopt(
@@ -125,7 +129,7 @@ def _adopt(
     assert provider is not None, "it has reported the job"
     assert attempt_id is not None
     created = created_event(attempt_id, provider_job, context.after(1.0))
-    work_key = None if reservation is None else work_key_of(context, snapshot.job)
+    work_key = None if reservation is None else work_key_of(snapshot.job, context.settings)
     outcome = apply(
         context,
         snapshot,
@@ -170,7 +174,7 @@ def job_fingerprint(job: Job) -> str | None:
     if document.raw_sha256 is None:
         return None
     # It identifies the submission, which no upgrade changes.
-    options = keyed_options(job.options, is_routed=job.routing == Routing.AUTO, local_version=FIRST_LOCAL_VERSION)
+    options = {**job.options, "routing": "auto"} if job.routing == Routing.AUTO else job.options
     return submission_tag(document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 

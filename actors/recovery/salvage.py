@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
@@ -14,15 +14,23 @@ from actors.recovery.in_doubt import fetch_hinted_job
 from actors.recovery.orphans import adopt_unknown, handle_orphan, has_fingerprint, job_fingerprint
 from actors.results.deadlines import is_overdue
 from actors.results.fetch import collect_result
+from actors.results.merging import with_document_numbers
+from actors.results.parts import AttemptEnd, store_part
 from actors.results.settlement import cost_of, read_bill
-from actors.results.truncation import inherited_page_limit, is_cut_too_short
-from actors.steps.finish import complete_job
 from actors.transitions import apply
 from domain.errors import InvalidResponse, NotFound, ProviderBusy, ProviderRejected, ProviderUnavailable, Transient
 from domain.job import events
-from domain.job.coverage import document_numbers, is_spreadsheet, needed_pages
+from domain.job.coverage import (
+    has_parts,
+    is_spreadsheet,
+    needed_pages,
+    requested_pages_of,
+    wanted_pages,
+)
 from domain.job.documents import ParsedDocument
 from domain.job.page_sets import PageSet
+from domain.job.parts import Part, numbers_of, provider_part
+from domain.job.sharing import can_share, has_same_selection
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -33,6 +41,7 @@ from models.jobs.corrections import is_same_work, open_attempts_of_same_work
 from models.jobs.snapshot import get_snapshot
 from models.leases import LEASE
 from models.recovery.orphans import find_orphans
+from models.storage.cutting import CannotCut, only_pages
 from models.tables import Attempt, Job
 
 MAX_FAILED_FETCHES: Final = 10
@@ -139,6 +148,8 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
         paid = attempts.paid_without_result(salvage.job.document_id)
         yield from (attempt for attempt in paid if is_same_work(attempt.job, salvage.job))
     for other in abandoned:
+        if not _may_help(salvage.job, other):
+            continue
         if other.borrowed:
             continue  # it paid nothing, and the provider's cache will answer again
         if other.provider_job_id is not None or other.attempt_id in confirmed:
@@ -159,14 +170,16 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
         result = _fetch_when_ended(salvage, provider_job_id, since=paid.submitted_at or job.created_at)
         if result.job.status is not JobStatus.COMPLETED:
             return False
-        with collect_result(context, job, salvage.attempt, result) as parsed:
+        with ExitStack() as stack:
+            fetched = stack.enter_context(collect_result(context, job, salvage.attempt, result))
             _settle_surplus(context, paid.job_id, result.job)
+            parsed = stack.enter_context(with_document_numbers(context.store, job, paid, fetched))
             if not _helps(job, paid, parsed):
                 return False
-            _complete_from(salvage, paid, parsed, why=f"provider job {provider_job_id} was already paid for")
+            _store(salvage, stack, paid, parsed, why=f"provider job {provider_job_id} was already paid for")
             return True
-    except (ProviderRejected, NotFound, NoPages):
-        return False  # deleted at the provider, or a range after the document's end
+    except (ProviderRejected, NotFound, NoPages, CannotCut):
+        return False  # deleted at the provider, a range after the document's end, or not divided by page
     except (ProviderUnavailable, InvalidResponse) as error:
         salvage.errors.append(error)
         return False
@@ -174,19 +187,31 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
 
 def _may_help(job: Job, paid: Attempt) -> bool:
     """False if an attempt certainly has none of the pages that a job needs."""
-    if paid.target_pages is not None:
-        return bool(PageSet.parse(paid.target_pages) & needed_pages(job))
-    return paid.page_limit is None or bool(PageSet.selected_by(job.options).first(paid.page_limit) & needed_pages(job))
+    asked = requested_pages_of(paid.job, paid) or wanted_pages(paid.job)
+    return can_share(job, paid.job) and bool(asked & needed_pages(job))
 
 
 def _helps(job: Job, paid: Attempt, parsed: ParsedDocument) -> bool:
-    """True if a job should take an earlier result: as a whole, or as one of its ranges."""
+    """True if a job should take an earlier result: as a whole, or as one of its parts."""
     if is_spreadsheet(job):
-        return not is_cut_too_short(job, paid, len(parsed.pages))
-    needed, failed = needed_pages(job), PageSet.of(job.failed_pages or ())
-    numbering = document_numbers(paid, parsed.pages)
-    pages = ((numbering.get(page.page_number, page.page_number), page.success) for page in parsed.pages)
-    return any(number in needed and (success or number not in failed) for number, success in pages)
+        count = len(parsed.pages)
+        ends_at_a_lower_limit = job.pages_guessed and count == _page_limit(paid) and count < (job.pages or 0)
+        return not ends_at_a_lower_limit
+    if not has_same_selection(job, paid.job) and numbers_of(parsed) - wanted_pages(paid.job):
+        return False  # Its numbers may not be the document's.
+    return bool(_useful_pages(job, paid, parsed))
+
+
+def _useful_pages(job: Job, paid: Attempt, parsed: ParsedDocument) -> PageSet:
+    failed = PageSet.of(page.page_number for page in parsed.failed_pages)
+    if has_same_selection(job, paid.job):
+        failed &= PageSet.of(job.failed_pages or ())  # A duplicate takes failed pages too, unless it retries them.
+    return (numbers_of(parsed) - failed) & needed_pages(job)
+
+
+def _page_limit(attempt: Attempt) -> int | None:
+    """The page limit that an attempt sent to the provider."""
+    return attempt.page_limit or attempt.job.pages
 
 
 def _settle_surplus(context: Context, job_id: UUID, provider_job: ProviderJob) -> None:
@@ -211,22 +236,39 @@ def _count_failed_fetch(provider: Provider, attempt: Attempt) -> bool:
     return failures < MAX_FAILED_FETCHES
 
 
-def _complete_from(salvage: _Salvage, paid: Attempt, parsed: ParsedDocument, *, why: str) -> None:
-    """Complete the job with an earlier attempt's result, unless another worker has moved it on."""
-    context, job, attempt_id = salvage.context, salvage.job, salvage.attempt.attempt_id
-    pages = None if paid.target_pages or job.remaining_pages else inherited_page_limit(job, paid)
-    # After a crash between these two steps, the next worker finds no source to copy from and starts the job again.
+def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDocument, *, why: str) -> None:
+    """Give the job an earlier attempt's pages, unless another worker has moved it on. Raises `CannotCut`."""
+    context = salvage.context
+    job = salvage.job
+    is_same_selection = has_same_selection(job, paid.job)
+    page_limit = None
+    if not is_same_selection:
+        useful = _useful_pages(job, paid, parsed)
+        parsed = stack.enter_context(only_pages(context.store, job.job_id, parsed, useful, job.options))
+    elif job.pages_guessed and not paid.target_pages and not has_parts(job):
+        page_limit = _page_limit(paid)
+
+    # After a crash between these two steps, the job is planned again.
     started = events.IngestStarted(
-        attempt_id=attempt_id,
+        attempt_id=salvage.attempt.attempt_id,
         provenance=Provenance.CACHED,
         who="reconciler",
         why=why,
         due_at=context.clock() + LEASE,
-        pages=pages,
+        pages=page_limit,
     )
-    if outcome := apply(context, job.job_id, started):
-        attempt, bill = outcome.snapshot.get(attempt_id), Bill(ZERO, cached=True)
-        complete_job(context, outcome.snapshot, attempt, parsed, provenance=Provenance.CACHED, bill=bill, made_by=paid)
+    if not (outcome := apply(context, job.job_id, started)):
+        return
+    job = outcome.snapshot.job
+    if is_same_selection:
+        part = provider_part(job, parsed, Provenance.CACHED, asked=requested_pages_of(job, paid), why=why)
+    else:
+        taken = numbers_of(parsed)
+        part = Part(
+            parsed=parsed, provenance=Provenance.CACHED, why=why, remaining=needed_pages(job) - taken, own=taken
+        )
+    end = AttemptEnd(outcome.snapshot.get(started.attempt_id), Bill(ZERO, cached=True))
+    store_part(context, outcome.snapshot, part, end)
 
 
 def _fetch_when_ended(salvage: _Salvage, provider_job_id: str, *, since: datetime) -> ProviderResult:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from actors.admission.admit import admit_after
+from actors.admission.reservations import plan_again
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job
 from actors.results.fetch import collect_result
@@ -13,16 +14,18 @@ from actors.results.late_events import (
     was_sent,
     was_stored,
 )
+from actors.results.merging import with_document_numbers
 from actors.results.no_result import Poll
 from actors.results.ownership import confirm_origin
+from actors.results.parts import AttemptEnd, finish_with_stored_pages, store_part
 from actors.results.settlement import provider_for, read_bill, recheck_drifts, settle_late, with_cache_hit
-from actors.steps.finish import complete_job
 from actors.steps.parse_locally import finish_local_parse
-from actors.steps.reuse import finish_reuse
 from actors.transitions import apply
 from domain.errors import InvalidResponse, Misconfigured, NotFound, ProviderBusy, ProviderRejected, Transient
 from domain.job import events
-from domain.job.states import FINAL, AttemptState, Provenance
+from domain.job.coverage import requested_pages_of
+from domain.job.parts import provider_part
+from domain.job.states import FINAL, AttemptState, JobState, Provenance
 from domain.money.pricing import has_mixed_prices
 from domain.wire.messages import MAX_EVENT_FIELD_CHARS, EventMessage
 from llamaparse.provider import JobStatus, ProviderJob, ProviderResult
@@ -44,11 +47,13 @@ def ingest_result(context: Context, event: EventMessage) -> None:
     # An ended job's create call may have been in flight, so an event about its open attempt may be genuine.
     if attempt is None or (attempt.state == AttemptState.OPEN and job.state not in FINAL):
         record_ignored_event(context, snapshot, event)
-    if attempt is not None:
+    if attempt is None and job.state == JobState.INGESTING:
+        finish_with_stored_pages(context, snapshot, why="no budget for more pages")
+    elif attempt is not None:
         if attempt.provenance == Provenance.MOCK:
             finish_local_parse(context, snapshot)
         elif attempt.provenance == Provenance.CACHED:
-            finish_reuse(context, snapshot)
+            plan_again(context, snapshot, attempt.attempt_id)  # The worker that took a paid result has stopped.
         else:
             poll = Poll(context, snapshot, attempt)
             _poll_provider(poll, event)
@@ -140,13 +145,17 @@ def _bind(poll: Poll, provider_job: ProviderJob, event: EventMessage) -> Poll | 
 def _store(poll: Poll, result: ProviderResult, event_id: str | None) -> None:
     context, job, attempt = poll.context, poll.job, poll.attempt
     try:
-        with collect_result(context, job, attempt, result) as parsed:
+        with (
+            collect_result(context, job, attempt, result) as fetched,
+            with_document_numbers(context.store, job, attempt, fetched) as parsed,
+        ):
             bill = read_bill(result.job, parsed_pages=len(parsed.pages), price_varies=has_mixed_prices(job.options))
             bill = with_cache_hit(attempt, bill)
             provenance = Provenance.CACHED if bill.cached else Provenance.REAL
-            complete_job(
-                context, poll.snapshot, attempt, parsed, provenance=provenance, bill=bill, webhook_event=event_id
-            )
+            how = "found by polling" if event_id is None else f"reported by webhook {event_id}"
+            why = f"provider job {attempt.provider_job_id} completed, {how}"
+            part = provider_part(job, parsed, provenance, asked=requested_pages_of(job, attempt), why=why)
+            store_part(context, poll.snapshot, part, AttemptEnd(attempt, bill))
     except ProviderBusy as error:
         poll.again(str(error), context.after(error.retry_after_s or 1.0))
     except InvalidResponse as error:

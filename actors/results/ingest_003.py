@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from actors.context import Context, log
 from actors.results.late_events import record_late_event, record_rejected_event, was_sent
-from actors.steps.finish import complete_job
+from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
 from domain.errors import DocumentRefused, NotFound
 from domain.job import events
 from domain.job.coverage import runs_in_ranges
+from domain.job.parts import whole_part
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.settlement import Bill
 from domain.result.stored import decode_pages
@@ -64,15 +65,6 @@ def _complete(context: Context, snapshot: Snapshot, attempt: Attempt, path: str)
         parsed = decode_pages(context.store.read(path))
     except NotFound:
         return  # A redelivered message: the first delivery deleted the file.
-    is_paged, why = len(parsed.pages) > 1, "result received in a signed 003 event"
-    complete_job(
-        context,
-        snapshot,
-        attempt,
-        parsed,
-        provenance=Provenance.REAL,
-        bill=Bill(None),
-        is_paged=is_paged,
-        is_003=True,
-        why=why,
-    )
+    why = "result received in a signed 003 event"
+    part = whole_part(snapshot.job, parsed, Provenance.REAL, why=why, is_paged=len(parsed.pages) > 1)
+    store_part(context, snapshot, part, AttemptEnd(attempt, Bill(None), is_003=True))

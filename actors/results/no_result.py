@@ -10,8 +10,8 @@ from actors.context import Context
 from actors.recovery.in_doubt import cancel_at_provider
 from actors.results.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, schedule_poll, start_timeout
 from actors.results.merging import NO_PAGES
+from actors.results.parts import AttemptEnd, store_part
 from actors.results.settlement import cost_of, read_bill
-from actors.steps.finish import complete_job
 from actors.steps.retry import retry_job
 from actors.transitions import apply
 from domain.errors import (
@@ -24,9 +24,10 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
-from domain.job.coverage import needed_pages
+from domain.job.coverage import needed_pages, requested_pages_of
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.page_sets import PageSet
+from domain.job.parts import last_part, provider_part
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -216,17 +217,13 @@ class Poll:
         return True
 
     def _store(self, provider_job: ProviderJob, parsed: ParsedDocument, ended: AttemptState, why: str) -> None:
+        if ended is AttemptState.FAILED and not parsed.pages:
+            part = last_part(self.job, parsed, Provenance.REAL, why=why)
+        else:
+            asked = requested_pages_of(self.job, self.attempt)
+            part = provider_part(self.job, parsed, Provenance.REAL, asked=asked, why=why)
         bill = read_bill(provider_job, parsed_pages=0)
-        complete_job(
-            self.context,
-            self.snapshot,
-            self.attempt,
-            parsed,
-            provenance=Provenance.REAL,
-            bill=bill,
-            why=why,
-            ended=ended,
-        )
+        store_part(self.context, self.snapshot, part, AttemptEnd(self.attempt, bill, ended))
 
     def _send_again(self, provider_job: ProviderJob, why: str) -> None:
         ended = ATTEMPT_STATE_FOR[provider_job.status]

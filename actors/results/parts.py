@@ -1,59 +1,161 @@
-"""Gives a job pages that it need not pay for, before it is admitted: an earlier job's, or locally parsed ones."""
+"""Stores a part of a job's result: copied, parsed locally or bought. The last part completes the job."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from functools import partial
+from uuid import uuid5
 
+from actors.admission.reservations import start_next_range
 from actors.context import Context, log
-from actors.results.staging import stage_result
+from actors.results.merging import NO_PAGES
+from actors.results.settlement import cost_of
+from actors.results.staging import StagedResult, stage_part, stage_result
 from actors.transitions import apply
+from domain.errors import ResultLost
 from domain.job import events
-from domain.job.documents import ParsedDocument
+from domain.job.columns import JobColumns, ResultColumns
+from domain.job.coverage import has_parts, needed_pages, wanted_pages
 from domain.job.page_sets import PageSet
-from domain.job.states import JobState, Provenance
-from domain.job.submission import partial_path
-from domain.money.amounts import Millicredits
+from domain.job.parts import Part, last_part, numbers_of
+from domain.job.states import WAITING, AttemptState, JobState, Provenance
+from domain.job.submission import parsed_path, partial_path
+from domain.money.settlement import Bill
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
+from models.lifecycle import Outcome
+from models.storage.partial_results import delete_replaced, delete_superseded
+from models.storage.results import readable_pages
+from models.tables import Attempt, Job
 
 
-def keep_pages(
-    context: Context,
-    snapshot: Snapshot,
-    parsed: ParsedDocument,
-    remaining: PageSet,
-    *,
-    why: str,
-    reasons: Mapping[int, str] | None = None,
-    saved: Millicredits | None = None,
-) -> Snapshot:
-    """Store the first pages of a job that is not priced yet, so that it pays only for the `remaining` ones. Idempotent.
+@dataclass(frozen=True)
+class AttemptEnd:
+    """The attempt that a part comes from, which ends when the part is stored.
 
-    Args:
-        parsed: pages without a provenance count as `local`.
-        reasons: why each remaining page goes to the provider. The page shows it when it arrives.
-        saved: the price of the pages, if routing has just parsed them.
+    Attributes:
+        state: `failed` if the provider's job failed, and the job can do without its pages.
+        is_003: the part arrived in a "003" event.
+    """
+
+    attempt: Attempt
+    bill: Bill
+    state: AttemptState = AttemptState.COMPLETED
+    is_003: bool = False
+
+
+def store_part(context: Context, snapshot: Snapshot, part: Part, end: AttemptEnd | None = None) -> Outcome:
+    """Add a part to a job's result, and complete the job or start on the pages that remain.
+
+    If the job has moved on since `snapshot`, nothing is stored, and only the attempt's cost is recorded.
     """
     job = snapshot.job
-    path = partial_path(job.document.user_id, job.document_id, job.job_id)
-    with (
-        stage_result(
-            context.store, job, parsed, Provenance.LOCAL, truncated=bool(remaining), reasons=reasons
-        ) as staged,
-        staged.placing(job.document, path, lambda: _takes_pages(get_snapshot(job.job_id))),
-        locked(snapshot) as current,
-    ):
-        if not _takes_pages(current):
-            return current
-        staged.move_into_place(path)
-        log.info("pages kept", job_id=str(job.job_id), why=why)
-        columns = staged.job_columns(path) | {"remaining_pages": str(remaining), "partial_bytes": staged.size}
-        if saved is not None:
-            columns["routing_saved"] = saved
-        return apply(context, current, events.PagesKept(job_columns=columns)).snapshot
+    cost = events.FREE if end is None else cost_of(context, end.attempt, end.bill)
+    with ExitStack() as stack:
+        part, staged = _stage(context, stack, job, part)
+        path = _path_of(job, part, end)
+        stack.enter_context(staged.placing(job.document, path, lambda: _awaits(get_snapshot(job.job_id), job, end)))
+        current = stack.enter_context(locked(snapshot))
+        # Only the first worker moves its files into place: another's would not be those that the job describes.
+        # It does so before the transition, which locks budget rows that every job needs.
+        is_awaited = _awaits(current, job, end)
+        if end is None and not is_awaited:
+            return Outcome(current)
+        result: ResultColumns = staged.move_into_place(path) if is_awaited else {}
+        outcome = apply(context, current, _event(part, end, cost, _job_columns(job, part, staged, path), result))
+        if end is not None and is_awaited and not part.is_final:
+            outcome = start_next_range(context, outcome.snapshot)
+    if is_awaited:
+        delete_replaced(context.store, job, outcome.snapshot.job)
+        if part.is_final and job.redoes is not None:
+            delete_superseded(context.store, job)
+        message = "job completed" if part.is_final else "page range stored"
+        log.info(message, job_id=str(job.job_id), provenance=part.provenance.value, pages=len(part.parsed.pages))
+    return outcome
 
 
-def _takes_pages(snapshot: Snapshot) -> bool:
+def finish_with_stored_pages(context: Context, snapshot: Snapshot, *, why: str) -> Outcome:
+    """Complete a job that has no attempt, and needs or gets no more pages."""
     job = snapshot.job
-    if job.unrouted_reason is not None and job.remaining_pages is None:
-        return False  # Another worker is pricing it as a whole.
-    return job.state == JobState.RECEIVED and job.turn is None and job.parsed_path is None
+    return store_part(context, snapshot, last_part(job, NO_PAGES, Provenance(str(job.provenance)), why=why))
+
+
+def _stage(context: Context, stack: ExitStack, job: Job, part: Part) -> tuple[Part, StagedResult]:
+    """Write a part's files, which `stack` keeps. If earlier pages are lost, they become remaining again."""
+    if part.is_whole:
+        whole = stage_result(
+            context.store, job, part.parsed, part.provenance, truncated=part.truncated, is_paged=part.is_paged
+        )
+        return part, stack.enter_context(whole)
+    stage = partial(
+        stage_part, context.store, job, part.parsed, part.provenance, needed=needed_pages(job), reasons=part.reasons
+    )
+    try:
+        return part, stack.enter_context(stage(remaining=part.remaining, is_final=part.is_final))
+    except ResultLost:
+        if job.parsed_path is None:
+            raise  # The part itself cannot be read.
+        # Usually another worker has stored this part already. If not, the job gets its earlier pages again.
+        log.warning("could not read the earlier pages", job_id=str(job.job_id))
+    remaining = wanted_pages(job) - numbers_of(part.parsed) - readable_pages(context.store, job)
+    part = replace(part, remaining=remaining)
+    return part, stack.enter_context(stage(remaining=remaining, is_final=part.is_final, keep_stored=False))
+
+
+def _path_of(job: Job, part: Part, end: AttemptEnd | None) -> str:
+    """A part that is stored again after a crash gets the same path."""
+    user_id = job.document.user_id
+    if part.is_final:
+        return parsed_path(user_id, job.document_id)
+    part_id = uuid5(job.job_id, str(job.parsed_path)) if end is None else end.attempt.attempt_id
+    return partial_path(user_id, job.document_id, part_id)
+
+
+def _awaits(current: Snapshot, before: Job, end: AttemptEnd | None) -> bool:
+    """True if a job still wants the part that was made for it as it was `before`."""
+    job = current.job
+    if end is not None:
+        return current.is_active(end.attempt.attempt_id) and job.state in {JobState.PARSING, JobState.INGESTING}
+    if current.attempt is not None or job.turn is not None:
+        return False
+    if job.state not in WAITING and not job.state == before.state == JobState.INGESTING:
+        return False
+    # Another worker may have stored a part, or may be pricing the job without one.
+    return all(
+        getattr(job, name) == getattr(before, name) for name in ("parsed_path", "remaining_pages", "unrouted_reason")
+    )
+
+
+def _job_columns(job: Job, part: Part, staged: StagedResult, path: str) -> JobColumns:
+    replaced = numbers_of(part.parsed) & needed_pages(job)
+    own = (PageSet.parse(job.own_pages) - replaced) | part.own
+    columns = staged.job_columns(path)
+    columns["own_pages"] = str(own & staged.pages_from(Provenance.REAL, Provenance.CACHED))
+    if not part.is_whole or has_parts(job):
+        columns["remaining_pages"] = str(part.remaining)
+        columns["partial_bytes"] = 0 if part.is_final else staged.size
+    return columns | part.job_columns
+
+
+def _event(
+    part: Part,
+    end: AttemptEnd | None,
+    cost: events.Cost | events.CostPending,
+    columns: JobColumns,
+    result: ResultColumns,
+) -> events.Event:
+    if end is not None:
+        return events.ResultStored(
+            attempt_id=end.attempt.attempt_id,
+            why=part.why,
+            cost=cost,
+            job_columns=columns,
+            result_columns=result,
+            is_003=end.is_003,
+            pages=len(part.parsed.pages),
+            is_final=part.is_final,
+            ended=end.state,
+        )
+    if part.is_final:
+        return events.Finished(why=part.why, job_columns=columns, result_columns=result)
+    return events.PagesKept(job_columns=columns)

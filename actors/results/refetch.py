@@ -16,20 +16,25 @@ from actors.results.merging import NO_PAGES, merged, read_stored, with_document_
 from actors.results.missing_files import fetch_missing_files, knows_origins
 from actors.results.provider_cache import CACHE_HOURS
 from actors.results.settlement import provider_for
-from actors.steps.finish import replace_files
+from actors.results.staging import stage_result
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
+from domain.job.coverage import has_parts, requested_pages_of, wanted_pages
 from domain.job.documents import ParsedDocument
 from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
+from domain.job.parts import numbers_of
+from domain.job.sharing import can_share, has_same_selection
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
+from models.db.database import transaction
 from models.jobs import attempts, duplicates, follow_ups, records
 from models.jobs.corrections import is_same_work
 from models.jobs.redo import job_with_result
+from models.storage.cutting import CannotCut, only_pages
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import is_intact
-from models.tables import Attempt, Job
+from models.tables import Attempt, Job, Result
 
 MIN_INTERVAL_S: Final = 600.0
 
@@ -74,14 +79,14 @@ def _keep_fetching_files(context: Context, job_id: UUID) -> None:
 def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) -> None:
     job_id = job.job_id
     try:
-        if _original(job).remaining_pages is not None:
+        if has_parts(job) or has_parts(_original(job)):
             _refetch_ranges(context, provider, job)
             return
         result = provider.fetch_result(str(source.provider_job_id), job.tier, job.options)
         parsed = _as_stored(job, result.document())
     except StoreUnavailable:
         raise
-    except (Transient, Misconfigured, ProviderRejected, NotFound) as error:
+    except (Transient, Misconfigured, ProviderRejected, NotFound, CannotCut) as error:
         log.error("lost result could not be fetched again", job_id=str(job_id), error=str(error))
         return
     if parsed is None:
@@ -104,33 +109,72 @@ def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) ->
 
 def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
     """Fetch each range of an assembled result, and merge them again. Locally parsed pages must still be stored."""
-    stored, original = NO_PAGES, _original(job)
+    stored = NO_PAGES
     with suppress(ResultLost):
         stored = read_stored(context.store, job)
     local = {Provenance.LOCAL, Provenance.MOCK}
     parsed = ParsedDocument(tuple(page for page in stored.pages if page.provenance in local))
     with ExitStack() as stack:
-        for paid in attempts.for_document(original.document_id):
-            if paid.state != AttemptState.COMPLETED or paid.provider_job_id is None or paid.parsed_pages == 0:
+        for paid in _paid_attempts(job):
+            failed = PageSet.of(page.page_number for page in parsed.failed_pages)
+            lacking = (wanted_pages(job) - numbers_of(parsed)) | failed
+            if not lacking & (requested_pages_of(paid.job, paid) or lacking):
                 continue
-            if paid.job.replaced_by is not None and not is_same_work(paid.job, original):
-                continue
-            result = provider.fetch_result(paid.provider_job_id, paid.job.tier, job.options)
+            result = provider.fetch_result(str(paid.provider_job_id), paid.job.tier, job.options)
             part = result.document()
             archive = stage_archive(context.store, job, result)
             with (
                 with_archive(context, part, archive) as staged,
                 with_document_numbers(context.store, job, paid, staged) as whole,
             ):
-                failed = PageSet.of(page.page_number for page in parsed.failed_pages)
-                parsed = stack.enter_context(merged(context.store, job.job_id, parsed, whole, failed))
+                new = with_provenance(
+                    whole, Provenance.REAL if paid.job.document_id == job.document_id else Provenance.CACHED
+                )
+                if not has_same_selection(job, paid.job):
+                    if not (pages := numbers_of(whole) & lacking):
+                        continue
+                    new = stack.enter_context(only_pages(context.store, job.job_id, new, pages, job.options))
+                parsed = stack.enter_context(merged(context.store, job.job_id, parsed, new, failed))
         if sha256(parsed.markdown.encode()).hexdigest() != job.parsed_sha256:
             log.error("lost result not restored, the provider's copy differs", job_id=str(job.job_id))
         elif not (parsed.warnings and is_intact(context.store, job)):
-            replace_files(
-                context, job, replace(parsed, pages=stored.pages or with_provenance(parsed, Provenance.REAL).pages)
-            )
+            replace_files(context, job, replace(parsed, pages=stored.pages or parsed.pages))
             log.warning("lost result fetched again", job_id=str(job.job_id))
+
+
+def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
+    """Store a completed job's result once more, unless it was deleted or replaced meanwhile.
+
+    The job keeps its archive and warnings if `parsed` brings no archive.
+    """
+    provenance = Provenance(str(job.provenance))
+    with (
+        stage_result(context.store, job, parsed, provenance, truncated=job.truncated) as staged,
+        staged.placing(job.document, str(job.parsed_path), lambda: not records.get_job(job.job_id).document.deleted_at),
+        transaction(),
+    ):
+        document = records.lock_document(job.document_id)
+        if document.deleted_at is None and job_with_result(job) is job:
+            size = staged.move_into_place(str(job.parsed_path))["stored_bytes"]
+            kept_size = (job.archive_bytes or 0) if parsed.archive is None else 0
+            Result.update(stored_bytes=size + kept_size).where(Result.job == job.job_id).execute()
+            if parsed.archive is not None:
+                update = Job.update(archive_bytes=parsed.archive.size, warnings=list(parsed.warnings))
+                update.where(Job.job_id == job.job_id).execute()
+
+
+def _paid_attempts(job: Job) -> list[Attempt]:
+    """The attempts that may have made a job's pages: its document's first, then those of the jobs that it copied."""
+    original = _original(job)
+    found = list(attempts.for_document(original.document_id))
+    found = [paid for paid in found if paid.job.replaced_by is None or is_same_work(paid.job, original)]
+    if job.copied_pages:
+        found += [paid for paid in duplicates.completed_attempts(job) if paid not in found and can_share(job, paid.job)]
+    return [
+        paid
+        for paid in found
+        if paid.state == AttemptState.COMPLETED and paid.provider_job_id is not None and paid.parsed_pages != 0
+    ]
 
 
 def _original(job: Job) -> Job:
@@ -157,6 +201,7 @@ def _source_attempt(job: Job) -> Attempt | None:
     original = _original(job)
     candidates = [
         *attempts.for_job(original.job_id),
+        *(_paid_attempts(job) if has_parts(job) else ()),
         # The job may have salvaged the paid result of a job that ended too soon.
         *(paid for paid in attempts.paid_without_result(original.document_id) if is_same_work(paid.job, original)),
         *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),

@@ -11,6 +11,7 @@ from actors.context import Context, log
 from actors.results.provider_cache import is_expected_hit, is_possible_hit
 from actors.transitions import apply
 from domain.errors import FAILURES_BEFORE_PARSING, Misconfigured, ProviderBusy, ProviderRejected, Transient
+from domain.job.coverage import has_parts
 from domain.job.events import Cost, CostCorrected, CostPending, CostReported
 from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
@@ -64,7 +65,7 @@ def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPendin
     prices = past_prices(context.settings, since)
     settled = decide_settlement(
         bill,
-        reserved=Millicredits(attempt.estimate),
+        reserved=_reserved_for_own_pages(attempt),
         page_price=None if attempt.page_price is None else Millicredits(attempt.page_price),
         overdue=now >= since + timedelta(seconds=context.settings.usage_wait_seconds),
         tier_prices=[
@@ -92,6 +93,13 @@ def _is_under_a_limit(context: Context, attempt: Attempt) -> bool:
     return any(balance.amount is not None for balance in balances)
 
 
+def _reserved_for_own_pages(attempt: Attempt) -> Millicredits:
+    """A range's reservation may also cover the job's later ranges."""
+    if attempt.target_pages and attempt.page_limit and attempt.page_price:
+        return Millicredits(min(attempt.estimate, attempt.page_limit * attempt.page_price))
+    return Millicredits(attempt.estimate)
+
+
 def settle_late(context: Context, snapshot: Snapshot) -> None:
     """Fetch and settle the cost of attempts that ended before the provider reported it."""
     job = snapshot.job
@@ -106,7 +114,7 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
             bill = Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
         else:
             # Attempts that were stored before migration 0040 have no count of their own.
-            is_whole = attempt.state == AttemptState.COMPLETED and job.remaining_pages is None
+            is_whole = attempt.state == AttemptState.COMPLETED and not has_parts(job)
             pages = job.parsed_pages if is_whole else attempt.parsed_pages
             bill = read_bill(provider_job, parsed_pages=pages, price_varies=has_mixed_prices(job.options))
         snapshot = apply(

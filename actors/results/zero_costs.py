@@ -8,8 +8,8 @@ from uuid import UUID, uuid5
 
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
+from actors.results.refetch import replace_files
 from actors.results.settlement import fetch_cost
-from actors.steps.finish import replace_files
 from actors.transitions import apply
 from domain.errors import ProviderBusy, ResultLost
 from domain.job.documents import ParsedDocument

@@ -6,22 +6,24 @@ from dataclasses import asdict
 from typing import Final
 
 from actors.admission.admit import admit_waiting
-from actors.admission.waiting import admit_priced, review
+from actors.admission.reservations import plan_job
+from actors.admission.waiting import admit_priced, priced, review
 from actors.context import LEASE, Context
 from actors.recovery.poison import attribute_errors_to
 from actors.steps.carry_over import carry_over
-from actors.steps.reuse import work_key_of
+from actors.steps.reuse import reuse_pages
 from actors.steps.route_pages import route_pages
 from actors.transitions import apply
 from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
+from domain.job.coverage import awaits_earlier_pages, awaits_routing
 from domain.job.documents import PageCount
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
-from domain.money.page_limits import plan_pages
+from domain.money.page_limits import PagePlan, plan_pages
 from domain.money.pricing import pricing_terms
 from models.jobs import records
-from models.jobs.redo import mixes_tiers
+from models.jobs.duplicates import work_key_of
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
@@ -48,14 +50,11 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
         review(context, job)
         return
     try:
-        snapshot = carry_over(context, snapshot)
-        snapshot, pricing = _price(context, snapshot)
+        _prepare_and_admit(context, snapshot)
     except Waiting as error:
         records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
     except Permanent as error:
         apply(context, snapshot, events.PricingFailed(error=error))
-    else:
-        admit_priced(context, snapshot, pricing)
 
 
 def check_waiting(context: Context) -> None:
@@ -76,23 +75,42 @@ def check_waiting(context: Context) -> None:
                 review(context, records.get_job(job_id), admission_pass, started_at)
 
 
-def _price(context: Context, snapshot: Snapshot) -> tuple[Snapshot, events.Pricing]:
-    """Count a job's pages and route them. Returns the job as it is then, and the price of all its pages."""
-    job, prices = snapshot.job, context.settings.prices_at(context.clock())
+def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
+    """Count a job's pages, give it those that are free, and have it admitted for the others."""
+    job = snapshot.job
+    prices = context.settings.prices_at(context.clock())
     check_options(job.tier, job.options, prices.tiers)
     count = _count_pages(context, job)
-    plan = plan_pages(count, pricing_terms(job.tier, job.options, prices))
-    page_count = asdict(count) if count.guessed else None
-    snapshot = route_pages(context, snapshot, count, plan)
-    # A result from two tiers must not be given to a duplicate that asked for one of them.
-    work_key = None if mixes_tiers(snapshot.job) else work_key_of(context, snapshot.job)
-    return snapshot, events.Pricing(
-        pages=plan.wanted,
+    limits = plan_pages(count, pricing_terms(job.tier, job.options, prices))
+    pricing = events.Pricing(
+        pages=limits.wanted,
         pages_guessed=count.guessed,
-        page_count=page_count,
-        estimate=plan.amount(plan.minimum),
-        work_key=work_key,
+        page_count=asdict(count) if count.guessed else None,
+        estimate=limits.amount(limits.minimum),
+        work_key=work_key_of(job, context.settings),
     )
+    # Most jobs get no free pages, and their count is written together with their admission.
+    if (
+        awaits_earlier_pages(job)
+        or awaits_routing(job)
+        or not plan_job(context, priced(job, pricing)).is_ready_to_parse
+    ):
+        if (rest := _take_free_pages(context, snapshot, pricing, count, limits)) is None:
+            return
+        snapshot = rest
+    admit_priced(context, snapshot, pricing)
+
+
+def _take_free_pages(
+    context: Context, snapshot: Snapshot, pricing: events.Pricing, count: PageCount, limits: PagePlan
+) -> Snapshot | None:
+    """Give a job its document's earlier pages, its easy pages, and those of other jobs. None if that is all to do."""
+    outcome = apply(context, snapshot, events.Counted(pricing=pricing))
+    if outcome and awaits_earlier_pages(outcome.snapshot.job):
+        outcome = carry_over(context, outcome.snapshot)
+    if outcome and awaits_routing(outcome.snapshot.job):
+        outcome = route_pages(context, outcome.snapshot, count, limits)
+    return reuse_pages(context, outcome.snapshot) if outcome else None
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:

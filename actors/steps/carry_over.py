@@ -8,36 +8,36 @@ from typing import Final
 
 from actors.context import LEASE, Context, log
 from actors.results.merging import NO_PAGES, merged, read_stored
-from actors.results.parts import keep_pages
+from actors.results.parts import store_part
 from actors.steps.parse_locally import parse_pages, with_items
 from actors.steps.route_pages import classify_pages
 from actors.transitions import apply
 from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
-from domain.job.coverage import pages_from
+from domain.job.columns import JobColumns
+from domain.job.coverage import needed_pages, pages_from
 from domain.job.documents import ParsedDocument
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
+from domain.job.parts import Part
 from domain.job.states import Provenance
-from domain.money.amounts import Millicredits
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot
+from models.lifecycle import Outcome
 from models.storage.results import read_reasons
 from models.tables import Job
 
 _TIER_REASON: Final = "parsed_on_"
 
 
-def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
-    """Give a retry or redo its own copy of the pages that the document already has. Other jobs are left alone.
+def carry_over(context: Context, snapshot: Snapshot) -> Outcome:
+    """Give a retry or redo its own copy of the pages that the document already has.
 
     Raises:
         ResultLost: the pages are archived. They can be restored, so they must not be paid for again.
         Waiting: every parser is busy, or the job has moved on.
     """
     job = snapshot.job
-    if job.remaining_pages is None or job.parsed_path is not None:
-        return snapshot
     source = last_job_with_pages(job)
     # An earlier release may have left the simulator's pages in live data.
     if source is not None and not source.simulated:
@@ -48,14 +48,17 @@ def carry_over(context: Context, snapshot: Snapshot) -> Snapshot:
                 raise
             log.error("earlier pages are lost", job_id=str(job.job_id), source_job_id=str(source.job_id))
     # Before anything is paid, the job still looks for the earlier results at the provider.
-    return apply(context, snapshot, events.PagesLost()).snapshot
+    return apply(context, snapshot, events.PagesLost())
 
 
-def _take_over(context: Context, snapshot: Snapshot, source: Job) -> Snapshot:
+def _take_over(context: Context, snapshot: Snapshot, source: Job) -> Outcome:
     job = snapshot.job
     stored, reasons = read_stored(context.store, source), read_reasons(context.store, source)
-    remaining = PageSet.parse(job.remaining_pages)
-    renewed, saved = NO_PAGES, None
+    remaining = needed_pages(job)
+    renewed = NO_PAGES
+    # Pages from another tier must not be given to a job that asks for this one.
+    own = PageSet.parse(source.own_pages) if source.tier == job.tier else PageSet()
+    columns: JobColumns = {"copied_pages": source.paid_pages - len(own), "absent_from": source.absent_from}
     if has_outdated_pages(source):
         outdated = pages_from(stored.pages, Provenance.REAL, Provenance.LOCAL, Provenance.MOCK)
         renewed, new_reasons = _parse_again(context, job, stored, remaining)
@@ -63,14 +66,23 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job) -> Snapshot:
         remaining |= outdated - PageSet.of(page.page_number for page in renewed.pages)
         reasons |= new_reasons
         still_local = pages_from(renewed.pages, Provenance.MOCK, Provenance.LOCAL)
-        saved = Millicredits(job.routing_saved * len(still_local) // max(1, source.local_pages))
+        columns["routing_saved"] = job.routing_saved * len(still_local) // max(1, source.local_pages)
     why = f"{len(stored.pages):,} pages taken over from job {source.job_id}"
     with (
         with_items(context, job, renewed) as local,
         merged(context.store, job.job_id, stored, local, PageSet()) as parsed,
     ):
         kept = parsed if source.tier == job.tier else _with_tier(parsed, source.tier)
-        return keep_pages(context, snapshot, kept, remaining, why=why, reasons=reasons, saved=saved)
+        part = Part(
+            parsed=kept,
+            provenance=Provenance.LOCAL,
+            why=why,
+            remaining=remaining,
+            own=own,
+            reasons=reasons,
+            job_columns=columns,
+        )
+        return store_part(context, snapshot, part)
 
 
 def _parse_again(

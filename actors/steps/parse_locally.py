@@ -6,14 +6,16 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any, Final
 
-from actors.context import LEASE, Context
+from actors.context import Context
 from actors.results.fetch import with_archive
 from actors.results.merging import NO_PAGES
-from actors.steps.finish import complete_job
+from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
 from domain.errors import Permanent, StoreUnavailable, Waiting
 from domain.job import events
+from domain.job.coverage import has_parts, needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
+from domain.job.parts import last_part
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -33,14 +35,12 @@ BUSY_RETRY_S: Final = 2.0
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
     """Release the reservation of a job that was never sent, and parse it locally."""
-    # A job that has all its pages only stores them.
-    lease_s = LEASE.total_seconds() if snapshot.job.remaining_pages == "" else PARSE_LEASE_S
     event = events.IngestStarted(
         attempt_id=attempt.attempt_id,
         provenance=Provenance.MOCK,
         who="parse_here",
         why=why,
-        due_at=context.after(lease_s),
+        due_at=context.after(PARSE_LEASE_S),
     )
     if started := apply(context, snapshot, event):
         finish_local_parse(context, started.snapshot)
@@ -68,7 +68,8 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
         apply(context, snapshot, event)
     else:
         with with_items(context, job, parsed) as complete:
-            complete_job(context, snapshot, attempt, complete, provenance=Provenance.MOCK, bill=Bill(ZERO))
+            part = last_part(job, complete, Provenance.MOCK, why="parsed locally")
+            store_part(context, snapshot, part, AttemptEnd(attempt, Bill(ZERO)))
 
 
 def with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractContextManager[ParsedDocument]:
@@ -84,11 +85,11 @@ def with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractCo
 def _parse(context: Context, job: Job) -> ParsedDocument:
     ranges: dict[str, Any] = job.options.get("page_ranges") or {}
     target = ranges.get("target_pages")
-    if job.remaining_pages is not None:
+    if has_parts(job):
         # Only a counted document has the same page numbers here as at the provider.
-        if job.pages_guessed or not job.remaining_pages:
+        if job.pages_guessed or not needed_pages(job):
             return NO_PAGES
-        target = job.remaining_pages
+        target = str(needed_pages(job))
     return parse_pages(context, job, target, PARSE_LEASE_S)
 
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Final
 
+from actors.admission.reservations import plan_before_paying
 from actors.context import Context
-from actors.steps.reuse import lock_duplicates
 from domain.errors import CredentialRefused, DocumentRefused, InvalidResponse, ParsegateError, ProviderUnavailable
 from llamaparse.provider import Forbidden
 from models.jobs import attempts
@@ -55,7 +55,7 @@ def apply_call_limit(context: Context, job: Job, error: ParsegateError) -> Parse
 def attempt_limit_error(context: Context, job: Job) -> DocumentRefused | None:
     """Return a permanent error if too many of the job's attempts created nothing. Call it when closing the last one."""
     count = sum(map(_accepted_others, attempts.never_made_at(job.job_id)))
-    if count < MAX_ATTEMPTS or lock_duplicates(context, job).job_id is not None:
+    if count < MAX_ATTEMPTS or not plan_before_paying(context, job)[0].is_ready_to_parse:
         return None
     return _limit_error(f"{count} attempts. Check the file, then retry the job.")
 

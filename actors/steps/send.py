@@ -13,7 +13,7 @@ from typing import Final
 from uuid import UUID
 
 from actors.admission.admit import admit_after, admit_if_waiting
-from actors.admission.reservations import begin_submission, follow_duplicate
+from actors.admission.reservations import begin_submission, follow_duplicate, plan_again, plan_before_paying
 from actors.context import Context, log
 from actors.middleware.limited_client import take_permit
 from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
@@ -25,7 +25,6 @@ from actors.steps.create_request import build_request
 from actors.steps.parse_locally import parse_locally
 from actors.steps.quota import handle_exhausted_credits
 from actors.steps.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_api_key, is_document_fault
-from actors.steps.reuse import find_abandoned, lock_duplicates, reuse_result
 from actors.transitions import apply
 from domain.clock import boot_seconds
 from domain.errors import (
@@ -42,7 +41,9 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
+from domain.job.coverage import requested_pages_of, wanted_pages
 from domain.job.engines import Engine
+from domain.job.plan import Plan
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from llamaparse.file_names import has_document_extension, with_extension
@@ -50,6 +51,7 @@ from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, Provid
 from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
+from models.jobs.duplicates import abandoned_attempts
 from models.jobs.snapshot import Snapshot, locked
 from models.storage import erasures
 from models.tables import Attempt, Job
@@ -98,7 +100,7 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
         return
     take_permit(attempt.attempt_id, job.job_id)
     try:
-        abandoned = find_abandoned(context, job)
+        abandoned = _find_abandoned(context, job)
         if salvage_paid_result(context, provider, job, attempt, abandoned):
             admit_if_waiting(context)
             return
@@ -113,12 +115,12 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
 
 
 def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Provider] | None:
-    """Return a reserved job's attempt and provider, or handle a job that is copied, parsed locally or unsendable."""
+    """Return a reserved job's attempt and provider, or handle a job that is parsed locally or unsendable."""
     attempt = snapshot.attempt
     if snapshot.job.state != JobState.RESERVED or attempt is None or attempt.state != AttemptState.OPEN:
         return None
     if attempt.provenance == Provenance.CACHED:
-        reuse_result(context, snapshot, attempt)
+        plan_again(context, snapshot, attempt.attempt_id)  # An earlier release admitted it for a copy.
     elif context.engine_for(snapshot.job) is Engine.LOCAL or attempt.provenance == Provenance.MOCK:
         parse_locally(context, snapshot, attempt, why="parsed locally")
         admit_if_waiting(context)
@@ -180,13 +182,15 @@ def _claim(
         checked: attempts of abandoned duplicates that are known to have no result.
     """
     with locked(snapshot) as current:
-        if not current.is_active(attempt.attempt_id):
+        job = current.job
+        if job.state != JobState.RESERVED or not current.is_active(attempt.attempt_id):
             return None
-        duplicates = lock_duplicates(context, current.job)
-        if duplicates.job_id is not None:
-            _wait_for_duplicate(context, current, attempt, duplicates.job_id)
+        plan, may_have_abandoned = plan_before_paying(context, job)
+        wanted = wanted_pages(job)
+        if ((requested_pages_of(job, attempt) or wanted) & wanted) - plan.buy:
+            _give_way(context, current, attempt, plan)
             return None
-        if duplicates.has_abandoned and _identities(find_abandoned(context, current.job)) - _identities(checked):
+        if may_have_abandoned and _identities(_find_abandoned(context, job)) - _identities(checked):
             # A duplicate was just cancelled, or its provider job just found. Check its result before paying.
             records.postpone(current.job, context.clock(), counts=False)
             return None
@@ -198,9 +202,18 @@ def _identities(abandoned: Sequence[Attempt]) -> set[tuple[UUID, str | None]]:
     return {(attempt.attempt_id, attempt.provider_job_id) for attempt in abandoned}
 
 
-def _wait_for_duplicate(context: Context, snapshot: Snapshot, attempt: Attempt, duplicate_id: UUID) -> None:
-    # Recheck soon, because the duplicate is not locked and may have just finished.
-    follow_duplicate(context, snapshot, duplicate_id, context.clock() + DUPLICATE_RECHECK, attempt.attempt_id)
+def _find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:
+    """Attempts of cancelled or failed duplicates that may have been paid for."""
+    return abandoned_attempts(job, context.after(-context.settings.reuse_seconds))
+
+
+def _give_way(context: Context, snapshot: Snapshot, attempt: Attempt, plan: Plan) -> None:
+    """Give up an unsent attempt, because the job can get some of its pages without paying."""
+    if plan.leader_id is None:
+        plan_again(context, snapshot, attempt.attempt_id)
+    else:
+        # Recheck soon, because the other job is not locked and may have just finished.
+        follow_duplicate(context, snapshot, plan.leader_id, context.clock() + DUPLICATE_RECHECK, attempt.attempt_id)
 
 
 def _create_job(
@@ -265,11 +278,11 @@ def _handle_send_error(context: Context, snapshot: Snapshot, attempt: Attempt, e
     if isinstance(error, Permanent):
         with locked(snapshot) as current:
             # A duplicate job may still provide a result.
-            duplicate_id = lock_duplicates(context, current.job).job_id if error.reason == NEVER_ACCEPTED else None
-            if duplicate_id is None:
+            plan = plan_before_paying(context, current.job)[0] if error.reason == NEVER_ACCEPTED else None
+            if plan is None or plan.is_ready_to_parse:
                 apply(context, current, events.Unsendable(attempt_id=attempt.attempt_id, error=error))
             else:
-                _wait_for_duplicate(context, current, attempt, duplicate_id)
+                _give_way(context, current, attempt, plan)
         admit_if_waiting(context)
     elif isinstance(error, CreditsExhausted):
         handle_exhausted_credits(context, snapshot, attempt, error)

@@ -115,8 +115,7 @@ class Change:
     def wakes_duplicates(self) -> bool:
         """True if the job stops doing its work, so that duplicates can copy its result or take over."""
         job = self.snapshot.job
-        was_working = job.state not in WAITING or job.paid_pages > 0
-        return was_working and self.job.get("state") in FINAL | WAITING
+        return job.state not in WAITING and self.job.get("state") in FINAL | WAITING
 
     def attempt(self, attempt_id: UUID, *states: AttemptState) -> AttemptRow:
         """The snapshot's attempt. Raises `Stale` unless it exists and is in one of `states`, if any are given."""

@@ -59,6 +59,10 @@ class JobColumns(TypedDict, total=False):
     partial_bytes: int
     parts: Sequence[Mapping[str, Any]] | None
     routing_saved: int
+    own_pages: str
+    absent_from: int | None
+    copied_pages: int
+    reuse_saved: int
 
 
 class AttemptColumns(TypedDict, total=False):
@@ -99,7 +103,7 @@ class AttemptColumns(TypedDict, total=False):
 class ResultColumns(TypedDict, total=False):
     """The columns of a completed job's result."""
 
-    attempt: UUID
+    attempt: UUID | None
     provenance: Provenance
     markdown_path: str
     markdown_sha256: str

@@ -4,17 +4,68 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from domain.job.documents import ParsedPage
-from domain.job.page_sets import PageSet
+from domain.job.page_ranges import requested_pages
+from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import AttemptRow, JobRow
 from domain.job.states import FINAL, JobState, Provenance
 from domain.settings import Routing
 
 DEFAULT_FAILURE_RATIO: Final = 0.05
 """The share of pages that may fail before the provider fails a job."""
+
+
+@dataclass(frozen=True)
+class Coverage:
+    """The pages that a job wants, and those that it is done with.
+
+    `wanted` is open-ended while the page count is an estimate. A page is done once it was asked for, even if it failed
+    or does not exist.
+    """
+
+    wanted: PageSet
+    done: PageSet = EMPTY
+
+    @property
+    def missing(self) -> PageSet:
+        """The pages that the job has yet to get."""
+        return self.wanted - self.done
+
+
+def coverage_of(job: JobRow) -> Coverage:
+    """A job's coverage. A retry counts the pages that it takes over as done from the start."""
+    wanted = wanted_pages(job)
+    if job.remaining_pages is None:
+        # Its result comes in one part, or has not begun.
+        return Coverage(wanted, done=wanted if job.state == JobState.COMPLETED else EMPTY)
+    remaining = PageSet.parse(job.remaining_pages)
+    return Coverage(wanted | remaining, done=wanted - remaining)
+
+
+def wanted_pages(job: JobRow) -> PageSet:
+    """The pages that a job's request selects. If its page count is an estimate, they may not all exist."""
+    selected = PageSet.selected_by(job.options)
+    if job.pages_guessed or job.pages is None:
+        return selected
+    return selected.first(job.pages)
+
+
+def needed_pages(job: JobRow) -> PageSet:
+    """The missing pages of a job's coverage."""
+    return coverage_of(job).missing
+
+
+def has_parts(job: JobRow) -> bool:
+    """True if a job's result is assembled from several parts, or will be."""
+    return job.remaining_pages is not None
+
+
+def awaits_earlier_pages(job: JobRow) -> bool:
+    """True if a retry or redo has yet to take over its document's pages."""
+    return has_parts(job) and job.parsed_path is None
 
 
 def is_spreadsheet(job: JobRow) -> bool:
@@ -24,13 +75,13 @@ def is_spreadsheet(job: JobRow) -> bool:
 
 def runs_in_ranges(job: JobRow) -> bool:
     """True if each of a job's attempts names its pages, instead of sending the request's own `page_ranges`."""
-    return job.remaining_pages is not None or (job.split and not is_spreadsheet(job))
+    return has_parts(job) or (job.split and not is_spreadsheet(job))
 
 
 def awaits_routing(job: JobRow) -> bool:
     """True if it is still open which of a job's pages are parsed locally."""
     is_new = job.state == JobState.RECEIVED and job.turn is None
-    return is_new and job.routing == Routing.AUTO and job.remaining_pages is None and job.unrouted_reason is None
+    return is_new and job.routing == Routing.AUTO and not has_parts(job) and job.unrouted_reason is None
 
 
 def has_readable_result(job: JobRow) -> bool:
@@ -42,14 +93,6 @@ def has_readable_result(job: JobRow) -> bool:
 def shows_result(job: JobRow) -> bool:
     """False while a job has only pages that routing set aside: its result columns describe nothing to report yet."""
     return has_readable_result(job) or bool(job.paid_pages)
-
-
-def needed_pages(job: JobRow) -> PageSet:
-    """The pages that a job has yet to parse. If its page count is an estimate, they may not all exist."""
-    if job.remaining_pages is not None:
-        return PageSet.parse(job.remaining_pages)
-    selected = PageSet.selected_by(job.options)
-    return selected if job.pages_guessed or job.pages is None else selected.first(job.pages)
 
 
 def retryable_pages(job: JobRow) -> PageSet:
@@ -104,6 +147,28 @@ def remaining_after(job: JobRow, asked: PageSet | None, received: PageSet) -> Pa
         # The document ended before the limit, or the provider did not apply it.
         remaining = remaining.up_to((received or asked).last)
     return remaining - asked
+
+
+def first_absent_page(job: JobRow, asked: PageSet | None, received: PageSet) -> int | None:
+    """The first page that an estimated document does not have, if the answer to a request for `asked` shows that."""
+    if not job.pages_guessed or asked is None or received.last == asked.last:
+        return job.absent_from
+    return next(iter(asked - asked.up_to(received.last)), received.last + 1)
+
+
+def is_truncated(job: JobRow, parsed_pages: int) -> bool:
+    """True if a result in one part lacks pages that were counted, or ends exactly at an estimated limit.
+
+    The provider does not say how many pages it left out, so a document that is exactly as long as its limit is flagged
+    too. Pages that the request itself excluded are not missing.
+    """
+    if job.pages is None:
+        return False
+    if not job.pages_guessed:
+        return parsed_pages < job.pages
+    requested = requested_pages(job.options.get("page_ranges") or {})
+    # With more pages than the limit, the provider did not apply it.
+    return parsed_pages == job.pages and (requested is None or requested > job.pages)
 
 
 def join_pages(

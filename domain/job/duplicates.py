@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any, Final
 
-from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.submission import extension
 from domain.settings import Settings
 
@@ -20,23 +19,15 @@ def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in options.items() if (name, value) not in _DEFAULT_OPTIONS}
 
 
-def keyed_options(
-    options: Mapping[str, Any], *, is_routed: bool, local_version: int = LOCAL_VERSION
-) -> Mapping[str, Any]:
-    """The options to build a key from.
-
-    Routed work gets other keys, so that no unrouted job ever takes its result, and so does each version of the local
-    parser.
-    """
-    if not is_routed:
-        return options
-    return {**options, "routing": "auto" if local_version == FIRST_LOCAL_VERSION else f"auto-{local_version}"}
+def work_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """The options that decide what the provider makes of a page: all but the page selection."""
+    return {name: value for name, value in effective_options(options).items() if name != "page_ranges"}
 
 
 def work_key(
     content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], *, base_url: str, tenant: str | None
 ) -> str | None:
-    """A hash of the content and options, as 64 hex digits; None if the submission disables the cache.
+    """A hash of the content and `work_options`, as 64 hex digits; None if the submission disables the cache.
 
     It includes the file extension, from which the provider detects the file type.
 
@@ -46,7 +37,17 @@ def work_key(
     """
     if options.get("disable_cache"):
         return None
-    return _digest(content_sha256, extension(filename), tier, effective_options(options), base_url, tenant)
+    return _digest(content_sha256, extension(filename), tier, work_options(options), base_url, tenant)
+
+
+def old_work_keys(
+    settings: Settings, content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str
+) -> set[str]:
+    """The keys that earlier versions may have given this work. They contain the page selection and the routing."""
+    scope = None if settings.reuse_across_tenants else tenant
+    routings: tuple[dict[str, str], ...] = ({}, {"routing": "auto"}, {"routing": "auto-2"})
+    variants = (effective_options(options) | routing for routing in routings)
+    return {_digest(content_sha256, extension(filename), tier, keyed, settings.base_url, scope) for keyed in variants}
 
 
 def submission_tag(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:

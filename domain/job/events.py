@@ -29,7 +29,7 @@ class Pricing:
 class Reservation:
     """A page limit and its price. `page_price` is None if the document is not billed by the page.
 
-    `target_pages` names the pages if they are only a range of the job's. If it is empty, the job needs no more pages.
+    `target_pages` names the pages if they are only a range of the job's.
     """
 
     pages: int | None
@@ -87,6 +87,12 @@ class SourceFailed(Event):
     error: ParsegateError
 
 
+class Counted(Event):
+    """The pages were counted, and the job gets some of them before it is admitted."""
+
+    pricing: Pricing
+
+
 class PagesKept(Event):
     """The job has pages in the store that it need not pay for. `job_columns` describe them and those that remain."""
 
@@ -124,7 +130,6 @@ class Admitted(Event):
 
     provenance: Provenance
     reservation: Reservation
-    reused_from: UUID | None = None
     pricing: Pricing | None = None
     new_attempt_id: UUID = field(default_factory=uuid4)
 
@@ -147,11 +152,18 @@ class Rejected(Event):
 
 
 class DuplicateFound(Event):
-    """Another job does the same work, so this one waits for its result."""
+    """Another job is paying for some of the same pages, so this one waits for them."""
 
     leader_id: UUID
     message: str
     due_at: datetime
+    attempt_id: UUID | None = None
+
+
+class PlanChanged(Event):
+    """The job is planned again before it is admitted, usually because it can now copy some of its pages."""
+
+    why: str
     attempt_id: UUID | None = None
 
 
@@ -254,13 +266,6 @@ class IngestStarted(Event):
     pages: int | None = None
 
 
-class CopyFailed(Event):
-    """The result that the job was to copy is gone."""
-
-    attempt_id: UUID
-    why: str
-
-
 class ResultStored(Event):
     """The attempt's result is in the store. `why` says how a provider job's completion became known.
 
@@ -276,6 +281,22 @@ class ResultStored(Event):
     pages: int | None = None
     is_final: bool = True
     ended: AttemptState = AttemptState.COMPLETED
+
+
+class NextRangeReserved(Event):
+    """The job has stored a range, and gets an attempt for its next one."""
+
+    why: str
+    reservation: Reservation
+    new_attempt_id: UUID = field(default_factory=uuid4)
+
+
+class Finished(Event):
+    """The job's result is in the store, and its last part needed no attempt."""
+
+    why: str
+    job_columns: JobColumns
+    result_columns: ResultColumns
 
 
 class Paused(Event):
@@ -305,7 +326,6 @@ class Retried(Event):
 
     why: str
     reservation: Reservation | None
-    provenance: Provenance = Provenance.REAL
     new_attempt_id: UUID = field(default_factory=uuid4)
 
 

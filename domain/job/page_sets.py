@@ -101,3 +101,6 @@ class PageSet:
 
     def __str__(self) -> str:
         return ",".join(str(first) if first == last else f"{first}-{last}" for first, last in self.spans)
+
+
+EMPTY: Final = PageSet()

@@ -21,6 +21,7 @@ class JobRow(Protocol):
     """One request to parse a document."""
 
     job_id: UUID
+    document_id: UUID
     tenant: str
     state: str
     tier: str

@@ -14,7 +14,7 @@ from uuid import UUID
 from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.change import Change, Drift, HistoryEntry, NextCheck, Posting, PostingKind, Snapshot, Stale
-from domain.job.columns import AttemptColumns
+from domain.job.columns import AttemptColumns, ResultColumns
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
@@ -29,10 +29,6 @@ RECHECK_AFTER: Final = timedelta(seconds=60)
 CRASH: Final = "unexpected"
 """The `who` of the history entries that count a job's crashes."""
 _SOON: Final = timedelta(seconds=1)
-_WHY_FREE: Final = {
-    Provenance.MOCK: "local parser, no charge",
-    Provenance.CACHED: "reusing an existing result, no charge",
-}
 
 
 def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | None:
@@ -74,9 +70,14 @@ def _source_failed(event: events.SourceFailed, change: Change) -> None:
 
 
 @_rule.register
+def _counted(event: events.Counted, change: Change) -> None:
+    _require_waiting(change, is_queued=False)
+    _set_pricing(change, event.pricing)
+
+
+@_rule.register
 def _pages_kept(event: events.PagesKept, change: Change) -> None:
     _require_waiting(change, is_queued=False)
-    _require(change.snapshot.job.parsed_path is None)
     change.job |= event.job_columns
 
 
@@ -119,9 +120,9 @@ def _admitted(event: events.Admitted, change: Change) -> None:
     _require_waiting(change, is_queued=event.pricing is None)
     if event.pricing is not None:
         _set_pricing(change, event.pricing)
-    if event.reused_from is not None:
-        change.job["reused_from"] = event.reused_from
-    why = _WHY_FREE.get(event.provenance) or f"{format_credits_with_unit(event.reservation.amount)} reserved"
+    why = f"{format_credits_with_unit(event.reservation.amount)} reserved"
+    if event.provenance is Provenance.MOCK:
+        why = "local parser, no charge"
     if pages := PageSet.parse(event.reservation.target_pages):
         why = f"{why} for pages {pages.describe()}"
     _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "admission", why)
@@ -156,6 +157,21 @@ def _duplicate_found(event: events.DuplicateFound, change: Change) -> None:
         change.move_job(JobState.DEFERRED, "start_parse", f"duplicate of job {event.leader_id}", event.due_at)
     _require(change.state in WAITING)
     change.job |= {"turn": None, "leader_job_id": event.leader_id, "due_at": event.due_at, "message": event.message}
+
+
+@_rule.register
+def _plan_changed(event: events.PlanChanged, change: Change) -> None:
+    _require(change.state not in FINAL)
+    if event.attempt_id is None:
+        _require(change.active is None)
+    else:
+        attempt = change.attempt(event.attempt_id, AttemptState.OPEN)
+        _require(change.state is JobState.RESERVED or attempt.provenance == Provenance.CACHED)
+        _close_unpaid(change, attempt, event.why)
+    if change.state not in WAITING:
+        change.move_job(JobState.DEFERRED, "reuse", event.why, change.now)
+    change.job |= {"turn": None, "waits_for": None, "leader_job_id": None, "reused_from": None, "message": None}
+    change.job["due_at"] = change.now + RECHECK_AFTER
 
 
 # Sending
@@ -270,15 +286,6 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
 
 
 @_rule.register
-def _copy_failed(event: events.CopyFailed, change: Change) -> None:
-    _require(change.state is JobState.INGESTING)
-    _close_unpaid(change, change.attempt(event.attempt_id, AttemptState.OPEN), event.why)
-    change.move_job(JobState.DEFERRED, "reuse", event.why, change.now)
-    change.job |= {"message": event.why, "reused_from": None}
-    change.queue = "front"
-
-
-@_rule.register
 def _result_stored(event: events.ResultStored, change: Change) -> None:
     attempt = change.attempt(event.attempt_id, AttemptState.SENT, AttemptState.OPEN)
     _require(attempt.state == AttemptState.SENT or change.state is JobState.INGESTING)
@@ -293,10 +300,23 @@ def _result_stored(event: events.ResultStored, change: Change) -> None:
     change.set_attempt(event.attempt_id, parsed_pages=event.pages)
     change.job |= event.job_columns
     if event.is_final:
-        change.move_job(JobState.COMPLETED, "ingest_result", "result stored", None)
-        change.job["message"] = None
-        change.result = {**event.result_columns, "attempt": event.attempt_id, "created_at": change.now}
-        change.publishes = EventType.PARSED
+        _complete(change, "ingest_result", {**event.result_columns, "attempt": event.attempt_id})
+
+
+@_rule.register
+def _next_range_reserved(event: events.NextRangeReserved, change: Change) -> None:
+    _require(change.state is JobState.INGESTING and change.active is None)
+    _reserve(change, event.new_attempt_id, Provenance.REAL, event.reservation, "parsegate", event.why)
+
+
+@_rule.register
+def _finished(event: events.Finished, change: Change) -> None:
+    _require(change.active is None)
+    if change.state is not JobState.INGESTING:
+        _require_waiting(change, is_queued=False)
+        change.move_job(JobState.INGESTING, "parsegate", event.why, change.now)
+    change.job |= event.job_columns
+    _complete(change, "parsegate", {**event.result_columns, "attempt": None})
 
 
 @_rule.register
@@ -330,7 +350,7 @@ def _retried(event: events.Retried, change: Change) -> None:
         # A restored database adopted the attempt before the file was fetched. The job now goes the way of a new one.
         change.move_job(JobState.DEFERRED, "parsegate", event.why, change.now)
     else:
-        _reserve(change, event.new_attempt_id, event.provenance, event.reservation, "parsegate", event.why)
+        _reserve(change, event.new_attempt_id, Provenance.REAL, event.reservation, "parsegate", event.why)
 
 
 @_rule.register
@@ -511,6 +531,13 @@ def _stop(change: Change, why: str) -> None:
         change.set_attempt(attempt.attempt_id, due_at=change.now, tries=0)
 
 
+def _complete(change: Change, who: str, result: ResultColumns) -> None:
+    change.move_job(JobState.COMPLETED, who, "result stored", None)
+    change.job["message"] = None
+    change.result = {**result, "created_at": change.now}
+    change.publishes = EventType.PARSED
+
+
 def _fail(change: Change, error: ParsegateError, who: str, state: JobState = JobState.FAILED) -> None:
     """End the job without a result, unless it has ended already."""
     if change.state not in FINAL:
@@ -527,7 +554,7 @@ def _reserve(
     change.job["message"] = None
     if reservation.target_pages is None:
         change.job["pages"] = reservation.pages
-    elif job.pages_guessed and reservation.target_pages:
+    elif job.pages_guessed:
         change.job["pages"] = (job.parsed_pages or 0) + (reservation.pages or 0)
     if provenance is Provenance.REAL:
         change.job["estimate"] = reservation.amount
@@ -548,8 +575,6 @@ def _open_attempt(change: Change, attempt_id: UUID, provenance: Provenance, rese
         )
     if provenance is Provenance.REAL:
         _reserve_for(change, attempt_id, reservation)
-    elif reservation.target_pages == "":
-        change.set_attempt(attempt_id, target_pages="")
 
 
 def _reserve_for(change: Change, attempt_id: UUID, reservation: events.Reservation) -> None:

@@ -6,7 +6,7 @@ import time
 from functools import partial
 
 from domain.errors import RequestRejected
-from domain.job.duplicates import keyed_options, work_key_for
+from domain.job.plan import Plan
 from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
 from domain.money.page_limits import plan_pages, without_local_pages
@@ -21,7 +21,7 @@ from gateway.v1.money.local_pages import TIME_LIMIT_S, UNCLASSIFIED, LocalPageCo
 from gateway.v1.money.page_counts import Counted, PageCounter
 from gateway.v1.money.quote import check_fits
 from models.admin.runtime_settings import effective_mode
-from models.jobs.duplicates import find_duplicates
+from models.jobs.known_pages import plan_submission
 from models.money.headroom import free_without_headroom
 
 
@@ -34,7 +34,7 @@ class BudgetPrecheck(Service):
         self._local_pages = LocalPageCounter(dependencies.pool, dependencies.parsers)
 
     async def check(self, submission: Submission, upload: Upload | None, token: str) -> None:
-        """Reject a submission that does not fit. A duplicate of an existing result is free and always fits.
+        """Reject a submission that does not fit. Pages that another job has paid for, or is paying for, are free.
 
         Args:
             upload: None if the source is fetched later; it is then priced as one page.
@@ -45,7 +45,7 @@ class BudgetPrecheck(Service):
         """
         if self._settings.on_budget_exhausted is not OnExhausted.REJECT:
             return
-        if await run_in(self._pool, self._is_free, submission, upload):
+        if await run_in(self._pool, self._is_free, submission):
             return
         counted = None
         if upload is not None:
@@ -53,6 +53,13 @@ class BudgetPrecheck(Service):
                 self._store, upload.path, submission.display_name, submission.tenant
             )
         reason = await run_in(self._pool, self._rejection_reason, submission, counted, token)
+        reused = 0
+        if reason is not None and upload is not None and counted is not None:
+            plan = await run_in(self._pool, self._plan, submission, upload, counted)
+            reused = len(plan.wait_for) + sum(map(len, plan.copy.values()))
+            if reused and counted.pages.guessed:
+                return  # The document may have no other pages.
+            reason = await run_in(self._pool, self._rejection_reason, submission, counted, token, reused)
         if reason is not None and submission.effective_routing is Routing.AUTO:
             if upload is None or counted is None:
                 return  # Every page may turn out to be free.
@@ -60,30 +67,39 @@ class BudgetPrecheck(Service):
             counted = await self._local_pages.count(submission, counted, open_file, deadline)
             if counted.routing_note == UNCLASSIFIED:
                 return
-            reason = await run_in(self._pool, self._rejection_reason, submission, counted, token)
+            reason = await run_in(self._pool, self._rejection_reason, submission, counted, token, reused)
         if reason is not None:
             raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
 
-    def _is_free(self, submission: Submission, upload: Upload | None) -> bool:
-        if (submission.mode or effective_mode(self._dependencies.configured_mode).mode) is Mode.MOCK:
-            return True
-        if upload is None:
-            return False
-        work = (self._settings, upload.content.sha256, submission.display_name, submission.tier)
-        keys = (
-            work_key_for(*work, keyed_options(submission.options, is_routed=is_routed), submission.tenant)
-            for is_routed in {False, submission.effective_routing is Routing.AUTO}
-        )
-        return any(find_duplicates(key, self._settings, self._clock()).job_id is not None for key in keys)
+    def _is_free(self, submission: Submission) -> bool:
+        return (submission.mode or effective_mode(self._dependencies.configured_mode).mode) is Mode.MOCK
 
-    def _rejection_reason(self, submission: Submission, counted: Counted | None, token: str) -> str | None:
+    def _plan(self, submission: Submission, upload: Upload, counted: Counted) -> Plan:
+        return plan_submission(
+            self._settings,
+            self._clock(),
+            sha256=upload.content.sha256,
+            filename=submission.display_name,
+            tier=submission.tier,
+            options=submission.options,
+            tenant=submission.tenant,
+            count=counted.pages,
+        )
+
+    def _rejection_reason(
+        self, submission: Submission, counted: Counted | None, token: str, reused: int = 0
+    ) -> str | None:
         now = self._clock()
         terms = pricing_terms(submission.tier, submission.options, self._settings.prices_at(now))
         try:
             whole = None if counted is None else plan_pages(counted.pages, terms)
         except RequestRejected:
             return None  # no requested page exists, so the job fails at no cost
-        plan = None if counted is None or whole is None else without_local_pages(whole, counted.local_pages or 0)
+        plan = (
+            None
+            if counted is None or whole is None
+            else without_local_pages(whole, (counted.local_pages or 0) + reused)
+        )
         min_cost = terms.page_price if plan is None else plan.amount(plan.minimum)
         keys = applicable_budgets(submission.tenant, submission.user_id, token)
         (fit,) = check_fits(self._settings, keys, [min_cost], now)

@@ -15,7 +15,7 @@ from enum import Enum, auto
 from typing import Any
 from uuid import UUID
 
-from domain.job.duplicates import effective_options
+from domain.job.duplicates import work_options
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.job.submission import Submission, extension, pending_path
 from models.db.database import reading
@@ -114,8 +114,8 @@ def file_of(job: Job) -> tuple[str | None, str]:
 
 
 def is_same_work(earlier: Job, job: Job) -> bool:
-    """Whether a result of an earlier job of the document would do for `job`."""
-    is_same_request = earlier.tier == job.tier and effective_options(earlier.options) == effective_options(job.options)
+    """Whether a result of an earlier job of the document may have pages for `job`."""
+    is_same_request = earlier.tier == job.tier and work_options(earlier.options) == work_options(job.options)
     return is_same_request and (earlier.replaced_by == job.replaced_by or file_of(earlier) == file_of(job))
 
 

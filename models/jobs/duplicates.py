@@ -1,4 +1,4 @@
-"""Finds duplicates: jobs with the same work key, which wait for one leader and then copy its result."""
+"""Finds what the other jobs with a job's work key have stored, are paying for, or have abandoned."""
 
 from __future__ import annotations
 
@@ -7,15 +7,18 @@ from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from peewee import Select, fn
+from peewee import JOIN, fn
 
+from domain.job.duplicates import work_key_for
+from domain.job.plan import KnownPages
+from domain.job.sharing import known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Settings
 from models.db.compiled_queries import Prepared
-from models.db.database import advisory_lock, database, is_postgres, reading
+from models.db.database import advisory_lock, is_postgres, reading, writing
+from models.db.rows import build_row, fields_of
 from models.tables import Attempt, Document, Job
 
-NO_ID: Final = UUID(int=0)
 LEADING: Final = (
     JobState.RESERVED,
     JobState.SUBMITTING,
@@ -23,7 +26,8 @@ LEADING: Final = (
     JobState.PARSING,
     JobState.INGESTING,
 )
-"""The states of a job that is doing the work. When it leaves them, its duplicates become due."""
+"""The states of a job with an open attempt. When it leaves them, the jobs that wait for it become due."""
+_ABANDONING: Final = (JobState.CANCELLED, JobState.FAILED)
 _MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
 
 
@@ -31,106 +35,123 @@ class Duplicates(NamedTuple):
     """What other jobs have done about the same work.
 
     Attributes:
-        result_id: the latest job with a reusable result.
-        leader_id: a job that is doing the work now.
-        has_abandoned: whether `abandoned_attempts` would find any.
+        known: their pages, newest job first.
+        may_have_abandoned: False if `abandoned_attempts` would find none.
     """
 
-    result_id: UUID | None = None
-    leader_id: UUID | None = None
-    has_abandoned: bool = False
-
-    @property
-    def job_id(self) -> UUID | None:
-        """A job whose result can be copied, now or when it ends."""
-        return self.leader_id or self.result_id
+    known: Sequence[KnownPages] = ()
+    may_have_abandoned: bool = False
 
 
-def find_duplicates(
-    work_key: str | None, settings: Settings, now: datetime, *, job: Job | None = None, lock_leader: bool = False
-) -> Duplicates:
-    """Find the duplicates of some work, other than `job`. One statement, so a job that is completing is not missed.
+def work_key_of(job: Job, settings: Settings) -> str | None:
+    """A job's work key; None if reuse is off or the document is not fetched yet."""
+    document = job.document
+    if document.raw_sha256 is None:
+        return None
+    return work_key_for(settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
 
-    Args:
-        lock_leader: keep the leader from ending before the transaction does, so that it wakes a job that waits for it.
-    """
-    if work_key is None or not settings.reuse_seconds:
+
+def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:
+    """Find the other jobs with the same work key. One statement, so a job that is storing a part is not missed."""
+    if job.work_key is None or not settings.reuse_seconds:
         return Duplicates()
-    job_id, document_id = (NO_ID, NO_ID) if job is None else (job.job_id, job.document_id)
     finished_since = now - timedelta(seconds=settings.reuse_seconds)
     active_since = now - timedelta(seconds=settings.stuck_after_seconds)
     with reading():
-        while True:
-            [(*ids, has_abandoned)] = _DUPLICATES.rows(work_key, job_id, document_id, finished_since, active_since)
-            result_id, leader_id = map(Job.job_id.python_value, ids)
-            if leader_id is None or not lock_leader or _LOCK_LEADER.first(leader_id):
-                return Duplicates(result_id, leader_id, bool(has_abandoned))
+        rows = _DUPLICATES.rows(job.work_key, job.job_id, finished_since, active_since)
+    known = []
+    may_have_abandoned = False
+    for row in rows:
+        other = build_row(Job, dict(zip(_JOB, row, strict=False)))
+        columns = dict(zip(_ATTEMPT, row[len(_JOB) :], strict=True))
+        attempt = build_row(Attempt, columns) if columns["attempt_id"] else None
+        known.append(known_pages(job, other, attempt))
+        may_have_abandoned |= other.state in _ABANDONING
+    return Duplicates(known, may_have_abandoned)
 
 
-def _duplicates(work_key: Any, job_id: Any, document_id: Any, finished_since: Any, active_since: Any) -> Any:
-    others = Job.select(Job.job_id).where(Job.work_key == work_key, Job.job_id != job_id).limit(1)
-    result = others.join(Document).where(
-        Job.state == JobState.COMPLETED,
-        Job.provenance.in_([Provenance.REAL, Provenance.CACHED, Provenance.MIXED]),
-        Job.fallback_pages.is_null(),
-        # Only originals count, so that copying does not extend the reuse period.
-        Job.reused_from.is_null(),
-        Job.finished_at >= finished_since,
-        ~Job.truncated,
-        Document.deleted_at.is_null(),
-    )
-    is_local = Attempt.select(Attempt.attempt_id).where(
-        Attempt.job == Job.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)), Attempt.provenance == Provenance.MOCK
-    )
-    leader = others.where(
-        _leads(),
-        # A job that may be paid for leads until it ends. An unsent job leads only while it makes progress.
-        (Job.state != JobState.RESERVED) | (Job.updated_at >= active_since),
+def _duplicates(work_key: Any, job_id: Any, finished_since: Any, active_since: Any) -> Any:
+    is_worth_waiting_for = (
+        (Attempt.job == Job.job_id)
+        & Attempt.state.not_in(list(ATTEMPT_FINAL))
+        & Job.state.in_(LEADING)
+        # An attempt that may be paid for counts until it ends. An unsent one counts only while it makes progress.
+        & ((Job.state != JobState.RESERVED) | (Job.updated_at >= active_since))
         # A local result is of no use to a job that wants the provider's.
-        ~fn.EXISTS(is_local),
+        & (Attempt.provenance != Provenance.MOCK)
     )
-    abandoned = _abandoned(work_key, document_id, finished_since).order_by()
-    columns = [result.order_by(Job.finished_at.desc()), leader, fn.EXISTS(abandoned)]
-    return Select(columns=columns).bind(database).tuples()
+    sent: Any = Attempt.alias()
+    was_sent = fn.EXISTS(sent.select(sent.number).where(sent.job == Job.job_id, _may_be_paid(sent)))
+    has_abandoned = Job.state.in_(_ABANDONING) & was_sent
+    query = Job.select(Job, Attempt).join(Document).switch(Job).join(Attempt, JOIN.LEFT_OUTER, on=is_worth_waiting_for)
+    query = query.where(
+        Job.work_key == work_key,
+        Job.job_id != job_id,
+        Job.finished_at.is_null() | (Job.finished_at >= finished_since),
+        Document.deleted_at.is_null(),
+        _has_pages() | Attempt.attempt_id.is_null(False) | has_abandoned,
+    )
+    return query.order_by(Job.created_at.desc(), Job.job_id).tuples()
 
 
-def _leads() -> Any:
-    """A job that waits for budget between two ranges is still doing the work."""
-    return Job.state.in_(LEADING) | ((Job.state == JobState.DEFERRED) & (Job.paid_pages > 0))
+def _has_pages() -> Any:
+    """Leaves out the jobs that certainly have nothing to copy, such as thousands of copies of one result."""
+    is_original = (Job.state == JobState.COMPLETED) & Job.reused_from.is_null() & (Job.copied_pages == 0)
+    is_from_provider = Job.provenance.not_in([Provenance.MOCK, Provenance.LOCAL])
+    return (Job.own_pages != "") | (is_original & is_from_provider)
+
+
+def _may_be_paid(attempt: Any) -> Any:
+    named_by_webhook = (attempt.state == AttemptState.NEVER_MADE) & attempt.hinted_job_id.is_null(False)
+    return (attempt.provenance == Provenance.REAL) & (attempt.state.in_(_MAY_BE_PAID) | named_by_webhook)
+
+
+def lock_leader(job_id: UUID) -> bool:
+    """Keep a job from ending before this transaction does, so that it wakes a job that begins to wait for it.
+
+    Returns False if it has no open attempt any more.
+    """
+    return _LOCK_LEADER.first(job_id) is not None
 
 
 def _lock_leader(job_id: Any) -> Any:
-    query: Any = Job.select(Job.job_id).where(Job.job_id == job_id, _leads()).tuples()
+    query: Any = Job.select(Job.job_id).where(Job.job_id == job_id, Job.state.in_(LEADING)).tuples()
     return query.for_update("FOR SHARE") if is_postgres() else query
 
 
 def _abandoned(work_key: Any, document_id: Any, since: Any) -> Any:
-    named_by_webhook = (Attempt.state == AttemptState.NEVER_MADE) & Attempt.hinted_job_id.is_null(False)
-    query = Attempt.select().join(Job).order_by(Attempt.created_at)
+    query = Attempt.select(Attempt, Job).join(Job).order_by(Attempt.created_at)
     return query.where(
         Job.work_key == work_key,
         Job.document != document_id,
-        Job.state.in_([JobState.CANCELLED, JobState.FAILED]),
+        Job.state.in_(_ABANDONING),
         Job.finished_at >= since,
-        Attempt.provenance == Provenance.REAL,
-        Attempt.state.in_(_MAY_BE_PAID) | named_by_webhook,
+        _may_be_paid(Attempt),
     )
 
 
-_DUPLICATES: Final[Prepared[tuple[Any, Any, Any]]] = Prepared(
-    _duplicates, Job.work_key, Job.job_id, Job.document, Job.finished_at, Job.updated_at
+_JOB: Final = list(fields_of(Job))
+_ATTEMPT: Final = list(fields_of(Attempt))
+_DUPLICATES: Final[Prepared[tuple[Any, ...]]] = Prepared(
+    _duplicates, Job.work_key, Job.job_id, Job.finished_at, Job.updated_at
 )
 _LOCK_LEADER: Final[Prepared[tuple[UUID]]] = Prepared(_lock_leader, Job.job_id)
 _ABANDONED: Final[Prepared[Attempt]] = Prepared(_abandoned, Job.work_key, Job.document, Job.finished_at)
 
 
-def completed_work_keys(work_keys: Sequence[str], since: datetime) -> set[str]:
-    """The given keys with a job completed after `since`. Its result may still not be reusable."""
-    query: Any = Job.select(Job.work_key).where(
-        Job.work_key.in_(list(work_keys)), Job.state == JobState.COMPLETED, Job.finished_at >= since, ~Job.truncated
+def keys_with_pages(jobs: Sequence[Job], settings: Settings, now: datetime) -> set[str]:
+    """Those of the jobs' work keys under which another job may have pages to copy."""
+    keys = [job.work_key for job in jobs if job.work_key is not None]
+    if not keys or not settings.reuse_seconds:
+        return set()
+    since = now - timedelta(seconds=settings.reuse_seconds)
+    query: Any = Job.select(Job.work_key, Job.job_id).where(
+        Job.work_key.in_(keys), Job.finished_at.is_null() | (Job.finished_at >= since), _has_pages()
     )
     with reading():
-        return {work_key for (work_key,) in query.distinct().tuples()}
+        holders = list(query.tuples())
+    waiting = {(job.work_key, job.job_id) for job in jobs}
+    return {key for key, job_id in holders if (key, job_id) not in waiting or keys.count(key) > 1}
 
 
 def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
@@ -141,13 +162,43 @@ def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
         return _ABANDONED.rows(job.work_key, job.document_id, since)
 
 
+def completed_attempts(job: Job) -> Sequence[Attempt]:
+    """The attempts of other documents with the same work key that may have made some of a job's pages, newest first."""
+    if job.work_key is None:
+        return ()
+    query = Attempt.select(Attempt, Job).join(Job).order_by(Attempt.created_at.desc())
+    query = query.where(
+        Job.work_key == job.work_key,
+        Job.document != job.document_id,
+        Attempt.state == AttemptState.COMPLETED,
+        Attempt.provider_job_id.is_null(False),
+        Attempt.created_at <= job.updated_at,
+    )
+    with reading():
+        return list(query)
+
+
 def lock_work_key(job: Job) -> None:
     """Keep other transactions from claiming a create call for the same work until this one ends."""
     if job.work_key is not None:
         advisory_lock(int(job.work_key[:15], 16))
 
 
-def disable_reuse(job_id: UUID | None) -> None:
-    """Exclude a job's result from reuse. Call it in a transaction."""
-    if job_id is not None:
-        Job.update(work_key=None).where(Job.job_id == job_id).execute()
+def stop_sharing_pages(source: Job) -> None:
+    """Stop offering a result page by page, unless it has changed since `source` was read."""
+    with writing():
+        Job.update(own_pages="", absent_from=None).where(*_is_unchanged(source)).execute()
+
+
+def stop_sharing_result(source: Job) -> None:
+    """Stop offering a result that is lost, unless it has changed since `source` was read."""
+    if source.state != JobState.COMPLETED:
+        stop_sharing_pages(source)  # Its key still leads to its attempts, whose results the provider may have.
+        return
+    with writing():
+        Job.update(work_key=None).where(*_is_unchanged(source)).execute()
+
+
+def _is_unchanged(job: Job) -> tuple[Any, ...]:
+    same_archive = Job.archive_bytes.is_null() if job.archive_bytes is None else Job.archive_bytes == job.archive_bytes
+    return Job.job_id == job.job_id, Job.parsed_path == job.parsed_path, same_archive

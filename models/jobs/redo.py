@@ -10,7 +10,7 @@ from uuid import UUID
 from peewee import fn
 
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
-from domain.job.coverage import retryable_pages
+from domain.job.coverage import has_parts, needed_pages, retryable_pages
 from domain.job.local_version import has_outdated_pages
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
@@ -180,15 +180,6 @@ def _has_paid_pages(job: Job) -> bool:
     return bool(Job.select().where(of_same_submission(job), Job.paid_pages > 0).exists())
 
 
-def mixes_tiers(job: Job) -> bool:
-    """Whether a job takes over pages that an earlier job paid for on another tier."""
-    if job.redoes is None or job.remaining_pages is None:
-        return False
-    query = Job.select().where(of_same_submission(job), Job.tier != job.tier, Job.paid_pages > 0)
-    with reading():
-        return bool(query.exists())
-
-
 def _check_no_open_attempt(job: Job) -> None:
     if active_attempt(job.job_id) is not None:
         raise RequestConflict(
@@ -214,7 +205,7 @@ def _resubmit(
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
     columns["tier"] = tier or job.tier
     # A job that lacks no page is retried for its outdated local ones, and keeps those that were paid for.
-    if pages or (job.remaining_pages == "" and _has_paid_pages(job)):
+    if pages or (has_parts(job) and not needed_pages(job) and _has_paid_pages(job)):
         columns["remaining_pages"] = str(pages)
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
         # Usage counts a saving when its job completes.

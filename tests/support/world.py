@@ -36,6 +36,7 @@ from llamaparse.simulator import RunningSimulator
 from models.db.startup import configure_budget
 from models.jobs import records
 from models.jobs.cancel import cancel_job
+from models.jobs.old_work_keys import upgrade_work_keys
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from models.tables import Job
@@ -205,6 +206,7 @@ def world_of(
         parsers=shared_parsers(),
         backlog=Backlog(lambda queue: sum(message.queue_name == queue for message in world.queue)),
     )
+    upgrade_work_keys(settings, world.services.store, world.now())
     try:
         yield world
     finally:

@@ -275,12 +275,10 @@ def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world:
     )
 
 
-@pytest.mark.parametrize("provenance", [Provenance.REAL, Provenance.CACHED, Provenance.MOCK])
+@pytest.mark.parametrize("provenance", [Provenance.REAL, Provenance.MOCK])
 def test_event_for_unsent_attempt_is_logged_and_changes_nothing(world: World, provenance: Provenance) -> None:
-    world.run_until(world.submit_file(copy_sample(world)))
     world.mode = Mode.MOCK if provenance is Provenance.MOCK else Mode.REAL
-    options = {} if provenance is Provenance.CACHED else {"disable_cache": True}
-    job = world.submit_file(copy_sample(world), options=options)
+    job = world.submit_file(copy_sample(world))
     while (attempt := attempts.active_attempt(job.job_id)) is None:
         world.handle(world.queue.popleft())
     assert (attempt.provenance, attempt.state) == (provenance, AttemptState.OPEN)

@@ -16,7 +16,7 @@ from actors.results.ingest_003 import ingest_003
 from actors.steps.budget_check import check_budget
 from actors.steps.parse_locally import parse_locally
 from actors.steps.retry import retry_job
-from actors.steps.reuse import finish_reuse, reuse_result
+from actors.steps.reuse import reuse_pages
 from actors.steps.send import start_parse
 from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
 from actors.transitions import apply
@@ -118,16 +118,6 @@ def test_a_late_local_parse_leaves_the_next_attempt_alone(world: World, meanwhil
     job, attempt = reserved(world, submit_sample(world))
     meanwhile(lambda: readmit(world, attempt))
     parse_locally(world.services, get_snapshot(job.job_id), attempt, why="the provider is down")
-    assert records.get_job(job.job_id).state == JobState.RESERVED
-    completed_once(world, job)
-
-
-def test_a_late_copy_leaves_the_next_attempt_alone(world: World, meanwhile) -> None:
-    completed_once(world, submit_sample(world))
-    job, attempt = reserved(world, submit_sample(world))
-    assert attempt.provenance == Provenance.CACHED
-    meanwhile(lambda: readmit(world, attempt))
-    reuse_result(world.services, get_snapshot(job.job_id), attempt)
     assert records.get_job(job.job_id).state == JobState.RESERVED
     completed_once(world, job)
 
@@ -267,18 +257,18 @@ def test_a_result_of_an_earlier_attempt_is_not_the_next_ones(world: World, meanw
     assert records.get_job(job.job_id).state == JobState.PARSING
 
 
-def test_finishing_a_copy_late_leaves_the_next_attempt_alone(world: World) -> None:
-    """Another worker found the source missing, so the document is being parsed after all."""
-    completed_once(world, submit_sample(world))
-    job, attempt = reserved(world, submit_sample(world))
-    started = events.IngestStarted(
-        attempt_id=attempt.attempt_id, provenance=Provenance.CACHED, who="another", why="a copy", due_at=world.now()
-    )
-    old = apply(world.services, job.job_id, started).snapshot
+def test_a_late_copy_leaves_an_admitted_job_alone(world: World) -> None:
+    """Another worker found no source, so the document is being parsed after all."""
+    first = submit_sample(world)
+    completed_once(world, first)
+    work_key = records.get_job(first.job_id).work_key
     Job.update(work_key=None).execute()
-    assert apply(world.services, old, events.CopyFailed(attempt_id=attempt.attempt_id, why="its source was deleted"))
+    job = submit_sample(world)
+    old = get_snapshot(job.job_id)
     world.run_until(job, JobState.PARSING)
-    finish_reuse(world.services, old)
+    Job.update(work_key=work_key).execute()
+    old.job.work_key = work_key
+    assert reuse_pages(world.services, old) is None
     assert records.get_job(job.job_id).state == JobState.PARSING
     completed_once(world, job, paid=2)
 

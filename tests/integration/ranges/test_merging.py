@@ -4,9 +4,10 @@ import json
 
 import pytest
 
-from actors.results.parts import keep_pages
+from actors.results.parts import store_part
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.page_sets import PageSet
+from domain.job.parts import Part
 from domain.job.states import Provenance
 from models.jobs.snapshot import get_snapshot
 from tests.support.gateway_harness import uuid_of
@@ -95,9 +96,11 @@ def test_kept_pages_are_free_and_every_page_has_its_reason(site, asked, local, r
     job_id = submit(site, 4, tier="cost_effective")
     pages = tuple(ParsedPage(number, "Easy.", "Easy.", provenance=Provenance.LOCAL, reason="prose") for number in local)
     rest, job = PageSet.parse("1-4") - PageSet.of(local), get_snapshot(uuid_of(job_id))
-    keep_pages(
-        site.world.services, job, ParsedDocument(pages), rest, why="routed", reasons=dict.fromkeys(rest, "table")
+    reasons = dict.fromkeys(rest, "table")
+    part = Part(
+        parsed=ParsedDocument(pages), provenance=Provenance.LOCAL, why="routed", remaining=rest, reasons=reasons
     )
+    store_part(site.world.services, job, part)
     job = run(site, job_id)
     assert (job["state"], job["provenance"], job["truncated"], asked) == ("completed", provenance, False, ranges)
     assert [(page["provenance"], page["reason"]) for page in result(site, job_id)["pages"]] == [

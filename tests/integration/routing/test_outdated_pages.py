@@ -5,12 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from actors.steps.reuse import work_key_of
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
-from models.jobs.records import get_job
 from models.tables import Job
 from parsegate_local.pool import ParserPool
 from tests.integration.routing.test_routed_jobs import LOCAL, PAID, origins, routed
@@ -42,8 +40,6 @@ def earlier_release(site, monkeypatch):
             patch.setattr(ParserPool, "classify", classify)
             yield
         Job.update(local_version=FIRST_LOCAL_VERSION).execute()
-        for job_id in [job.job_id for job in Job.select()]:
-            Job.update(work_key=work_key_of(site.world.services, get_job(job_id))).where(Job.job_id == job_id).execute()
 
     return running
 
@@ -71,7 +67,7 @@ def test_a_page_that_is_no_longer_easy_is_paid_for_once(site, asked, earlier_rel
     first = run(site, routed(site, "pTT"))
     second = run(site, routed(site, "pTT"))
     assert (origins(site, first["job_id"]), asked) == ([LOCAL, PAID, CACHED], ["3", "2"])
-    assert (second["reused_from"], is_wrong(site, second["job_id"])) == (first["job_id"], False)
+    assert (second["credits"], is_wrong(site, second["job_id"])) == (0, False)
 
 
 def test_a_retry_parses_the_old_local_pages_again(site, asked, earlier_release):

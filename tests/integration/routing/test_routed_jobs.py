@@ -88,14 +88,14 @@ def test_other_files_go_to_the_provider_whole(site):
     assert (broken["reason"], get_job(uuid_of(broken["job_id"])).unrouted_reason) == ("PDF_IS_BROKEN", "unreadable")
 
 
-def test_a_routed_result_is_copied_only_to_routed_jobs(site, asked):
+def test_a_routed_results_local_pages_are_never_copied(site, asked):
     first = routed(site, "pT")
     run(site, first)
     again = run(site, routed(site, "pT"))
     assert (again["reused_from"], again["credits"]) == (first, 0)
     assert origins(site, again["job_id"]) == [LOCAL, ("cached", "table")]
     whole = run(site, submit(site, mixed_pdf("pT"), tier="agentic"))
-    assert (whole["provenance"], whole["credits"], asked) == ("real", 20, ["2", 2])
+    assert (whole["provenance"], whole["credits"], asked) == ("mixed", 10, ["2", "1"])
     # After a restore, an unrouted job must not adopt a routed job's provider job either.
     assert job_fingerprint(get_job(uuid_of(first))) != job_fingerprint(get_job(uuid_of(whole["job_id"])))
 
@@ -144,7 +144,7 @@ class Crash(BaseException):
     """Stands for the death of the worker."""
 
 
-@pytest.mark.parametrize("step", ["actors.steps.route_pages.keep_pages", "actors.steps.budget_check.admit_priced"])
+@pytest.mark.parametrize("step", ["actors.steps.route_pages.store_part", "actors.steps.budget_check.admit_priced"])
 def test_routing_survives_a_crash(site, asked, monkeypatch, step):
     def crash(*arguments, **keywords):
         raise Crash

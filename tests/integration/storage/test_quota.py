@@ -10,8 +10,8 @@ import llama_cloud
 import pytest
 
 import parsegate_client
+from actors.results.refetch import replace_files
 from actors.scheduler.retention import apply_retention
-from actors.steps.finish import replace_files
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.settings import Mode
 from models.admin.tokens import TokenScope

@@ -21,11 +21,10 @@ from structlog.testing import capture_logs
 from actors.admission import admit as admission_step
 from actors.admission.admit import MAX_UNSENT, admit_waiting
 from actors.scheduler.loop import reprice_budgets, sweep
-from actors.steps import budget_check
 from actors.steps.budget_check import check_budget, check_waiting
 from actors.steps.send import start_parse
 from actors.transitions import apply
-from domain.job.events import Priced
+from domain.job.events import Priced, Pricing
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period
@@ -185,7 +184,7 @@ def test_rejecting_one_job_does_not_reject_the_next(make: WorldFactory) -> None:
     world = make(10, PARSEGATE_ON_BUDGET_EXHAUSTED="reject")
     submit(world, "a", pages=2)
     large, small = (world.submit_file(write_pdf(world, name, pages)) for name, pages in (("b", 2), ("c", 1)))
-    _, pricing = budget_check._price(world.services, get_snapshot(large.job_id))
+    pricing = Pricing(pages=2, pages_guessed=False, page_count=None, estimate=2 * CREDITS, work_key=None)
     assert apply(world.services, large.job_id, Priced(pricing=pricing))
     check_budget(world.services, get_snapshot(small.job_id))
     world.drain()

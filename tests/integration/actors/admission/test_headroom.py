@@ -103,7 +103,7 @@ def test_pages_beyond_the_estimate_can_be_requested(world):
     assert world.run_until(long_text(world, target_pages="18-20")).parsed_pages == 3
 
 
-def test_a_truncated_result_is_not_reused(world):
+def test_a_truncated_result_is_never_passed_off_as_complete(world):
     limit(GLOBAL_DAY, 13)
     first, duplicate = long_text(world), long_text(world)
     first = world.run_until(first)
@@ -113,7 +113,8 @@ def test_a_truncated_result_is_not_reused(world):
     limit(GLOBAL_DAY, 1000)
     for again in (long_text(world), long_text(world, max_pages=100)):
         job = world.run_until(again)
-        assert (job.provenance, job.parsed_pages, job.truncated) == ("real", 20, False)
+        assert (job.parsed_pages, job.truncated) == (20, False)
+    assert world.stats()["credits_billed"] == 20
 
 
 def test_a_copy_of_a_complete_result_is_complete(world):

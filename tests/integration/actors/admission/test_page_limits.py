@@ -9,8 +9,8 @@ from uuid import uuid4
 
 import pytest
 
-from actors.results.truncation import is_truncated
 from actors.steps.create_request import build_request
+from domain.job.coverage import is_truncated
 from domain.money.amounts import Millicredits
 from llamaparse.adapter import to_parse_request
 from llamaparse.simulator import RunningSimulator

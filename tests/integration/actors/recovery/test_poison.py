@@ -113,7 +113,7 @@ def test_crash_during_admission_is_counted_on_the_job_being_admitted(
         def raising(*args: object) -> None:
             raise error
 
-        monkeypatch.setattr(admission_step, "_follows_duplicate", raising)
+        monkeypatch.setattr(admission_step, "plan_job", raising)
 
     fail(ERROR)
     with pytest.raises(JobCrash) as raised:

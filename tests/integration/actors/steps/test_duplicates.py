@@ -12,16 +12,17 @@ from uuid import uuid4
 
 import pytest
 
+from actors.admission import reservations
 from actors.recovery.in_doubt import recover_after_restart
 from actors.scheduler.loop import sweep
-from actors.steps import send
+from actors.steps import reuse, send
 from actors.steps.budget_check import check_budget
 from domain.errors import ProviderUnavailable
 from domain.job.states import JobState, Provenance
 from domain.settings import Mode
 from llamaparse.client import LlamaParseClient
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
-from models.jobs import duplicates, records
+from models.jobs import records
 from models.jobs.redo import create_redo, create_retry, find_fallback_jobs
 from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
@@ -230,14 +231,17 @@ def test_duplicate_cancelled_just_before_the_claim_is_not_paid_again(
     assert world.stats()["jobs_created"] == 1
 
 
-def test_a_leader_that_completes_before_it_is_locked_is_found_as_a_result(world, monkeypatch):
+def test_a_leader_that_completes_before_it_is_locked_is_copied_at_once(world, monkeypatch):
     leader = world.run_until(world.submit_sample(), JobState.PARSING)
-    lock = duplicates._LOCK_LEADER.first
+    follower = world.submit_sample()
+    world.handle_until("check_budget")
+    plan = reservations.plan_job
 
-    def complete_and_lock(job_id):
+    def plan_and_complete(*arguments):
+        found = plan(*arguments)
         world.run_until(leader)
-        return lock(job_id)
+        return found
 
-    monkeypatch.setattr(duplicates._LOCK_LEADER, "first", complete_and_lock)
-    found = duplicates.find_duplicates(leader.work_key, world.services.settings, world.now(), lock_leader=True)
-    assert (found.result_id, found.leader_id) == (leader.job_id, None)
+    monkeypatch.setattr(reuse, "plan_job", plan_and_complete)
+    check_budget(world.services, get_snapshot(follower.job_id))
+    assert records.get_job(follower.job_id).reused_from == leader.job_id

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Any
 import pytest
 
 from actors.scheduler.loop import sweep
+from actors.steps import reuse
 from domain.job.duplicates import work_key
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
@@ -19,7 +21,7 @@ from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.queue import queue_position
 from models.storage.erasures import open_erasure
-from models.tables import Attempt, Document, Job, LedgerEntry, Result
+from models.tables import Attempt, Document, Job, Result
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
@@ -63,16 +65,14 @@ def test_duplicate_is_paid_once_and_gets_its_own_copy(world: World) -> None:
     assert stored["provenance"] == "cached"
     world.services.store.delete(first.parsed_path or "")
     assert LETTER.snippet in text_of(world, again)
-    attempt = Attempt.get(Attempt.job == again.job_id)
-    assert (attempt.provenance, attempt.billed, attempt.estimate) == (Provenance.CACHED, 0, 0)
-    assert not LedgerEntry.select().where(LedgerEntry.attempt == attempt.attempt_id).exists()
+    assert not Attempt.select().where(Attempt.job == again.job_id).exists()
 
 
 @pytest.mark.parametrize(
     "other",
     [
         {"tier": "agentic"},
-        {"options": {"page_ranges": {"max_pages": 1}}},
+        {"options": {"crop_box": {"top": 0.1}}},
         {"options": {"disable_cache": True}},
         {"tenant": "another"},
         {"name": "letter.txt"},
@@ -195,26 +195,30 @@ def test_a_deleted_documents_result_is_not_used(world: World) -> None:
     assert jobs_created(world) == 2
 
 
-def test_a_document_that_is_deleted_before_its_copy_was_made_is_parsed_again(world: World) -> None:
+def test_a_document_that_is_deleted_before_its_copy_was_made_is_parsed_again(world: World, monkeypatch) -> None:
     first = world.run_until(submit(world))
     again = submit(world)
-    while reloaded(again).reused_from is None:
-        world.handle(world.queue.popleft())
-    open_erasure(first.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
+    copy_next = reuse._copy_next
+
+    def delete_and_copy(*arguments):
+        open_erasure(first.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
+        return copy_next(*arguments)
+
+    monkeypatch.setattr(reuse, "_copy_next", delete_and_copy)
     ended = world.run_until(again)
     assert (ended.state, ended.reused_from, jobs_created(world)) == (JobState.COMPLETED, None, 2)
     assert LETTER.snippet in text_of(world, again)
 
 
-def test_interrupted_copy_is_finished(world: World) -> None:
-    """The process ended between taking the job and storing its copy."""
+def test_interrupted_copy_is_finished(world: World, monkeypatch) -> None:
+    """The process ended between reading the result and storing its copy."""
     world.run_until(submit(world))
     job = submit(world)
-    while reloaded(job).state != JobState.RESERVED:
-        world.handle(world.queue.popleft())
-    world.queue.clear()
-    now = world.now()
-    arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="test", now=now, due_at=now)
+    with monkeypatch.context() as patch:
+        patch.setattr(reuse, "store_part", lambda *_: sys.exit())
+        with pytest.raises(SystemExit):
+            world.drain()
+    world.ahead += timedelta(minutes=2)
     sweep(world.services)
     assert world.run_until(job).provenance == Provenance.CACHED
     assert jobs_created(world) == 1

@@ -14,11 +14,12 @@ from llama_cloud import LlamaCloud
 
 from domain.job.documents import ParsedPage
 from domain.job.duplicates import work_key_for
-from domain.job.states import JobState
+from domain.job.states import JobState, Provenance
 from domain.money.budgets import GLOBAL_DAY
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
+from tests.support import arrange
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, complete, running_gateway, settings_of, walk
 from tests.support.money import limit
@@ -79,6 +80,7 @@ def test_duplicate_job_needs_no_budget(tmp_path: Path, is_done: bool) -> None:
             complete(gateway, first.id, [ParsedPage(1, "some words", "some words")])
         else:
             walk(job, JobState.RESERVED, JobState.SUBMITTING, JobState.PARSING)
+            arrange.open_attempt(job, provenance=Provenance.REAL, estimate=0, now=job.created_at)
         Job.update(work_key=work_key_of(job), provenance="real" if is_done else None).execute()
         limit(GLOBAL_DAY, 0)
         assert sdk.parsing.create(tier="cost_effective", version="latest", file_id=file).status == "PENDING"

@@ -9,8 +9,8 @@ import pytest
 from domain.job.states import ATTEMPT_FINAL, FINAL, JOB_TRANSITIONS, STATUS_003, AttemptState, JobState, can_transition
 
 EXPECTED_TRANSITIONS = """
-received reserved deferred rejected
-deferred reserved rejected
+received reserved ingesting deferred rejected
+deferred reserved ingesting rejected
 reserved submitting ingesting deferred rejected
 submitting parsing in_doubt reserved
 in_doubt parsing reserved deferred

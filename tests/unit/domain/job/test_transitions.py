@@ -178,7 +178,17 @@ TABLE = [
         e.IngestStarted(attempt_id=A, provenance=Provenance.MOCK, who="who", why="why", due_at=LATER),
         {"reserved": "ingesting $release"},
     ),
-    (e.CopyFailed(attempt_id=A, why="gone"), {"copying": "deferred :never_made"}),
+    (
+        e.PlanChanged(why="why", attempt_id=A),
+        {"copying": "deferred :never_made", "reserved": "deferred :never_made $release"},
+    ),
+    (e.PlanChanged(why="why"), {"new": "", "queued": "", "deferred": "", **dict.fromkeys(BETWEEN, "deferred")}),
+    (e.Counted(pricing=PRICING), {"new": ""}),
+    (e.NextRangeReserved(why="why", reservation=RESERVATION), {"between_ranges": "reserved :open $reserve"}),
+    (
+        e.Finished(why="why", job_columns={}, result_columns={}),
+        {"new": "ingesting completed", "between_ranges": "completed"},
+    ),
     (
         e.ResultStored(attempt_id=A, why="why", cost=COST, job_columns={}, result_columns={}),
         {

@@ -1,0 +1,50 @@
+"""Plans a submission that has no job yet, as its job would be planned. For quotes and advisory checks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict
+from datetime import datetime
+from typing import Any
+from uuid import UUID
+
+from domain.job.coverage import coverage_of
+from domain.job.documents import PageCount
+from domain.job.duplicates import work_key_for
+from domain.job.page_ranges import billable_pages
+from domain.job.page_sets import EMPTY, PageSet
+from domain.job.plan import Plan, plan
+from domain.job.states import JobState
+from domain.settings import Settings
+from models.jobs.duplicates import find_duplicates
+from models.tables import Job
+
+
+def plan_submission(
+    settings: Settings,
+    now: datetime,
+    *,
+    sha256: str,
+    filename: str,
+    tier: str,
+    options: Mapping[str, Any],
+    tenant: str,
+    count: PageCount,
+    easy: PageSet = EMPTY,
+) -> Plan:
+    """Where the pages would come from. `buy` is open-ended if the count is an estimate.
+
+    Args:
+        easy: the pages that routing would keep local.
+    """
+    job = Job(
+        job_id=UUID(int=0),
+        state=JobState.RECEIVED,
+        options=options,
+        pages=billable_pages(count.pages, options.get("page_ranges") or {}),
+        pages_guessed=count.guessed,
+        page_count=asdict(count) if count.guessed else None,
+        local_pages=len(easy),
+        work_key=work_key_for(settings, sha256, filename, tier, options, tenant),
+    )
+    return plan(coverage_of(job), find_duplicates(job, settings, now).known, easy=easy)

@@ -1,0 +1,41 @@
+"""Pages of a document whose length is only estimated are reused too."""
+
+import pytest
+
+from domain.job.documents import PageCount
+from parsegate_local.pool import ParserPool
+from tests.integration.reuse.test_reuse_by_page import select
+from tests.support.money import pdf
+from tests.support.page_ranges import daily_budget, page_numbers, run, submit
+
+
+@pytest.fixture(autouse=True)
+def _underestimate(monkeypatch):
+    """Every document is estimated at one page, with a limit of three."""
+    monkeypatch.setattr(ParserPool, "count", lambda *_: PageCount(1, True, "office", headroom=2))
+
+
+def test_a_truncated_result_that_is_submitted_again_pays_for_the_rest(site):
+    content = pdf(8)
+    daily_budget(site, 5)
+    assert run(site, submit(site, content))["truncated"]
+    daily_budget(site, None)
+    job = run(site, submit(site, content))
+    assert (job["truncated"], job["credits"], site.world.stats()["credits_billed"]) == (False, 3, 8)
+    assert page_numbers(site, job["job_id"]) == [*range(1, 9)]
+
+
+def test_a_selection_learns_where_the_document_ends(site, asked):
+    content = pdf(2)
+    run(site, submit(site, content))
+    job = run(site, select(site, content, "2-9"))
+    assert (job["state"], job["truncated"], asked) == ("completed", False, [3])
+    assert page_numbers(site, job["job_id"]) == [2]
+
+
+def test_a_continuation_copies_the_pages_that_another_job_has(site):
+    content = pdf(8)
+    run(site, select(site, content, "5-6"))
+    job = run(site, submit(site, content))
+    assert (job["truncated"], site.world.stats()["credits_billed"]) == (False, 8)
+    assert page_numbers(site, job["job_id"]) == [*range(1, 9)]

@@ -1,0 +1,218 @@
+"""No page of the same work is paid for twice, whichever jobs ask for it."""
+
+import json
+from datetime import timedelta
+from hashlib import sha256
+
+import pytest
+
+from domain.job.states import JobState
+from domain.job.submission import result_paths
+from domain.money.amounts import Millicredits
+from domain.money.budgets import applicable_budgets
+from models.jobs.old_work_keys import upgrade_work_keys
+from models.jobs.records import get_job
+from models.jobs.snapshot import get_snapshot
+from models.money.budgets import set_budget
+from models.tables import Job
+from tests.support.gateway_harness import uuid_of
+from tests.support.money import pdf
+from tests.support.page_ranges import daily_budget, next_day, page_numbers, result, retry, run, submit
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.serving_site import changing_results
+
+
+def select(site, content, pages, options=None, **fields):
+    return submit(site, content, options={"page_ranges": {"target_pages": pages}, **(options or {})}, **fields)
+
+
+def provenances(site, job_id):
+    return [page["provenance"] for page in result(site, job_id)["pages"]]
+
+
+def billed(site):
+    return site.world.stats()["credits_billed"]
+
+
+def test_a_retry_copies_what_a_duplicate_paid_for_meanwhile(site, asked):
+    content = pdf(7)
+    daily_budget(site, 4)
+    first = submit(site, content, split="true")
+    run(site, first)
+    site.http.post(f"/v1/documents/{first}/cancel").raise_for_status()
+    daily_budget(site, None)
+    run(site, submit(site, content))
+    job = run(site, retry(site, first))
+    assert (job["state"], job["credits"], job["truncated"]) == ("completed", 0, False)
+    assert provenances(site, job["job_id"]) == ["real"] * 4 + ["cached"] * 3
+    assert (asked, billed(site)) == (["1-4", "5-7"], 7)
+
+
+@pytest.mark.parametrize("at_once", [False, True])
+def test_failed_pages_of_two_copies_are_retried_once(site, hooks, asked, at_once):
+    def fail_page_two(payload):
+        if len(asked) == 1 and payload.get("items"):
+            for name in ("markdown", "items"):
+                payload[name]["pages"][1] = {"page_number": 2, "success": False, "error": "Unreadable."}
+
+    hooks.on_response = changing_results(fail_page_two)
+    content = pdf(3)
+    copies = [run(site, submit(site, content, tier="cost_effective")) for _ in range(2)]
+    assert [job["failed_pages"] for job in copies] == [[2], [2]]
+    retries = []
+    for job in copies:
+        retries.append(retry(site, job["job_id"]))
+        if not at_once:
+            run(site, retries[-1])
+    assert [run(site, job_id)["failed_pages"] for job_id in retries] == [[], []]
+    assert asked == [3, "2"]
+
+
+def test_a_routed_copy_waits_for_the_running_unrouted_job(site, asked):
+    content = mixed_pdf("pTp")
+    whole = submit(site, content, tier="agentic")
+    site.world.run_until(get_job(uuid_of(whole)), JobState.PARSING)
+    job = run(site, submit(site, content, tier="agentic", routing="auto"))
+    assert (job["state"], job["credits"], asked) == ("completed", 0, [3])
+    assert provenances(site, job["job_id"])[1] == "cached"
+
+
+def test_an_unrouted_copy_pays_only_for_the_pages_that_routing_kept_local(site, asked):
+    content = mixed_pdf("pTp")
+    run(site, submit(site, content, tier="agentic", routing="auto"))
+    job = run(site, submit(site, content, tier="agentic"))
+    assert (job["credits"], job["local_pages"], asked) == (20, 0, ["2", "1,3"])
+    assert provenances(site, job["job_id"]) == ["real", "cached", "real"]
+    assert all(page.get("reason") is None for page in result(site, job["job_id"])["pages"])
+
+
+@pytest.mark.parametrize("at_once", [False, True])
+def test_overlapping_selections_pay_for_each_page_once(site, at_once):
+    content = pdf(8)
+    first = select(site, content, "1-5", tier="cost_effective")
+    if not at_once:
+        run(site, first)
+    second = select(site, content, "4-8", tier="cost_effective")
+    assert [run(site, job_id)["warnings"] for job_id in (second, first)] == [[], []]
+    assert page_numbers(site, first) == [1, 2, 3, 4, 5]
+    assert page_numbers(site, second) == page_numbers(site, second, "items") == [4, 5, 6, 7, 8]
+    assert billed(site) == 8 * 3
+
+
+def test_two_pages_of_a_parsed_document_are_free_and_outlive_it(site, asked):
+    content = pdf(5)
+    whole = run(site, submit(site, content, tier="cost_effective"))["job_id"]
+    daily_budget(site, 0)
+    job = run(site, select(site, content, "2,4", tier="cost_effective"))
+    assert (job["state"], job["provenance"], job["reused_from"], asked) == ("completed", "cached", whole, [5])
+    assert get_snapshot(uuid_of(job["job_id"])).attempts == ()
+    site.http.delete(f"/v1/documents/{whole}").raise_for_status()
+    site.world.drain()
+    assert [page["text"].strip() for page in result(site, job["job_id"])["pages"]] == [
+        "This is page 2.",
+        "This is page 4.",
+    ]
+    assert page_numbers(site, job["job_id"], "items") == [2, 4]
+    assert site.http.get("/v1/usage").json()["saved_credits"] == 6
+
+
+def test_a_document_is_assembled_from_several_selections(site, asked):
+    content = pdf(6)
+    for pages in ("1-2", "5-6"):
+        run(site, select(site, content, pages))
+    job = run(site, submit(site, content))
+    assert (job["credits"], job["reused_from"], asked) == (2, None, ["1-2", "5-6", "3-4"])
+    assert provenances(site, job["job_id"]) == ["cached"] * 2 + ["real"] * 2 + ["cached"] * 2
+
+
+def test_copying_pages_does_not_extend_their_reuse_period(site, asked):
+    content = pdf(4)
+    run(site, select(site, content, "1-2"))
+    site.world.ahead += timedelta(hours=30)
+    run(site, submit(site, content))
+    site.world.ahead += timedelta(hours=30)
+    run(site, submit(site, content))
+    assert asked == ["1-2", "3-4", "1-2"]
+
+
+def test_a_job_does_not_wait_for_pages_that_a_deferred_job_only_plans_to_buy(site, asked):
+    content = pdf(7)
+    user_budget(site, "ann", 4)
+    first = submit(site, content, split="true", user_id="ann")
+    assert run(site, first)["state"] == "deferred"
+    second = run(site, submit(site, content, user_id="bob"))
+    assert (second["state"], second["credits"]) == ("completed", 3)
+    next_day(site)
+    assert (run(site, first)["state"], asked) == ("completed", ["1-4", "5-7"])
+
+
+def user_budget(site, user_id, credits):
+    keys = applicable_budgets("default", user_id, None)
+    key = next(key for key in keys if key.scope.value == "user" and key.period.value == "day")
+    zone = site.world.services.settings.budget_timezone
+    set_budget(key, Millicredits(credits * 1000), who="test", now=site.world.now(), zone=zone)
+
+
+def test_a_selection_takes_its_pages_from_a_cancelled_jobs_paid_result(site, asked):
+    content = pdf(5)
+    first = submit(site, content, tier="cost_effective")
+    site.world.run_until(get_job(uuid_of(first)), JobState.PARSING)
+    site.world.wait_for_provider_completion()
+    site.http.post(f"/v1/documents/{first}/cancel").raise_for_status()
+    job = run(site, select(site, content, "2-3", tier="cost_effective"))
+    assert (job["credits"], job["truncated"], asked) == (0, False, [5])
+    assert page_numbers(site, job["job_id"]) == page_numbers(site, job["job_id"], "items") == [2, 3]
+
+
+def test_an_output_that_spans_pages_is_reused_only_for_the_same_selection(site, asked):
+    content = pdf(4)
+    options = {"output_options": {"markdown": {"tables": {"merge_continued_tables": True}}}}
+    for pages in ("1-4", "2-3", "2-3"):
+        run(site, select(site, content, pages, options, tier="cost_effective"))
+    assert asked == ["1-4", "2-3"]
+
+
+def test_a_routed_job_with_only_easy_pages_has_no_attempt(site):
+    job = run(site, submit(site, mixed_pdf("pp"), routing="auto"))
+    assert (job["state"], get_snapshot(uuid_of(job["job_id"])).attempts) == ("completed", ())
+
+
+def test_a_lost_result_with_copied_pages_is_fetched_again(site):
+    content = pdf(4)
+    run(site, select(site, content, "1-2", tier="cost_effective"))
+    job = run(site, select(site, content, "2-4", tier="cost_effective"))
+    site.world.services.store.delete(result_paths(job["parsed_path"]).archive)
+    assert site.http.get(f"/v1/documents/{job['job_id']}/result?format=items").status_code != 200
+    site.world.drain()
+    assert page_numbers(site, job["job_id"], "items") == [2, 3, 4]
+
+
+def test_two_copies_that_are_retried_on_another_tier_pay_once_and_share_no_cheaper_page(site, asked):
+    content = pdf(4)
+    daily_budget(site, 2)
+    copies = [submit(site, content, split="true") for _ in range(2)]
+    for job_id in copies:
+        run(site, job_id)
+    site.world.drain()
+    for job_id in copies:
+        site.http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()
+    daily_budget(site, None)
+    for job_id in copies:
+        again = site.http.post(f"/v1/documents/{job_id}/retry", json={"tier": "agentic"}).raise_for_status().json()
+        assert run(site, again["job_id"])["parsed_pages"] == 4
+    run(site, submit(site, content, tier="agentic"))
+    assert asked == ["1-2", "3-4", "1-2"]
+
+
+@pytest.mark.parametrize("fields", [{"routing": "auto"}, {"options": {"page_ranges": {"target_pages": "2"}}}], ids=str)
+def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, fields):
+    content = mixed_pdf("pTp")
+    old = get_job(uuid_of(run(site, submit(site, content, tier="agentic", **fields))["job_id"]))
+    services = site.world.services
+    keyed = {"routing": "auto"} if "routing" in fields else old.options
+    work = [old.document.raw_sha256, "pdf", "agentic", keyed, services.settings.base_url, old.tenant]
+    old_key = sha256(json.dumps(work, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
+    Job.update(work_key=old_key, own_pages="", has_old_work_key=True).execute()
+    upgrade_work_keys(services.settings, services.store, site.world.now())
+    run(site, submit(site, content, tier="agentic"))
+    assert asked == ["2", "1,3"]
