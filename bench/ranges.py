@@ -23,6 +23,7 @@ from bench.memory import up_settings
 from llamaparse.simulator import SimulatorSettings, serve
 from tests.support.provider.proxy import PARSE, Exchange, provider_proxy
 from tests.support.system.processes import Program
+from tests.support.system.servers import free_port
 
 PAGES: Final = 2_000
 RANGES: Final = (10, 200)
@@ -82,12 +83,14 @@ def measure(folder: Path, document: Path, pages: int, ranges: int) -> Mapping[st
             sent.append(exchange.request_json["page_ranges"]["target_pages"])
             allow_next_range()
 
-    settings = SimulatorSettings(latency_s=0.01, parse_limit="1000/1", upload_limit="1000/1")
+    settings = SimulatorSettings(latency_s=0.1, parse_limit="1000/1", upload_limit="1000/1")
+    port = free_port()
+    environment = {**HIGH_RATE_LIMITS, "PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
     with (
         tempfile.TemporaryDirectory(dir=folder) as data,
         serve(settings) as simulator,
         provider_proxy(simulator.base_url, on_request) as url,
-        Program("up", "--port", "0", folder=folder, environment=up_settings(data, url) | HIGH_RATE_LIMITS) as up,
+        Program("up", "--port", str(port), folder=folder, environment=up_settings(data, url) | environment) as up,
         httpx.Client(base_url=up.ready_url(), timeout=60) as http,
     ):
         http.headers["Authorization"] = f"Bearer {Path(data, 'admin-token').read_text().strip()}"

@@ -35,6 +35,10 @@ class Prepared(Generic[_Row]):
             statement.read = _reader(statement.query, cursor)
         return list(map(statement.read, cursor.fetchall()))
 
+    def raw_rows(self, *values: object) -> list[tuple[Any, ...]]:
+        """Return the matching rows as the driver does, for a caller that converts only some of the columns."""
+        return list(self._execute(values)[1].fetchall())
+
     def run(self, *values: object) -> int:
         """Run a write and return the number of changed rows.
 

@@ -10,6 +10,7 @@ from uuid import UUID
 from peewee import fn
 
 from domain.errors import NotFound
+from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
@@ -133,23 +134,49 @@ def is_shared(attempt: Attempt) -> bool:
         return bool(others.exists())
 
 
-def paid_without_result(document_id: UUID) -> Sequence[Attempt]:
-    """A document's paid attempts whose result was never stored, newest first. The provider may still have it."""
-    query = (
-        Attempt.select()
-        .join(Job)
-        .where(
-            Job.document == document_id,
-            (Job.state != JobState.COMPLETED) | (Job.provenance == Provenance.MOCK),
-            Attempt.provenance == Provenance.REAL,
-            Attempt.provider_job_id.is_null(False),
-            ~Attempt.borrowed,
-            Attempt.state.in_([AttemptState.COMPLETED, AttemptState.CANCELLED]),
-        )
-        .order_by(Attempt.created_at.desc())
-    )
+def paid_without_result(document_id: UUID, pages: PageSet | None = None) -> Sequence[Attempt]:
+    """A document's paid attempts whose result was never stored, newest first. The provider may still have it.
+
+    Args:
+        pages: leaves out the attempts for a range that has none of these.
+    """
     with reading():
-        return list(query)
+        useful = [
+            attempt_id
+            for attempt_id, target_pages in _PAID_RANGES.raw_rows(document_id)
+            if pages is None or not target_pages or pages & PageSet.parse(target_pages)
+        ]
+        if not useful:
+            return []
+        query = Attempt.select(Attempt, Job).join(Job).where(Attempt.attempt_id.in_(useful))
+        return list(query.order_by(Attempt.created_at.desc()))
+
+
+def _paid_ranges(document_id: Any) -> Any:
+    query = Attempt.select(Attempt.attempt_id, Attempt.target_pages).join(Job)
+    return query.where(
+        Job.document == document_id,
+        (Job.state != JobState.COMPLETED) | (Job.provenance == Provenance.MOCK),
+        Attempt.provenance == Provenance.REAL,
+        Attempt.provider_job_id.is_null(False),
+        ~Attempt.borrowed,
+        Attempt.state.in_([AttemptState.COMPLETED, AttemptState.CANCELLED]),
+    )
+
+
+def with_unconfirmed_hints(document_id: UUID) -> Sequence[Attempt]:
+    """A document's attempts whose provider job is known only from a webhook, oldest first."""
+    with reading():
+        return _HINTED.rows(document_id)
+
+
+def _hinted(document_id: Any) -> Any:
+    is_hinted = Attempt.hinted_job_id.is_null(False) & Attempt.provider_job_id.is_null()
+    return Attempt.select().join(Job).where(Job.document == document_id, is_hinted).order_by(Attempt.created_at)
+
+
+_PAID_RANGES: Final[Prepared[Any]] = Prepared(_paid_ranges, Job.document)
+_HINTED: Final[Prepared[Attempt]] = Prepared(_hinted, Job.document)
 
 
 def in_doubt_since(attempt: Attempt) -> datetime:

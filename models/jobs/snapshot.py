@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import JOIN
+from peewee import JOIN, fn
 
 from domain.errors import NotFound
 from domain.job.states import ATTEMPT_FINAL
@@ -50,13 +51,24 @@ class Snapshot:
 def find_snapshot(job_id: UUID) -> Snapshot | None:
     """The job's current snapshot, or None if there is no such job."""
     with reading():
-        rows = _LOAD.rows(job_id)
+        rows = _LOAD.raw_rows(job_id)
     if not rows:
         return None
-    document = build_row(Document, dict(zip(_DOCUMENT, rows[0], strict=False)))
-    job = build_row(Job, dict(zip(_JOB, rows[0][len(_DOCUMENT) :], strict=False)), document=document)
-    attempts = (dict(zip(_ATTEMPT, row[-len(_ATTEMPT) :], strict=True)) for row in rows)
+    first = rows[0][len(_ATTEMPT) :]
+    document = build_row(Document, _converted(_DOCUMENT, first))
+    job = build_row(Job, _converted(_JOB, first[len(_DOCUMENT) :]), document=document)
+    attempts = (_attempt_columns(row[: len(_ATTEMPT)]) for row in rows)
     return Snapshot(job, tuple(build_row(Attempt, columns, job=job) for columns in attempts if columns["attempt_id"]))
+
+
+def _converted(fields: Mapping[str, Any], row: Sequence[Any]) -> dict[str, Any]:
+    return {name: field.python_value(value) for (name, field), value in zip(fields.items(), row, strict=False)}
+
+
+@lru_cache(maxsize=2048)
+def _attempt_columns(row: tuple[Any, ...]) -> Mapping[str, Any]:
+    """A job in many ranges loads the same finished attempts at every step, and converting them is most of the work."""
+    return _converted(_ATTEMPT, row)
 
 
 def get_snapshot(job_id: UUID) -> Snapshot:
@@ -84,8 +96,20 @@ def locked(target: Snapshot | UUID) -> Iterator[Snapshot]:
 
 
 def _load(job_id: Any) -> Any:
-    query = Job.select(Document, Job, Attempt).join(Document).switch(Job).join(Attempt, JOIN.LEFT_OUTER)
-    return query.where(Job.job_id == job_id).order_by(Attempt.number).tuples()
+    """A row for each attempt. Only the first has the job and its document, which are far wider."""
+    wanted: Any = Job.alias()
+    earlier: Any = Attempt.alias()
+    first_number = earlier.select(fn.min(earlier.number)).where(earlier.job == job_id)
+    is_first = Attempt.number.is_null() | (Attempt.number == first_number)
+    return (
+        wanted.select(Attempt, Document, Job)
+        .join(Attempt, JOIN.LEFT_OUTER, on=Attempt.job == wanted.job_id)
+        .join(Job, JOIN.LEFT_OUTER, on=is_first & (Job.job_id == wanted.job_id))
+        .join(Document, JOIN.LEFT_OUTER, on=Document.document_id == Job.document)
+        .where(wanted.job_id == job_id)
+        .order_by(Attempt.number)
+        .tuples()
+    )
 
 
 def _lock(job_id: Any) -> Any:
@@ -93,7 +117,7 @@ def _lock(job_id: Any) -> Any:
     return query.for_update() if is_postgres() else query
 
 
-_DOCUMENT, _JOB, _ATTEMPT = (list(fields_of(model)) for model in (Document, Job, Attempt))
+_DOCUMENT, _JOB, _ATTEMPT = (fields_of(model) for model in (Document, Job, Attempt))
 _COMPARED: Final = (Job.version, Job.state, Job.due_at, Job.tries, Job.erased_at)
 _LOAD: Final[Prepared[tuple[Any, ...]]] = Prepared(_load, Job.job_id)
 _LOCK: Final[Prepared[tuple[Any, ...]]] = Prepared(_lock, Job.job_id)
