@@ -7,7 +7,8 @@ from itertools import pairwise
 from typing import Final
 
 from parsegate_local.pdf.ink.marks import Mark
-from parsegate_local.pdf.layout.words import MIN_SPACE_EM, Word
+from parsegate_local.pdf.layout.spaces import MIN_SPACE_EM
+from parsegate_local.pdf.layout.words import Word
 
 _DOT_SIDES_PT: Final = (1.5, 7.0)
 _MAX_INDENT_EM: Final = 2.5

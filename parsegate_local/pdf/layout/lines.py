@@ -10,7 +10,8 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.markers import is_bullet, may_stand_apart
-from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, MIN_SPACE_EM, Word
+from parsegate_local.pdf.layout.spaces import MIN_SPACE_EM
+from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 
 _MIN_WIDE_GAP_EM: Final = 0.75
 _MIN_WIDE_MONOSPACED_GAP_EM: Final = 1.5
@@ -95,7 +96,7 @@ def _main_word(words: list[Word]) -> Word:
 def is_spaced(last: Word, word: Word) -> bool:
     """Whether there is a space between two neighbours in a line."""
     gap = (word.left - last.right) / max(last.style.size, word.style.size)
-    if word.order == last.order + 1 and gap > -0.16:
+    if word.order == last.order + 1 and gap > -0.5:
         return not word.is_attached
     return gap > MIN_SPACE_EM
 
@@ -124,7 +125,7 @@ def _continues(words: list[Word], index: int) -> bool:
     last, word = words[index - 1], words[index]
     size = max(last.style.size, word.style.size)
     gap = word.left - last.right
-    if gap <= -0.3 * size or not (last.baseline == word.baseline or are_level(last, word)):
+    if gap <= -0.5 * size or not (last.baseline == word.baseline or are_level(last, word)):
         return False
     return gap < _wide_gap(last, word) or (gap < _MAX_JUSTIFIED_GAP_EM * size and _is_justified(words, index))
 

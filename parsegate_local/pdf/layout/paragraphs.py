@@ -211,6 +211,8 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
     has_ended = ends_sentence(last)
     if _is_split_word(last, line):
         return False
+    if line.text.isdecimal() and line.left - last.left > 4 * line.size:
+        return True  # a page number
     if is_number(last.text) and len(block.lines) == 1 and not list_marker(line):
         return False  # a number on a line of its own
     if _begins_item(block, line, is_short=is_short):

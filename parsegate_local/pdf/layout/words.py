@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import unicodedata
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -12,16 +11,11 @@ from typing import Final
 from parsegate_local.clean_text import clean
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
+from parsegate_local.pdf.layout.spaces import find_spaces
 from parsegate_local.pdf.style import Font, Style
 
-MIN_SPACE_EM: Final = 0.14
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15
-_MIN_NAMED_SPACE_EM: Final = 0.07
-"""A narrower gap is enough where the file has a space character."""
-_MIN_UNSPACED_GAP_EM: Final = 0.45
-_UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3001-\u30ff\u3400-\u9fff\uff01-\uff60]")
-_MAX_TRACKING_EM: Final = 0.6
 _RAISE_EM: Final = 0.35
 _ACCENTS: Final = {
     "`": "\u0300",
@@ -71,12 +65,11 @@ def build_words(glyphs: list[Glyph]) -> list[Word]:
     glyphs = _with_accents_combined(glyphs)
     _find_monospaced_fonts(glyphs)
     for run in _runs(glyphs):
-        tracking = _tracking(run)
+        spaces = find_spaces(run)
         start = 0
         is_attached = False
         for index, (last, glyph) in enumerate(pairwise(run), 1):
-            gap = glyph.start - last.end
-            is_space = (gap > 0 or glyph.follows_space) and _is_space(last, glyph, gap, tracking)
+            is_space = index in spaces
             if is_space or not _look_alike(last, glyph):
                 words.append(_word(run[start:index], len(words), is_attached=is_attached))
                 start = index
@@ -96,35 +89,6 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
             start = index
     if glyphs:
         yield glyphs[start:]
-
-
-def _tracking(run: list[Glyph]) -> float:
-    """Return the extra space between all letters, in ems. Titles are often set that way."""
-    sample = [(first, second) for first, second in pairwise(run[:30]) if (first.text + second.text).isalpha()]
-    gaps = [(second.start - first.end) / first.style.size for first, second in sample]
-    if len(gaps) < 3:
-        return 0.0
-    usual = sorted(gaps)[len(gaps) // 3]
-    return usual if 0.05 < usual < _MAX_TRACKING_EM else 0.0
-
-
-def _is_space(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
-    extra = gap / max(last.style.size, glyph.style.size) - tracking
-    if extra < _MIN_UNSPACED_GAP_EM and not last.text.isascii() and is_unspaced(last.text[-1], glyph.text[0]):
-        return False
-    if extra > MIN_SPACE_EM:
-        return True
-    if not glyph.follows_space or tracking:
-        return glyph.follows_space and extra > MIN_SPACE_EM / 1.5
-    # For a ligature, the room may include ink that overhangs, so the gap seems narrower.
-    if last.text.endswith("f") and (last.style.is_italic or len(last.text) > 1):
-        return extra > -MIN_SPACE_EM
-    return extra > _MIN_NAMED_SPACE_EM
-
-
-def is_unspaced(before: str, after: str) -> bool:
-    """Whether both characters are of a script that has no spaces between words."""
-    return bool(_UNSPACED.match(before) and _UNSPACED.match(after))
 
 
 def _look_alike(first: Glyph, second: Glyph) -> bool:

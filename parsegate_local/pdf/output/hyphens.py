@@ -87,7 +87,7 @@ class Vocabulary:
         if is_word(first + second, language):
             return self._judge_listed(first, second, language)
         if second in _CONJUNCTIONS.get(language, ()) and after.rstrip(".") == second:
-            return Hyphen.SUSPENDED
+            return Hyphen.UNSURE if second == "to" else Hyphen.SUSPENDED  # "five- to six-year", but "how-to"
         if len(first) == 1 or len(second) == 1 or self._never_splits_words(language):
             return Hyphen.KEPT
         if not has_word_list(language):

@@ -8,7 +8,7 @@ from enum import Enum, auto
 from typing import Final
 
 from parsegate_local.pdf.dictionary import is_word
-from parsegate_local.pdf.layout.words import is_unspaced
+from parsegate_local.pdf.layout.spaces import is_unspaced
 from parsegate_local.pdf.output.addresses import Continuation, begins_address, continues_address, is_address
 from parsegate_local.pdf.output.hyphens import HYPHENS, Hyphen, Vocabulary
 

@@ -112,8 +112,9 @@ def _without_marker(line: Line, marker: str) -> Line | None:
 
 
 def _list_item(entries: list[_Written]) -> dict[str, Any]:
-    """A list cannot begin with an indented entry, which Markdown would read as code."""
-    if entries[0].item["md"].startswith(" "):
+    """Indents are dropped where Markdown would read the first entry as code, or count on past a restart."""
+    numbers = [int(found[0]) for entry in entries if (found := re.match(r"\d+", entry.item["md"]))]
+    if entries[0].item["md"].startswith(" ") or any(second != first + 1 for first, second in pairwise(numbers)):
         for entry in entries:
             entry.item["md"] = entry.item["md"].lstrip(" ")
     items = [entry.item for entry in entries]

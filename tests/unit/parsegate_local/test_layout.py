@@ -134,6 +134,20 @@ def test_a_paragraph_runs_on_into_the_next_column_past_a_footnote():
     assert blocks(drawing) == [f"{LEASE} {RENT}", note]
 
 
+@pytest.mark.parametrize(
+    ("pieces", "expected"),
+    [
+        (b"(The owner) -125 (is) -125 (responsible for it)", "The owner is responsible for it"),
+        (b"(It ends on the) -90 (Term Date)", "It ends on the Term Date"),
+        (b"(It is signed) -120 (Okonkwo)", "It is signed Okonkwo"),
+        (b"(The rent is in) -120 (come for the owner)", "The rent is income for the owner"),
+        (b"(The rent is obv ) 278 (iously due)", "The rent is obviously due"),
+    ],
+)
+def test_a_narrow_gap_is_a_space_only_between_words(pieces, expected):
+    assert blocks(b"BT /R 11 Tf 60 600 Td [%b] TJ ET" % pieces) == [expected]
+
+
 def test_the_heading_of_a_second_column_is_not_taken_for_a_running_header():
     left = text(60, 60, "The rooms", font="B") + paragraph(60, 90, f"{LEASE} {LEASE}", width=42)
     right = text(320, 60, "The rent", font="B") + paragraph(320, 90, f"{RENT} {RENT}", width=42)
