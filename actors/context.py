@@ -13,12 +13,12 @@ from uuid import UUID
 import httpx
 import structlog
 
-from actors.bulkhead import Bulkhead, Bulkheads
-from actors.scheduler.backlog import Backlog
+from actors.backlog import Backlog
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.job.engines import Engine, choose_engine
+from domain.ratelimit.bulkhead import Bulkhead, Bulkheads
 from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message

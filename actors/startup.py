@@ -17,11 +17,11 @@ import httpx
 from dramatiq import Broker, Middleware
 from dramatiq.worker import WorkerThread
 
+from actors.backlog import Backlog
 from actors.broker import EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
 from actors.data_set import ProviderOfOpenData, open_shared_data
-from actors.middleware.limited_client import limited_call
-from actors.scheduler.backlog import Backlog
+from actors.permits import limited_call
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.ratelimit.policy import configured_limits

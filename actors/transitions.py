@@ -6,7 +6,7 @@ from functools import partial
 from uuid import UUID
 
 from actors.context import LEASE, Context, log
-from actors.steps.notify import notify_after_commit
+from actors.notify import notify_after_commit
 from domain.job.events import Event
 from domain.job.states import JobState
 from models import lifecycle

@@ -8,9 +8,10 @@ from typing import Final
 from uuid import UUID
 
 from domain.money.amounts import Millicredits, format_credits, format_credits_with_unit
-from domain.money.budgets import BudgetKey, applicable_budgets
+from domain.money.budgets import BudgetKey
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
+from models.money.budgets import budget_keys
 from models.money.ledger import Refusal
 from models.tables import Job
 
@@ -103,8 +104,3 @@ class AdmissionPass:
         """The refusal of a budget whose whole limit the job exceeds, if one is known."""
         found = (self.oversized[key] for key in budget_keys(job) if key in self.oversized)
         return next((refusal for refusal in found if (job.estimate or 0) > refusal.limit), None)
-
-
-def budget_keys(job: Job) -> tuple[BudgetKey, ...]:
-    """The budgets that may apply to a job."""
-    return tuple(applicable_budgets(job.tenant, job.document.given_user_id, job.token))

@@ -10,12 +10,19 @@ from collections.abc import Sequence
 from typing import Final
 from uuid import UUID
 
-from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage, budget_keys
+from actors.admission.admission_pass import REJECTED_BY_POLICY, AdmissionPass, Shortage
 from actors.admission.budget_alerts import report_exhausted
-from actors.admission.page_plans import free_reservation, min_reservation, plan_of
-from actors.admission.reservations import defer, plan_job, reserve_with_headroom, step_aside
+from actors.admission.reservations import (
+    defer,
+    free_reservation,
+    min_reservation,
+    page_limits_of,
+    plan_job,
+    reserve_with_headroom,
+    step_aside,
+)
 from actors.context import LEASE, Context
-from actors.recovery.poison import attribute_errors_to
+from actors.crashes import attribute_errors_to
 from actors.transitions import apply
 from domain.errors import RequestRejected
 from domain.job import events
@@ -30,7 +37,7 @@ from models.jobs import attempts, queue, records
 from models.jobs.duplicates import keys_with_pages
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
-from models.money.budgets import find_balances
+from models.money.budgets import budget_keys, find_balances
 from models.money.headroom import free_without_headroom
 from models.money.ledger import Refusal
 from models.tables import Job
@@ -39,6 +46,25 @@ MAX_UNSENT: Final = 100
 """The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that an
 urgent job or another tenant's does not wait long behind them.
 """
+
+
+def admit_at_once(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
+    """The common case, in as few statements as possible: nothing waits, and the job fits."""
+    is_local = context.engine_for(snapshot.job) is Engine.LOCAL
+    if not is_local and context.exhausted() is not None:
+        return False
+    try:
+        with queue.admission_lock():
+            backlog = queue.backlog()
+            if backlog.has_waiting or (not is_local and backlog.unsent >= MAX_UNSENT):
+                return False
+            if not plan_job(context, snapshot.job).is_ready_to_parse:
+                return False
+            provenance = Provenance.MOCK if is_local else Provenance.REAL
+            admit_job(context, snapshot, provenance, pricing=pricing, abort=True)
+    except NoBudget:
+        return False
+    return True
 
 
 def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPass:
@@ -213,7 +239,7 @@ def refuse_oversized(context: Context, snapshot: Snapshot, refusal: Refusal) -> 
 
     A job that is deferred, or lacks room only for the page above its estimate, waits for a higher limit.
     """
-    job, plan = snapshot.job, plan_of(context, snapshot.job)
+    job, plan = snapshot.job, page_limits_of(context, snapshot.job)
     if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
         apply(context, snapshot, events.Rejected(error=over_a_whole_window(context, plan, refusal.key, refusal.limit)))
     else:

@@ -1,4 +1,4 @@
-"""Sizing a job's reservation, and what becomes of the job when a budget has no room for it."""
+"""Which pages a job pays for, what it reserves for them, and what becomes of it when a budget has no room."""
 
 from __future__ import annotations
 
@@ -8,92 +8,32 @@ from typing import Final
 from uuid import UUID
 
 from actors.admission.admission_pass import ACCOUNT, Shortage
-from actors.admission.page_plans import first_choice, min_reservation, plan_of, reservation_for, reserves_all_pages
 from actors.context import Context
 from actors.transitions import apply
+from domain.errors import RequestRejected
 from domain.job import events
-from domain.job.coverage import coverage_of, needed_pages, runs_in_ranges
+from domain.job.coverage import coverage_of, is_spreadsheet, needed_pages, runs_in_ranges
+from domain.job.events import Reservation
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.plan import KnownPages, Plan, plan
 from domain.job.states import AttemptState
+from domain.money.amounts import Millicredits
+from domain.money.page_limits import PagePlan, plan_range, replan_pages
 from domain.settings import Mode
-from models.jobs import duplicates, records
+from models.jobs import duplicates, queue, records
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
 from models.money import ledger
+from models.money.budgets import Balance, budget_keys, find_balances
 from models.tables import Attempt, Job
 
+MAX_SPANS: Final = 250
+"""The most ranges in one request, which keeps `target_pages` within its length limit."""
 DUPLICATE_WAIT: Final = timedelta(minutes=5)
 """When a job that waits for a duplicate is checked at the latest. It is also woken when the duplicate ends."""
 
 
-def reserve_with_headroom(
-    context: Context,
-    snapshot: Snapshot,
-    event_for: Callable[[events.Reservation], events.Event],
-    *,
-    abort: bool = False,
-) -> Outcome:
-    """Apply an event with the highest page limit that every budget has room for. For `abort`, see `apply`."""
-    limits = plan_of(context, snapshot.job)
-    pages = first_choice(context, snapshot.job, limits)
-    while True:
-        outcome = apply(context, snapshot, event_for(reservation_for(snapshot.job, limits, pages)), abort=abort)
-        fitting = None if outcome.refusal is None else limits.limit_within(outcome.refusal.free)
-        if fitting is None or pages == limits.minimum:
-            return outcome
-        pages = min(fitting, pages - 1)
-
-
-def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key_id: str, due_at: datetime) -> Outcome:
-    """Record that an attempt's billable call is about to be made. The call may be made only if the outcome is true.
-
-    The reservation must be in the current budget window and at the current price. If it cannot be renewed, the job is
-    deferred. Call this with the job locked.
-    """
-    job, attempt_id = snapshot.job, attempt.attempt_id
-    if not snapshot.is_active(attempt_id) or snapshot.get(attempt_id).state != AttemptState.OPEN:
-        return Outcome(snapshot)
-    reserved = ledger.open_reservations(attempt_id)
-    if not reserved:
-        return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id=attempt_id)).snapshot)
-    limits = plan_of(context, job)
-    pages = job.pages
-    if attempt.target_pages:
-        pages = limits.wanted if reserves_all_pages(job) else attempt.page_limit
-    needed = reservation_for(job, limits, pages or 1)
-    now, zone = context.clock(), context.settings.budget_timezone
-    renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
-    event = events.Submitting(
-        attempt_id=attempt_id,
-        base_url=attempt.base_url,
-        file_id=attempt.file_id,
-        key_id=key_id,
-        due_at=due_at,
-        renewal=renewal,
-    )
-    outcome = apply(context, snapshot, event)
-    if outcome.refusal is None:
-        return outcome
-    return Outcome(defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal), attempt_id).snapshot)
-
-
-def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: UUID | None = None) -> Outcome:
-    """Make a job wait for money. `attempt_id` is the unsent attempt of a job that was admitted already."""
-    job, until = snapshot.job, shortage.until
-    relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
-    message = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
-    if job.parsed_pages and needed_pages(job):
-        message = f"Pages {needed_pages(job).describe()} remain. {message}"
-    # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
-    estimate = None if job.page_count is None and not runs_in_ranges(job) else min_reservation(context, job)
-    return apply(
-        context,
-        snapshot,
-        events.Deferred(
-            message=message, until=until, waits_for=shortage.waits_for, estimate=estimate, attempt_id=attempt_id
-        ),
-    )
+# Which pages
 
 
 def plan_job(context: Context, job: Job, *, easy: PageSet = EMPTY) -> Plan:
@@ -144,6 +84,146 @@ def follow_duplicate(
         message = f"{message} To start this job instead, cancel job {leader_id}."
     event = events.DuplicateFound(leader_id=leader_id, message=message, due_at=due_at, attempt_id=attempt_id)
     return apply(context, snapshot, event)
+
+
+# At what price. Prices may change while a job waits.
+
+
+def page_limits_of(context: Context, job: Job) -> PagePlan:
+    """The plan for a counted job's next attempt, at today's prices. If it has none, the job keeps its last price."""
+    pages, prices = job.pages or 1, context.settings.prices_at(context.clock())
+    try:
+        whole = replan_pages(pages, job.page_count, job.tier, job.options, prices)
+    except RequestRejected:
+        if not runs_in_ranges(job):
+            return PagePlan(pages, pages, pages, job.estimate or 0, pages)
+        whole = PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)
+    if not runs_in_ranges(job):
+        return whole
+    missing = needed_pages(job)
+    needed = len(missing if reserves_all_pages(job) else _one_request(missing))
+    limit = None
+    if job.split:
+        limit = min((balance.limit for balance in _balances(context, job) if balance.limit is not None), default=None)
+    return plan_range(whole, needed, job.parsed_pages or 0, split=job.split, limit=limit)
+
+
+def reserves_all_pages(job: Job) -> bool:
+    """True if a job starts only when the budget covers all its pages, even if they take several requests."""
+    return not job.split and not job.pages_guessed
+
+
+def _one_request(pages: PageSet) -> PageSet:
+    return PageSet(pages.spans[:MAX_SPANS])
+
+
+def first_choice(context: Context, job: Job, plan: PagePlan) -> int:
+    """The page limit to try first. A split job that cannot finish now leaves half of the budget to waiting jobs."""
+    if not job.split or not runs_in_ranges(job):
+        return plan.wanted
+    free = min((one.remaining for one in _balances(context, job) if one.remaining is not None), default=None)
+    if free is None or plan.amount(plan.wanted) <= free:
+        return plan.wanted
+    return plan.limit_within(free // 2 if queue.has_waiting_besides(job) else free) or plan.minimum
+
+
+def _balances(context: Context, job: Job) -> Sequence[Balance]:
+    return find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone)
+
+
+def min_reservation(context: Context, job: Job) -> Millicredits:
+    """The smallest reservation that a job can start with. The queue compares this with what a budget has left."""
+    plan = page_limits_of(context, job)
+    return plan.amount(plan.minimum)
+
+
+def reservation_for(job: Job, plan: PagePlan, pages: int) -> Reservation:
+    """The reservation for a page limit. A spreadsheet is not billed by the page, so it has no page price."""
+    amount = plan.amount(pages)
+    page_price = None if is_spreadsheet(job) else Millicredits(amount // pages)
+    if not runs_in_ranges(job):
+        return Reservation(pages, amount, page_price)
+    target = _one_request(needed_pages(job).first(pages))
+    return Reservation(len(target), amount, page_price, str(target))
+
+
+def free_reservation(context: Context, job: Job) -> Reservation:
+    """The empty reservation of a job that is parsed locally."""
+    if runs_in_ranges(job):
+        return Reservation(job.pages)
+    return Reservation(page_limits_of(context, job).wanted)
+
+
+# Reserving
+
+
+def reserve_with_headroom(
+    context: Context,
+    snapshot: Snapshot,
+    event_for: Callable[[events.Reservation], events.Event],
+    *,
+    abort: bool = False,
+) -> Outcome:
+    """Apply an event with the highest page limit that every budget has room for. For `abort`, see `apply`."""
+    limits = page_limits_of(context, snapshot.job)
+    pages = first_choice(context, snapshot.job, limits)
+    while True:
+        outcome = apply(context, snapshot, event_for(reservation_for(snapshot.job, limits, pages)), abort=abort)
+        fitting = None if outcome.refusal is None else limits.limit_within(outcome.refusal.free)
+        if fitting is None or pages == limits.minimum:
+            return outcome
+        pages = min(fitting, pages - 1)
+
+
+def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key_id: str, due_at: datetime) -> Outcome:
+    """Record that an attempt's billable call is about to be made. The call may be made only if the outcome is true.
+
+    The reservation must be in the current budget window and at the current price. If it cannot be renewed, the job is
+    deferred. Call this with the job locked.
+    """
+    job, attempt_id = snapshot.job, attempt.attempt_id
+    if not snapshot.is_active(attempt_id) or snapshot.get(attempt_id).state != AttemptState.OPEN:
+        return Outcome(snapshot)
+    reserved = ledger.open_reservations(attempt_id)
+    if not reserved:
+        return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id=attempt_id)).snapshot)
+    limits = page_limits_of(context, job)
+    pages = job.pages
+    if attempt.target_pages:
+        pages = limits.wanted if reserves_all_pages(job) else attempt.page_limit
+    needed = reservation_for(job, limits, pages or 1)
+    now, zone = context.clock(), context.settings.budget_timezone
+    renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
+    event = events.Submitting(
+        attempt_id=attempt_id,
+        base_url=attempt.base_url,
+        file_id=attempt.file_id,
+        key_id=key_id,
+        due_at=due_at,
+        renewal=renewal,
+    )
+    outcome = apply(context, snapshot, event)
+    if outcome.refusal is None:
+        return outcome
+    return Outcome(defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal), attempt_id).snapshot)
+
+
+def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: UUID | None = None) -> Outcome:
+    """Make a job wait for money. `attempt_id` is the unsent attempt of a job that was admitted already."""
+    job, until = snapshot.job, shortage.until
+    relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
+    message = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
+    if job.parsed_pages and needed_pages(job):
+        message = f"Pages {needed_pages(job).describe()} remain. {message}"
+    # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
+    estimate = None if job.page_count is None and not runs_in_ranges(job) else min_reservation(context, job)
+    return apply(
+        context,
+        snapshot,
+        events.Deferred(
+            message=message, until=until, waits_for=shortage.waits_for, estimate=estimate, attempt_id=attempt_id
+        ),
+    )
 
 
 def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:

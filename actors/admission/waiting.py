@@ -1,57 +1,39 @@
-"""One job's way through admission: straight through if nothing waits, otherwise by way of the queue."""
+"""One job's way through the admission queue."""
 
 from __future__ import annotations
 
-from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Final
 
 from actors.admission import admit
-from actors.admission.admission_pass import AdmissionPass, budget_keys
-from actors.admission.page_plans import min_reservation, plan_of
-from actors.admission.reservations import plan_again, plan_job
+from actors.admission.admission_pass import AdmissionPass
+from actors.admission.reservations import min_reservation, page_limits_of, plan_again, plan_job
 from actors.context import LEASE, Context
 from actors.transitions import apply
 from domain.errors import RequestRejected
 from domain.job import events
-from domain.job.coverage import runs_in_ranges
 from domain.job.engines import Engine
 from domain.job.states import WAITING, Provenance
-from domain.money.amounts import Millicredits
 from domain.settings import Mode
-from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
-from models.lifecycle import NoBudget
-from models.money.budgets import find_balances
+from models.money.budgets import budget_keys, find_balances
 from models.tables import Job
 
 SECONDS_PER_JOB: Final = 0.2
 """How much later a queued job is reviewed for each job ahead of it: the provider accepts 50 jobs in 10 seconds."""
 
 
-def priced(job: Job, pricing: events.Pricing) -> Job:
-    """The job as it will be once its pricing is written."""
-    return build_row(Job, columns_of(job) | asdict(pricing), document=job.document)
-
-
-def admit_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
-    """Admit a job whose pages were just counted, or queue it, or reject it if it can never fit in a budget."""
-    job = priced(snapshot.job, pricing)
-    if runs_in_ranges(job):
-        job.estimate = min_reservation(context, job)
-        pricing = replace(pricing, estimate=Millicredits(job.estimate))
-    snapshot, backlog = Snapshot(job, snapshot.attempts), queue.backlog()
-    if not backlog.has_waiting and _skip_queue(context, snapshot, pricing):
-        return
+def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, backlog: queue.Backlog) -> None:
+    """Queue a job that was just priced and not admitted at once, or reject it if it can never fit in a budget."""
+    job = snapshot.job
     if (error := _oversized_error(context, job)) is not None:
         apply(context, snapshot, events.PricingFailed(error=error))
         return
     if not backlog.has_waiting:
         queue.level_turns(job.priority)
-    if not (queued := apply(context, snapshot, events.Priced(pricing=pricing))) or admit_free(
-        context, queued.snapshot.job
-    ):
+    queued = apply(context, snapshot, events.Priced(pricing=pricing))
+    if not queued or admit_free(context, queued.snapshot.job):
         return
     began_at = context.clock()
     is_full = backlog.unsent >= admit.MAX_UNSENT and context.engine_in_mode() is not Engine.LOCAL
@@ -81,30 +63,11 @@ def admit_free(context: Context, job: Job) -> bool:
         return bool(plan_again(context, snapshot))
 
 
-def _skip_queue(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
-    """The common case, in as few statements as possible: nothing waits, there is no duplicate, and the job fits."""
-    is_local = context.engine_for(snapshot.job) is Engine.LOCAL
-    if not is_local and context.exhausted() is not None:
-        return False
-    try:
-        with queue.admission_lock():
-            backlog = queue.backlog()
-            if backlog.has_waiting or (not is_local and backlog.unsent >= admit.MAX_UNSENT):
-                return False
-            if not plan_job(context, snapshot.job).is_ready_to_parse:
-                return False
-            provenance = Provenance.MOCK if is_local else Provenance.REAL
-            admit.admit_job(context, snapshot, provenance, pricing=pricing, abort=True)
-    except NoBudget:
-        return False
-    return True
-
-
 def _oversized_error(context: Context, job: Job) -> RequestRejected | None:
     """The error for a job that exceeds a budget's whole limit, unless it can be parsed locally or has begun to pay."""
     if context.engine_for(job) is Engine.LOCAL or admit.may_fall_back(context, job) or job.cost:
         return None
-    plan = plan_of(context, job)
+    plan = page_limits_of(context, job)
     for balance in find_balances(budget_keys(job), context.clock(), context.settings.budget_timezone):
         if balance.limit is not None and plan.estimate > balance.limit and plan_job(context, job).is_ready_to_parse:
             return admit.over_a_whole_window(context, plan, balance.key, balance.limit)

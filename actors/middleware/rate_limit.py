@@ -12,7 +12,7 @@ from dramatiq import Broker, MessageProxy, Middleware, Worker
 from peewee import DatabaseError
 
 from actors.context import Context, log
-from actors.middleware.limited_client import MessagePermits, current_permits
+from actors.permits import MessagePermits, current_permits
 from domain.errors import StoreUnavailable
 from domain.ratelimit.policy import RENEW_INTERVAL_S, EndpointGroup
 from models.db.database import close_connection

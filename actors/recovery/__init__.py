@@ -1,1 +1,1 @@
-"""Recovery after lost responses, crashes and restores, without paying twice."""
+"""Recovery after lost responses, failed calls, crashes and restores, without paying twice."""

@@ -9,7 +9,9 @@ from typing import Final
 from uuid import UUID
 
 from actors.context import Context, log
-from actors.middleware.limited_client import take_permit
+from actors.permits import take_permit
+from actors.recovery.deadlines import OPERATOR_WAIT, is_overdue
+from actors.recovery.retry import retry_job
 from actors.recovery.search import (
     MAX_CREATE_CALL_S,
     Search,
@@ -19,9 +21,7 @@ from actors.recovery.search import (
     next_shared_retry,
     search_lease,
 )
-from actors.results.deadlines import OPERATOR_WAIT, is_overdue, next_poll_at
 from actors.results.settlement import provider_for
-from actors.steps.retry import retry_job
 from actors.transitions import apply
 from domain.errors import (
     DocumentRefused,
@@ -33,6 +33,7 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
+from domain.job.polling import next_poll_at
 from domain.job.states import FINAL, AttemptState
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -59,7 +60,7 @@ def bind_provider_job(
     The outcome is false if the attempt was already bound, was abandoned meanwhile, or is not recorded as submitted.
     """
     snapshot = get_snapshot(target) if isinstance(target, UUID) else target
-    poll_at = next_poll_at(context, snapshot.get(attempt_id), 0)
+    poll_at = next_poll_at(context.settings, context.clock(), snapshot.get(attempt_id), 0)
     outcome = apply(context, snapshot, created_event(attempt_id, provider_job, poll_at, borrowed=borrowed))
     attempt = outcome.snapshot.get(attempt_id)
     if attempt.provider_job_id != provider_job.id and attempt.state != AttemptState.OPEN and not borrowed:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from actors.context import Context
-from actors.steps.retry import retry_job
+from actors.recovery.retry import retry_job
 from domain.job.states import AttemptState
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill

@@ -11,7 +11,7 @@ from itertools import islice
 from typing import Final
 from uuid import UUID
 
-from actors.admission.page_plans import plan_of, reservation_for
+from actors.admission.reservations import page_limits_of, reservation_for
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, created_event, record_surplus
 from actors.recovery.search import is_in_doubt
@@ -23,14 +23,12 @@ from domain.job.coverage import (
     is_spreadsheet,
     runs_in_ranges,
 )
-from domain.job.duplicates import submission_tag
 from domain.job.states import FINAL, AttemptState
 from domain.money.amounts import ZERO
-from domain.settings import Routing
 from llamaparse.provider import JobStatus, ProviderJob, Tags
 from models.db.database import transaction
 from models.jobs import attempts, records
-from models.jobs.duplicates import work_key_of
+from models.jobs.duplicates import job_fingerprint, work_key_of
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
 from models.recovery.orphans import Orphan, record_orphan
@@ -105,7 +103,7 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         # The cost arrives with the result. Any excess over the reservation is settled as a drift.
         empty = events.Reservation(job.pages, ZERO, None if is_spreadsheet(job) else ZERO)
         count = len(tags.pages) if tags.pages else job.pages
-        priced = empty if count is None else reservation_for(job, plan_of(context, job), count)
+        priced = empty if count is None else reservation_for(job, page_limits_of(context, job), count)
         if tags.pages or runs_in_ranges(job):
             # Without the tag, the lost attempt asked for the whole document, up to an unknown limit.
             limit, target = (count, str(tags.pages)) if tags.pages else (None, None)
@@ -166,16 +164,6 @@ def _find_job_id(tags: Tags) -> UUID | None:
 def has_fingerprint(tags: Tags, job: Job) -> bool:
     """Return True if the tags prove that the provider job was created for the same submission as `job`."""
     return tags.fingerprint is not None and tags.fingerprint == job_fingerprint(job)
-
-
-def job_fingerprint(job: Job) -> str | None:
-    """Return the fingerprint of a job's submission, or None until its document is fetched."""
-    document = job.document
-    if document.raw_sha256 is None:
-        return None
-    # It identifies the submission, which no upgrade changes.
-    options = {**job.options, "routing": "auto"} if job.routing == Routing.AUTO else job.options
-    return submission_tag(document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 
 def _record(context: Context, provider_job: ProviderJob) -> None:

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
 from typing import Any, Final
 from uuid import UUID
 
-from dramatiq.middleware import SkipMessage
-
 from actors.context import Context, log
-from actors.steps.notify import MAX_WAIT_S
+from actors.crashes import JobCrash
+from actors.notify import MAX_WAIT_S
 from actors.transitions import apply
-from domain.errors import NotFound, ParsegateError, Permanent
+from domain.errors import NotFound, Permanent
 from domain.job import events
 from domain.job.states import AttemptState
 from models.jobs import attempts, records
@@ -24,25 +22,6 @@ from models.storage import erasures
 MAX_FAILURES: Final = 5
 FIRST_WAIT_S: Final = 60.0
 MAX_BACKOFF_S: Final = 3600.0
-
-
-class JobCrash(Exception):
-    """An unexpected exception, attributed to one job of a message that handles many."""
-
-    def __init__(self, job_id: UUID, cause: Exception) -> None:
-        super().__init__(f"job {job_id}: {type(cause).__name__}: {cause}")
-        self.job_id, self.cause = job_id, cause
-
-
-@contextmanager
-def attribute_errors_to(job_id: UUID) -> Iterator[None]:
-    """Re-raise unexpected exceptions as `JobCrash`, so that they count against this job."""
-    try:
-        yield
-    except (ParsegateError, SkipMessage):
-        raise
-    except Exception as error:
-        raise JobCrash(job_id, error) from error
 
 
 def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseException) -> None:

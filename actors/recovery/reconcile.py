@@ -7,9 +7,10 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from actors.context import Context, log
+from actors.crashes import attribute_errors_to
+from actors.recovery.deadlines import is_overdue, schedule_poll, start_timeout
 from actors.recovery.in_doubt import bind_provider_job, handle_list_failure, handle_missing, postpone
 from actors.recovery.orphans import handle_orphans, select_orphans
-from actors.recovery.poison import attribute_errors_to
 from actors.recovery.search import (
     Search,
     has_same_key,
@@ -19,7 +20,6 @@ from actors.recovery.search import (
     search_lease,
     search_start,
 )
-from actors.results.deadlines import is_overdue, schedule_poll, start_timeout
 from domain.errors import InvalidResponse, Misconfigured, ParsegateError, ProviderRejected, Transient
 from domain.job.states import AttemptState, JobState, Provenance
 from llamaparse.provider import Provider, ProviderJob

@@ -10,11 +10,10 @@ from typing import Final
 from uuid import UUID
 
 from actors.context import Context
+from actors.recovery.deadlines import is_overdue
 from actors.recovery.in_doubt import fetch_hinted_job
-from actors.recovery.orphans import adopt_unknown, handle_orphan, has_fingerprint, job_fingerprint
-from actors.results.deadlines import is_overdue
+from actors.recovery.orphans import adopt_unknown, handle_orphan, has_fingerprint
 from actors.results.fetch import collect_result
-from actors.results.merging import with_document_numbers
 from actors.results.parts import AttemptEnd, store_part
 from actors.results.settlement import cost_of, read_bill
 from actors.transitions import apply
@@ -38,10 +37,12 @@ from llamaparse.provider import JobStatus, NoPages, Provider, ProviderJob, Provi
 from models.admin.runtime_settings import read_flags
 from models.jobs import attempts, records
 from models.jobs.corrections import is_same_work, open_attempts_of_same_work
+from models.jobs.duplicates import job_fingerprint
 from models.jobs.snapshot import get_snapshot
 from models.leases import LEASE
 from models.recovery.orphans import find_orphans
 from models.storage.cutting import CannotCut, only_pages
+from models.storage.merging import with_document_numbers
 from models.tables import Attempt, Job
 
 MAX_FAILED_FETCHES: Final = 10

@@ -1,1 +1,1 @@
-"""Fetching, storing and settling the provider's results."""
+"""The ways to get a part of a result, and storing and settling it."""

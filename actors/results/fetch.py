@@ -1,7 +1,7 @@
 """Fetches a completed provider job's linked files, and stages them in one archive with the response.
 
 While downloads fail, the job waits for about a minute, and what has arrived is kept in a checkpoint. Then the result is
-stored with a warning, and `actors.results.missing_files` takes over.
+stored with a warning, and `actors.recovery.missing_files` takes over.
 """
 
 from __future__ import annotations

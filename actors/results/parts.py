@@ -9,9 +9,7 @@ from uuid import uuid5
 
 from actors.admission.reservations import start_next_range
 from actors.context import Context, log
-from actors.results.merging import NO_PAGES
 from actors.results.settlement import cost_of
-from actors.results.staging import StagedResult, stage_part, stage_result
 from actors.transitions import apply
 from domain.errors import ResultLost
 from domain.job import events
@@ -24,8 +22,10 @@ from domain.job.submission import parsed_path, partial_path
 from domain.money.settlement import Bill
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
+from models.storage.merging import NO_PAGES
 from models.storage.partial_results import delete_replaced, delete_superseded
 from models.storage.results import readable_pages
+from models.storage.staging import StagedResult, stage_part, stage_result
 from models.tables import Attempt, Job
 
 

@@ -1,1 +1,1 @@
-"""The steps that a job takes from submission to the paid call, and those that follow its end."""
+"""The message handlers that take a job from submission to its result, and those that follow its end."""

@@ -2,27 +2,29 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Final
 
-from actors.admission.admit import admit_waiting
-from actors.admission.reservations import plan_job
-from actors.admission.waiting import admit_priced, priced, review
+from actors.admission.admit import admit_at_once, admit_waiting
+from actors.admission.reservations import min_reservation, plan_job
+from actors.admission.waiting import queue_priced, review
 from actors.context import LEASE, Context
-from actors.recovery.poison import attribute_errors_to
-from actors.steps.carry_over import carry_over
-from actors.steps.reuse import reuse_pages
-from actors.steps.route_pages import route_pages
+from actors.crashes import attribute_errors_to
+from actors.results.carry_over import carry_over
+from actors.results.reuse import reuse_pages
+from actors.results.route_pages import route_pages
 from actors.transitions import apply
 from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
-from domain.job.coverage import awaits_earlier_pages, awaits_routing
+from domain.job.coverage import awaits_earlier_pages, awaits_routing, runs_in_ranges
 from domain.job.documents import PageCount
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
+from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_pages
 from domain.money.pricing import pricing_terms
-from models.jobs import records
+from models.db.rows import build_row, columns_of
+from models.jobs import queue, records
 from models.jobs.duplicates import work_key_of
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
@@ -93,12 +95,28 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
     if (
         awaits_earlier_pages(job)
         or awaits_routing(job)
-        or not plan_job(context, priced(job, pricing)).is_ready_to_parse
+        or not plan_job(context, _priced(job, pricing)).is_ready_to_parse
     ):
         if (rest := _take_free_pages(context, snapshot, pricing, count, limits)) is None:
             return
         snapshot = rest
-    admit_priced(context, snapshot, pricing)
+    _admit(context, snapshot, pricing)
+
+
+def _priced(job: Job, pricing: events.Pricing) -> Job:
+    """The job as it will be once its pricing is written."""
+    return build_row(Job, columns_of(job) | asdict(pricing), document=job.document)
+
+
+def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
+    job = _priced(snapshot.job, pricing)
+    if runs_in_ranges(job):
+        job.estimate = min_reservation(context, job)
+        pricing = replace(pricing, estimate=Millicredits(job.estimate))
+    snapshot = Snapshot(job, snapshot.attempts)
+    backlog = queue.backlog()
+    if backlog.has_waiting or not admit_at_once(context, snapshot, pricing):
+        queue_priced(context, snapshot, pricing, backlog)
 
 
 def _take_free_pages(

@@ -8,7 +8,7 @@ from typing import Final
 from uuid import UUID
 
 from actors.context import Context, log
-from actors.results.missing_files import provider_jobs_still_needed
+from actors.recovery.missing_files import provider_jobs_still_needed
 from domain.errors import Misconfigured, ProviderRejected, Transient
 from llamaparse.provider import Unsearchable
 from models.storage import erasures

@@ -15,16 +15,15 @@ from uuid import UUID
 from actors.admission.admit import admit_after, admit_if_waiting
 from actors.admission.reservations import begin_submission, follow_duplicate, plan_again, plan_before_paying
 from actors.context import Context, log
-from actors.middleware.limited_client import take_permit
+from actors.permits import take_permit
 from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
 from actors.recovery.orphans import handle_orphan
+from actors.recovery.ownership import Origin, classify_created
+from actors.recovery.quota import handle_exhausted_credits
+from actors.recovery.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_api_key, is_document_fault
 from actors.recovery.salvage import salvage_paid_result
 from actors.recovery.search import MAX_CREATE_CALL_S
-from actors.results.ownership import Origin, classify_created
-from actors.steps.create_request import build_request
-from actors.steps.parse_locally import parse_locally
-from actors.steps.quota import handle_exhausted_credits
-from actors.steps.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_api_key, is_document_fault
+from actors.results.parse_locally import parse_locally
 from actors.transitions import apply
 from domain.clock import boot_seconds
 from domain.errors import (
@@ -41,17 +40,21 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
-from domain.job.coverage import requested_pages_of, wanted_pages
+from domain.job.coverage import options_for_range, requested_pages_of, wanted_pages
 from domain.job.engines import Engine
+from domain.job.page_sets import PageSet
 from domain.job.plan import Plan
+from domain.job.polling import next_poll_at
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
+from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.file_names import has_document_extension, with_extension
-from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob
+from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob, Tags
+from models.admin.runtime_settings import read_flags
 from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
-from models.jobs.duplicates import abandoned_attempts
+from models.jobs.duplicates import abandoned_attempts, job_fingerprint
 from models.jobs.snapshot import Snapshot, locked
 from models.storage import erasures
 from models.tables import Attempt, Job
@@ -101,7 +104,8 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
     take_permit(attempt.attempt_id, job.job_id)
     try:
         abandoned = _find_abandoned(context, job)
-        if salvage_paid_result(context, provider, job, attempt, abandoned):
+        may_be_paid = bool(abandoned) or _may_have_been_sent(job, attempt)
+        if may_be_paid and salvage_paid_result(context, provider, job, attempt, abandoned):
             admit_if_waiting(context)
             return
     except (Transient, Misconfigured) as error:
@@ -132,6 +136,14 @@ def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Pro
     else:
         return attempt, context.provider
     return None
+
+
+def _may_have_been_sent(job: Job, attempt: Attempt) -> bool:
+    """True if the provider may have a job for this document already."""
+    if job.redoes is not None or attempt.number > 1 or attempt.hinted_job_id is not None:
+        return True
+    # Not the cached flags, which would miss an orphan that was recorded just now.
+    return read_flags().may_have_orphans
 
 
 def _is_uploaded(attempt: Attempt, provider: Provider) -> bool:
@@ -171,6 +183,31 @@ def _upload_name(context: Context, job: Job) -> str:
         return document.filename
     with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
         return with_extension(document.filename, context.parsers.detect_extension(content))
+
+
+def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache: bool = False) -> JobRequest:
+    """Build the create request for an attempt whose document is counted and uploaded."""
+    assert job.pages is not None
+    assert attempt.file_id is not None
+    settings, url, secret = context.settings, None, None
+    if settings.public_url is not None and settings.secret_key:
+        url = f"{settings.public_url}{EVENT_ROUTE.format(job_id=job.job_id)}"
+        secret = job_secret(settings.secret_key_bytes[0], str(job.job_id))
+    options, pages = job.options, PageSet.parse(attempt.target_pages) or None
+    if pages:
+        options = options_for_range(job, pages)
+        # The provider's cache would return a page that failed before as failed again.
+        bypass_cache = bypass_cache or bool(pages & PageSet.of(job.failed_pages or ()))
+    return JobRequest(
+        file_id=attempt.file_id,
+        tier=job.tier,
+        options=options,
+        page_limit=attempt.page_limit or job.pages,
+        tags=Tags(context.instance, job.job_id, attempt.attempt_id, job.document_id, job_fingerprint(job), pages=pages),
+        webhook_url=url,
+        webhook_secret=secret,
+        bypass_cache=bypass_cache,
+    )
 
 
 def _claim(
@@ -248,6 +285,24 @@ def _record_created(
     context: Context, snapshot: Snapshot, attempt: Attempt, request: JobRequest, provider_job: ProviderJob
 ) -> None:
     """Bind an attempt to the provider job that its create call returned."""
+    is_tagged = provider_job.tags.match(context.instance, attempt.attempt_id)
+    if is_tagged and attempts.creator_of(provider_job.id, besides=attempt) is None:
+        created = events.Created(
+            attempt_id=attempt.attempt_id,
+            provider_job_id=provider_job.id,
+            project_id=provider_job.project_id,
+            is_finished=provider_job.status.is_final,
+            poll_at=next_poll_at(context.settings, context.clock(), attempt, 0),
+        )
+        if apply(context, snapshot, created):
+            return
+    _record_unexpected(context, snapshot, attempt, request, provider_job)
+
+
+def _record_unexpected(
+    context: Context, snapshot: Snapshot, attempt: Attempt, request: JobRequest, provider_job: ProviderJob
+) -> None:
+    """Handle a provider job that may be an earlier one, or whose attempt has moved on during the create call."""
     origin = classify_created(context, attempt, provider_job)
     if origin is Origin.UNRELATED:
         # The response belongs to another request, so it is unknown whether this one created a job.

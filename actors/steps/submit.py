@@ -10,8 +10,6 @@ from typing import Final
 from structlog.contextvars import bind_contextvars
 
 from actors.context import LEASE, Context, log
-from actors.steps.s3_source import read_s3_source
-from actors.steps.source import DEADLINE_S, allowed_paths, is_remote, read_source
 from actors.transitions import apply
 from domain.errors import NotFound, RequestRejected, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
 from domain.job import events
@@ -26,6 +24,8 @@ from models.jobs.redo import create_retry
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.placement import placing
 from models.storage.remote.urls import split_s3_url
+from models.storage.s3_sources import read_s3_source
+from models.storage.sources import DEADLINE_S, allowed_paths, is_remote, read_source
 from models.storage.store import CHUNK_BYTES, staged_path
 from models.storage.usage import check_not_full, enforce_quota, has_room
 from models.tables import Document, Job

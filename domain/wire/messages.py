@@ -143,17 +143,17 @@ ACTORS: Final[Mapping[str, ActorSpec]] = {
     ),
     "reconcile": ActorSpec("actors.recovery.reconcile:reconcile", "parse", QueueMessage, 800, EndpointGroup.READ),
     "ingest_result": ActorSpec(
-        "actors.results.ingest:ingest_result", "result-ingest", EventMessage, 800, EndpointGroup.READ
+        "actors.steps.ingest:ingest_result", "result-ingest", EventMessage, 800, EndpointGroup.READ
     ),
-    "ingest_003": ActorSpec("actors.results.ingest_003:ingest_003", "result-ingest", Event003Message, 800),
+    "ingest_003": ActorSpec("actors.steps.ingest_003:ingest_003", "result-ingest", Event003Message, 800),
     "refetch_result": ActorSpec(
-        "actors.results.refetch:refetch_result", "result-ingest", JobMessage, 2400, EndpointGroup.READ
+        "actors.recovery.refetch:refetch_result", "result-ingest", JobMessage, 2400, EndpointGroup.READ
     ),
     "fetch_missing_files": ActorSpec(
-        "actors.results.missing_files:fetch_missing_files", "result-ingest", JobMessage, 2400, EndpointGroup.READ
+        "actors.recovery.missing_files:fetch_missing_files", "result-ingest", JobMessage, 2400, EndpointGroup.READ
     ),
     "recheck_zero_costs": ActorSpec(
-        "actors.results.zero_costs:recheck_zero_costs", "result-ingest", JobMessage, 2400, EndpointGroup.READ
+        "actors.recovery.zero_costs:recheck_zero_costs", "result-ingest", JobMessage, 2400, EndpointGroup.READ
     ),
     "refresh_versions": ActorSpec(
         "actors.steps.versions:refresh_versions", "result-ingest", QueueMessage, 800, EndpointGroup.READ
@@ -161,7 +161,7 @@ ACTORS: Final[Mapping[str, ActorSpec]] = {
     "erase_document": ActorSpec(
         "actors.steps.erase:erase_document", "result-ingest", DocumentMessage, 2400, EndpointGroup.READ
     ),
-    "notify": ActorSpec("actors.steps.notify:notify", "notify", DeliveryMessage, 1200),
+    "notify": ActorSpec("actors.notify:notify", "notify", DeliveryMessage, 1200),
 }
 """The actor registry. Actor and queue names are public."""
 _NO_LABELS: Final[Mapping[str, str]] = {}

@@ -9,11 +9,11 @@ from uuid import UUID
 
 from peewee import JOIN, fn
 
-from domain.job.duplicates import work_key_for
+from domain.job.duplicates import submission_tag, work_key_for
 from domain.job.plan import KnownPages
 from domain.job.sharing import known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
-from domain.settings import Settings
+from domain.settings import Routing, Settings
 from models.db.compiled_queries import Prepared
 from models.db.database import advisory_lock, is_postgres, reading, writing
 from models.db.rows import build_row, fields_of
@@ -49,6 +49,16 @@ def work_key_of(job: Job, settings: Settings) -> str | None:
     if document.raw_sha256 is None:
         return None
     return work_key_for(settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
+
+
+def job_fingerprint(job: Job) -> str | None:
+    """Return the fingerprint of a job's submission, or None until its document is fetched."""
+    document = job.document
+    if document.raw_sha256 is None:
+        return None
+    # It identifies the submission, which no upgrade changes.
+    options = {**job.options, "routing": "auto"} if job.routing == Routing.AUTO else job.options
+    return submission_tag(document.raw_sha256, document.filename, job.tier, options, job.tenant)
 
 
 def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:

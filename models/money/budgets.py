@@ -16,7 +16,16 @@ from peewee import Select, Value, fn
 from domain.clock import format_utc
 from domain.errors import NotFound, RequestRejected
 from domain.money.amounts import ZERO, Millicredits, to_credits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, Window, parse_budget_key, window_at
+from domain.money.budgets import (
+    GLOBAL_DAY,
+    BudgetKey,
+    BudgetScope,
+    Period,
+    Window,
+    applicable_budgets,
+    parse_budget_key,
+    window_at,
+)
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
@@ -315,3 +324,8 @@ def _build_balance(row: Budget, window: Window, state: BudgetWindow | None, now:
         changed_at=row.changed_at,
         extra_usd=Decimal(row.extra_usd) if has_extra and row.extra_usd is not None else None,
     )
+
+
+def budget_keys(job: Job) -> tuple[BudgetKey, ...]:
+    """The budgets that may apply to a job."""
+    return tuple(applicable_budgets(job.tenant, job.document.given_user_id, job.token))

@@ -16,18 +16,18 @@ from dramatiq.brokers.stub import StubBroker
 from dramatiq.middleware import SkipMessage
 from peewee import OperationalError
 
+from actors.backlog import Backlog
 from actors.broker import DeliveredMessage, to_dramatiq_message
-from actors.bulkhead import Bulkhead
 from actors.context import Context
 from actors.middleware.failures import FailureHandler
-from actors.middleware.limited_client import limited_call
 from actors.middleware.rate_limit import RateLimit
+from actors.permits import limited_call
 from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
-from actors.scheduler.backlog import Backlog
 from actors.scheduler.loop import IDLE_S, LOOKAHEAD, run_scheduler
 from domain.errors import StoreUnavailable
+from domain.ratelimit.bulkhead import Bulkhead
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
 from domain.wire.messages import Message, validate_message

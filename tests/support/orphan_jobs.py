@@ -7,13 +7,13 @@ from datetime import timedelta
 from uuid import uuid4
 
 from actors.context import Context
-from actors.recovery.orphans import job_fingerprint
 from actors.scheduler.loop import BATCH_POLL_THRESHOLD, schedule_reconciliation
 from domain.wire.messages import EventMessage
 from llamaparse.adapter import to_provider_job
 from llamaparse.provider import ProviderJob
 from llamaparse.schemas import ParseRequest
 from models.jobs import attempts, records
+from models.jobs.duplicates import job_fingerprint
 from models.recovery.checkpoint import SCAN_INTERVAL, mark_restored, read_restored
 from models.tables import Job
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks

@@ -16,8 +16,8 @@ from dramatiq import Broker, Middleware
 from actors.broker import EmbeddedBroker
 from actors.context import Context
 from actors.middleware.failures import FailureHandler
-from actors.middleware.limited_client import limited_call
 from actors.middleware.rate_limit import RateLimit
+from actors.permits import limited_call
 from actors.registry import declare_actors
 from actors.scheduler.loop import sweep
 from domain.job.states import FINAL, JobState

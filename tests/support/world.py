@@ -14,9 +14,9 @@ from typing import Any
 
 import httpx
 
+from actors.backlog import Backlog
 from actors.context import Context
 from actors.registry import run_actor
-from actors.scheduler.backlog import Backlog
 from actors.scheduler.loop import sweep
 from actors.startup import close_context
 from actors.steps.submit import submit_document

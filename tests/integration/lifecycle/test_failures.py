@@ -19,9 +19,9 @@ import pytest
 from pydantic import SecretStr
 from standardwebhooks.webhooks import Webhook, WebhookVerificationError
 
+from actors.notify import notify
+from actors.recovery.retry import retry_job
 from actors.scheduler.loop import sweep
-from actors.steps.notify import notify
-from actors.steps.retry import retry_job
 from actors.steps.submit import fetch_source
 from domain.errors import InvalidResponse, ProviderRejected
 from domain.job.states import AttemptState, JobState

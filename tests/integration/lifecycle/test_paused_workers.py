@@ -11,12 +11,12 @@ from uuid import uuid4
 
 import pytest
 
-from actors.results.ingest import ingest_result
-from actors.results.ingest_003 import ingest_003
+from actors.recovery.retry import retry_job
+from actors.results.parse_locally import parse_locally
+from actors.results.reuse import reuse_pages
 from actors.steps.budget_check import check_budget
-from actors.steps.parse_locally import parse_locally
-from actors.steps.retry import retry_job
-from actors.steps.reuse import reuse_pages
+from actors.steps.ingest import ingest_result
+from actors.steps.ingest_003 import ingest_003
 from actors.steps.send import start_parse
 from actors.steps.submit import MAX_FETCH_TRIES, fetch_source
 from actors.transitions import apply

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from actors.recovery.retry_limit import MAX_CALLS
 from actors.scheduler.loop import sweep
-from actors.steps.retry_limit import MAX_CALLS
 from actors.steps.send import start_parse, upload_file
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.wire.messages import EventMessage

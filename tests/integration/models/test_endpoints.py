@@ -12,9 +12,9 @@ from uuid import uuid4
 
 import pytest
 
+from actors.notify import notify
 from actors.scheduler.loop import sweep
 from actors.scheduler.retention import apply_retention
-from actors.steps.notify import notify
 from domain.errors import NotFound
 from domain.job.states import JobState
 from domain.wire.events import EventType

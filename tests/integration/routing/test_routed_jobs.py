@@ -5,11 +5,11 @@ from uuid import uuid4
 
 import pytest
 
-from actors.recovery.orphans import job_fingerprint
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.settings import Mode, Routing
 from models.admin.tokens import TokenScope
+from models.jobs.duplicates import job_fingerprint
 from models.jobs.records import get_job
 from tests.support.gateway_harness import uuid_of
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
@@ -144,7 +144,7 @@ class Crash(BaseException):
     """Stands for the death of the worker."""
 
 
-@pytest.mark.parametrize("step", ["actors.steps.route_pages.store_part", "actors.steps.budget_check.admit_priced"])
+@pytest.mark.parametrize("step", ["actors.results.route_pages.store_part", "actors.steps.budget_check.admit_at_once"])
 def test_routing_survives_a_crash(site, asked, monkeypatch, step):
     def crash(*arguments, **keywords):
         raise Crash

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from actors.admission import page_plans
+from actors.admission import reservations
 from domain.settings import OnExhausted
 from tests.support.page_ranges import daily_budget, run, submit
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -13,7 +13,7 @@ from tests.support.samples.mixed_pdfs import mixed_pdf
 @pytest.fixture(autouse=True)
 def _reject_and_name_two_ranges(site, monkeypatch):
     """Three hard pages and two ranges per request stand for 350 and 250."""
-    monkeypatch.setattr(page_plans, "MAX_SPANS", 2)
+    monkeypatch.setattr(reservations, "MAX_SPANS", 2)
     settings = site.world.services.settings.model_copy(update={"on_budget_exhausted": OnExhausted.REJECT})
     site.world.services = replace(site.world.services, settings=settings)
 

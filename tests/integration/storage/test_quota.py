@@ -10,7 +10,7 @@ import llama_cloud
 import pytest
 
 import parsegate_client
-from actors.results.refetch import replace_files
+from actors.recovery.refetch import replace_files
 from actors.scheduler.retention import apply_retention
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.settings import Mode

@@ -6,9 +6,9 @@ from uuid import uuid4
 
 import pytest
 
-from actors import bulkhead
-from actors.bulkhead import RETRY_S, SLOW_FOR_S, SLOW_S, Bulkhead
 from domain.errors import Waiting
+from domain.ratelimit import bulkhead
+from domain.ratelimit.bulkhead import RETRY_S, SLOW_FOR_S, SLOW_S, Bulkhead
 
 
 def test_release_without_waiters_wakes_no_job() -> None:

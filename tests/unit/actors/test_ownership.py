@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from actors.results.ownership import predates_call
+from actors.recovery.ownership import predates_call
 from llamaparse.adapter import to_provider_job
 from llamaparse.schemas import Job
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import httpx
 import pytest
 
-from actors.steps.source import AllowedPaths, is_remote, read_source
 from domain.errors import RequestRejected, SourceUnavailable
+from models.storage.sources import AllowedPaths, is_remote, read_source
 
 
 @pytest.mark.parametrize(

@@ -17,13 +17,13 @@ import yaml
 
 from actors.middleware.failures import MAX_WAIT_S
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S
+from actors.results.parse_locally import PARSE_LEASE_S
 from actors.steps.erase import MAX_UPLOAD_DURATION
-from actors.steps.parse_locally import PARSE_LEASE_S
 from actors.steps.send import CREATE_TIMEOUT_S, MAX_CLAIM_AGE, UPLOAD_LEASE_S
-from actors.steps.source import DEADLINE_S
 from domain.ratelimit.policy import ABANDONED_AFTER, EndpointGroup
 from domain.settings import Settings, setting_names
 from llamaparse.session import Timeouts
+from models.storage.sources import DEADLINE_S
 from parsegate.cli import cli
 from tests.support.system import conda
 

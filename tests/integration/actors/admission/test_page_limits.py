@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from actors.steps.create_request import build_request
+from actors.steps.send import build_request
 from domain.job.coverage import is_truncated
 from domain.money.amounts import Millicredits
 from llamaparse.adapter import to_parse_request

@@ -13,7 +13,8 @@ import pytest
 
 from actors.admission import admit as admission_step
 from actors.admission.admission_pass import AdmissionPass
-from actors.recovery.poison import MAX_FAILURES, JobCrash, record_crash
+from actors.crashes import JobCrash
+from actors.recovery.poison import MAX_FAILURES, record_crash
 from actors.scheduler.loop import sweep
 from actors.steps import budget_check
 from domain.errors import StoreUnavailable

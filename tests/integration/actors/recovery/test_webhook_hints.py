@@ -10,8 +10,8 @@ from uuid import uuid4
 import pytest
 
 from actors.recovery.in_doubt import recover_after_restart, search_in_doubt
-from actors.results.ingest_003 import ingest_003
 from actors.scheduler.loop import sweep
+from actors.steps.ingest_003 import ingest_003
 from domain.job.events import Hinted
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import EndpointGroup

@@ -10,8 +10,8 @@ from uuid import uuid4
 
 import pytest
 
-from actors.results.ingest_003 import ingest_003
 from actors.steps.erase import erase_document
+from actors.steps.ingest_003 import ingest_003
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.result.stored import encode_pages

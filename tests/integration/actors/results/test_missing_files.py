@@ -7,8 +7,8 @@ from itertools import pairwise
 
 import pytest
 
+from actors.recovery.refetch import refetch_result
 from actors.results import fetch
-from actors.results.refetch import refetch_result
 from domain.job.states import JobState
 from domain.job.submission import NO_USER
 from domain.money.amounts import Millicredits

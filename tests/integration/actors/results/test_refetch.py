@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from actors.results.refetch import refetch_result
+from actors.recovery.refetch import refetch_result
 from actors.scheduler.loop import sweep
 from domain.job.states import JobState, Provenance
 from domain.settings import Mode

@@ -12,7 +12,7 @@ from urllib.parse import parse_qs
 
 import pytest
 
-from actors.results.refetch import refetch_result
+from actors.recovery.refetch import refetch_result
 from domain.errors import NotFound, ResultLost
 from domain.job.states import JobState, Provenance
 from domain.job.submission import archive_path

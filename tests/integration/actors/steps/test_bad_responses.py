@@ -12,8 +12,8 @@ from typing import Any
 import httpx
 import pytest
 
+from actors.recovery.retry_limit import MAX_ATTEMPTS, MAX_CALLS, RECENT
 from actors.scheduler.loop import sweep
-from actors.steps.retry_limit import MAX_ATTEMPTS, MAX_CALLS, RECENT
 from domain.errors import InvalidResponse, ProviderResponseLost, RequestRejected
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.wire.messages import EventMessage
@@ -192,7 +192,7 @@ def test_unavailable_source_is_tried_six_times(world: World) -> None:
 
 
 def test_unresponsive_source_times_out_and_is_retried(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.steps.source.DEADLINE_S", 0.3)
+    monkeypatch.setattr("models.storage.sources.DEADLINE_S", 0.3)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         job = world.submit(make_submission(source=f"http://127.0.0.1:{silent.getsockname()[1]}/a.pdf"))
         waiting = records.get_job(job.job_id)

@@ -14,8 +14,9 @@ import pytest
 
 from actors.admission import reservations
 from actors.recovery.in_doubt import recover_after_restart
+from actors.results import reuse
 from actors.scheduler.loop import sweep
-from actors.steps import reuse, send
+from actors.steps import send
 from actors.steps.budget_check import check_budget
 from domain.errors import ProviderUnavailable
 from domain.job.states import JobState, Provenance

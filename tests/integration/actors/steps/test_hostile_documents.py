@@ -13,12 +13,12 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from actors.bulkhead import RETRY_S, Bulkhead, Bulkheads
 from actors.context import Context
-from actors.steps.notify import notify
+from actors.notify import notify
 from actors.steps.submit import submit_document
 from domain.job.states import JobState
 from domain.job.submission import Submission
+from domain.ratelimit.bulkhead import RETRY_S, Bulkhead, Bulkheads
 from domain.settings import Mode
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection

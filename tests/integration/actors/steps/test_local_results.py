@@ -13,7 +13,7 @@ from typing import Any, BinaryIO
 import pytest
 from llama_cloud.types.parsing_get_response import Items
 
-from actors.steps.parse_locally import PARSE_LEASE_S
+from actors.results.parse_locally import PARSE_LEASE_S
 from domain.job.documents import ParsedDocument
 from domain.job.states import JobState
 from domain.settings import Mode

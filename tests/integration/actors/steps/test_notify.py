@@ -9,8 +9,8 @@ from datetime import timedelta
 
 import pytest
 
+from actors.notify import MAX_EXCHANGE_WAIT_S, notify, notify_after_commit
 from actors.scheduler.loop import sweep
-from actors.steps.notify import MAX_EXCHANGE_WAIT_S, notify, notify_after_commit
 from domain.errors import StoreUnavailable
 from models.db.database import transaction
 from models.jobs.cancel import cancel_job

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from actors.results import reuse
 from actors.scheduler.loop import sweep
-from actors.steps import reuse
 from domain.job.duplicates import work_key
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode

@@ -7,9 +7,9 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from actors.steps.source import AllowedPaths, read_source
 from domain.errors import RequestRejected
 from domain.job.submission import Submission
+from models.storage.sources import AllowedPaths, read_source
 from parsegate.egress.transport import guarded_client
 from tests.support.system.raw_server import RawServer, answering, reply
 

@@ -16,8 +16,8 @@ from dramatiq import MessageProxy
 
 from actors.broker import EmbeddedBroker
 from actors.middleware.failures import FailureHandler
-from actors.middleware.limited_client import SHORT_WAIT_S, MessagePermits, NoPermit, current_permits, take_permit
 from actors.middleware.rate_limit import RateLimit
+from actors.permits import SHORT_WAIT_S, MessagePermits, NoPermit, current_permits, take_permit
 from actors.registry import declare_actors
 from actors.steps.send import UPLOAD_LEASE_S
 from domain.errors import NotFound, ProviderBusy, StoreUnavailable

@@ -13,7 +13,7 @@ from uuid import uuid4
 import dramatiq
 import pytest
 
-from actors.middleware.limited_client import MAX_SHORT_WAITS, NoPermit, current_permits, take_permit
+from actors.permits import MAX_SHORT_WAITS, NoPermit, current_permits, take_permit
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S
 from domain.errors import StoreUnavailable
 from domain.job.states import AttemptState, JobState

@@ -5,7 +5,6 @@ from hashlib import sha256
 import pytest
 from pydantic import SecretStr
 
-from actors.steps.source import allowed_paths
 from domain.errors import BadSetting, RequestRejected, StoreUnavailable
 from domain.job.states import JobState
 from domain.settings import SIMULATOR_KEY
@@ -15,6 +14,7 @@ from models.db.startup import database_url, store_url
 from models.jobs.records import get_job
 from models.jobs.redo import create_retry
 from models.money.ledger_check import find_ledger_inconsistencies
+from models.storage.sources import allowed_paths
 from models.storage.store import Store
 from models.tables import Attempt, Job
 from models.trial.marker import DataSet

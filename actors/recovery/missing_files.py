@@ -13,7 +13,7 @@ from datetime import timedelta
 from uuid import UUID, uuid5
 
 from actors.context import Context, log
-from actors.middleware.limited_client import take_permit
+from actors.permits import take_permit
 from actors.results.downloads import DownloadPass
 from actors.results.fetch import lease_renewer
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient

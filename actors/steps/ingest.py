@@ -6,31 +6,26 @@ from actors.admission.admit import admit_after
 from actors.admission.reservations import plan_again
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job
+from actors.recovery.late_events import record_ignored_event, record_late_event, record_rejected_event
+from actors.recovery.no_result import NoResult
 from actors.results.fetch import collect_result
-from actors.results.late_events import (
-    record_ignored_event,
-    record_late_event,
-    record_rejected_event,
-    was_sent,
-    was_stored,
-)
-from actors.results.merging import with_document_numbers
-from actors.results.no_result import Poll
-from actors.results.ownership import confirm_origin
+from actors.results.parse_locally import finish_local_parse
 from actors.results.parts import AttemptEnd, finish_with_stored_pages, store_part
 from actors.results.settlement import provider_for, read_bill, recheck_drifts, settle_late, with_cache_hit
-from actors.steps.parse_locally import finish_local_parse
 from actors.transitions import apply
 from domain.errors import InvalidResponse, Misconfigured, NotFound, ProviderBusy, ProviderRejected, Transient
 from domain.job import events
 from domain.job.coverage import requested_pages_of
 from domain.job.parts import provider_part
+from domain.job.polling import was_sent, was_stored
 from domain.job.states import FINAL, AttemptState, JobState, Provenance
 from domain.money.pricing import has_mixed_prices
 from domain.wire.messages import MAX_EVENT_FIELD_CHARS, EventMessage
 from llamaparse.provider import JobStatus, ProviderJob, ProviderResult
 from models.jobs import attempts
-from models.jobs.snapshot import find_snapshot
+from models.jobs.snapshot import Snapshot, find_snapshot
+from models.storage.merging import with_document_numbers
+from models.tables import Attempt
 
 
 def ingest_result(context: Context, event: EventMessage) -> None:
@@ -55,18 +50,18 @@ def ingest_result(context: Context, event: EventMessage) -> None:
         elif attempt.provenance == Provenance.CACHED:
             plan_again(context, snapshot, attempt.attempt_id)  # The worker that took a paid result has stopped.
         else:
-            poll = Poll(context, snapshot, attempt)
-            _poll_provider(poll, event)
-            poll.abandon_if_expired()
+            _poll_provider(context, snapshot, attempt, event)
+            if job.state in FINAL:
+                NoResult(context, snapshot, attempt).abandon_if_expired()
     # The result comes first: only a message's first call is guaranteed a permit.
     settle_late(context, snapshot)
     recheck_drifts(context, snapshot)
     admit_after(context, job)
 
 
-def _poll_provider(poll: Poll, event: EventMessage) -> None:
-    context, job, attempt = poll.context, poll.job, poll.attempt
-    if event.provider_job_id != attempt.provider_job_id and was_stored(poll.snapshot, event.provider_job_id):
+def _poll_provider(context: Context, snapshot: Snapshot, attempt: Attempt, event: EventMessage) -> None:
+    job = snapshot.job
+    if event.provider_job_id != attempt.provider_job_id and was_stored(snapshot, event.provider_job_id):
         if attempt.state != AttemptState.OPEN:
             record_late_event(context, event, event.event_type)
         return  # It is about an earlier range.
@@ -78,34 +73,41 @@ def _poll_provider(poll: Poll, event: EventMessage) -> None:
             # The job was cancelled during the create call. Find the provider job, if any, and cancel it.
             context.enqueue("search_in_doubt", job_id=job.job_id)
         return
-    if (fetched := _fetch(poll, provider_job_id)) is None:
+    if (fetched := _fetch(context, snapshot, attempt, provider_job_id)) is None:
         return
     provider_job, result = fetched
     if attempt.state != AttemptState.SENT:
-        if (bound := _bind(poll, provider_job, event)) is None:
+        if (bound := _bind(context, snapshot, attempt, provider_job, event)) is None:
             return
-        poll = bound
-    _handle_response(poll, provider_job, result, event)
+        snapshot = bound
+    snapshot = _confirm_origin(context, snapshot, snapshot.get(attempt.attempt_id), provider_job)
+    if snapshot.is_active(attempt.attempt_id):  # Otherwise another worker has ended it.
+        _handle_response(context, snapshot, snapshot.get(attempt.attempt_id), provider_job, result, event.event_id)
 
 
-def _handle_response(poll: Poll, provider_job: ProviderJob, result: ProviderResult | None, event: EventMessage) -> None:
-    attempt_id = poll.attempt.attempt_id
-    snapshot = confirm_origin(poll.context, poll.snapshot, poll.attempt, provider_job)
-    if not snapshot.is_active(attempt_id):
-        return  # Another worker has ended the attempt.
-    poll = Poll(poll.context, snapshot, snapshot.get(attempt_id))
-    if result is not None and provider_job.status is JobStatus.COMPLETED and poll.job.state not in FINAL:
-        _store(poll, result, event.event_id)
+def _handle_response(
+    context: Context,
+    snapshot: Snapshot,
+    attempt: Attempt,
+    provider_job: ProviderJob,
+    result: ProviderResult | None,
+    event_id: str | None,
+) -> None:
+    if result is not None and provider_job.status is JobStatus.COMPLETED and snapshot.job.state not in FINAL:
+        _store(context, snapshot, attempt, result, event_id)
     else:
-        poll.handle_status(provider_job)
+        NoResult(context, snapshot, attempt).handle_status(provider_job)
 
 
-def _fetch(poll: Poll, provider_job_id: str) -> tuple[ProviderJob, ProviderResult | None] | None:
+def _fetch(
+    context: Context, snapshot: Snapshot, attempt: Attempt, provider_job_id: str
+) -> tuple[ProviderJob, ProviderResult | None] | None:
     """Fetch the provider job and its result. None if that failed, and the failure has been handled."""
-    job, attempt, result = poll.job, poll.attempt, None
-    provider = provider_for(poll.context, attempt)
+    job = snapshot.job
+    result = None
+    provider = provider_for(context, attempt)
     if provider is None:
-        poll.handle_other_provider()
+        NoResult(context, snapshot, attempt).handle_other_provider()
         return None
     try:
         if job.state in FINAL:
@@ -115,35 +117,50 @@ def _fetch(poll: Poll, provider_job_id: str) -> tuple[ProviderJob, ProviderResul
             result = provider.fetch_result(provider_job_id, job.tier, job.options)
             provider_job = result.job
     except (InvalidResponse, ProviderRejected, NotFound) as error:
-        log.warning("could not fetch result", job_id=str(job.job_id), error=poll.describe(error))
-        poll.handle_refusal(error)
+        no_result = NoResult(context, snapshot, attempt)
+        log.warning("could not fetch result", job_id=str(job.job_id), error=no_result.describe(error))
+        no_result.handle_refusal(error)
         return None
     except (Transient, Misconfigured) as error:
         log.warning("could not poll the provider", job_id=str(job.job_id), error=str(error))
-        poll.handle_outage(error)
+        NoResult(context, snapshot, attempt).handle_outage(error)
         return None
     if attempt.unreachable_since is not None:
         attempts.set_attempt(attempt, unreachable_since=None)
     return provider_job, result
 
 
-def _bind(poll: Poll, provider_job: ProviderJob, event: EventMessage) -> Poll | None:
+def _bind(
+    context: Context, snapshot: Snapshot, attempt: Attempt, provider_job: ProviderJob, event: EventMessage
+) -> Snapshot | None:
     """Bind an attempt to the job that a webhook named before the create response was recorded; None if it is not."""
-    context, job_id, attempt_id = poll.context, poll.job.job_id, poll.attempt.attempt_id
+    job_id = snapshot.job.job_id
+    attempt_id = attempt.attempt_id
     # A signed event may name any provider job. Only that job's tags bind it to an attempt.
     if not provider_job.tags.match(context.instance, attempt_id):
         log.error("provider job does not belong to this attempt", job_id=str(job_id), provider_job_id=provider_job.id)
         bounded = event.model_copy(update={"provider_job_id": provider_job.id[:MAX_EVENT_FIELD_CHARS]})
         record_rejected_event(context, bounded, "not_this_attempts_job")
         return None
-    snapshot = bind_provider_job(context, poll.snapshot, attempt_id, provider_job).snapshot
+    snapshot = bind_provider_job(context, snapshot, attempt_id, provider_job).snapshot
     attempt = snapshot.get(attempt_id)
     is_bound = attempt.state == AttemptState.SENT and attempt.provider_job_id == provider_job.id
-    return Poll(context, snapshot, attempt) if is_bound else None
+    return snapshot if is_bound else None
 
 
-def _store(poll: Poll, result: ProviderResult, event_id: str | None) -> None:
-    context, job, attempt = poll.context, poll.job, poll.attempt
+def _confirm_origin(context: Context, snapshot: Snapshot, attempt: Attempt, provider_job: ProviderJob) -> Snapshot:
+    """Correct a sent attempt's `borrowed` if a poll shows tags that the create response lacked."""
+    is_wrong = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
+    if not is_wrong(context.instance, attempt.attempt_id) or attempts.is_shared(attempt):
+        return snapshot
+    event = events.OriginCorrected(attempt_id=attempt.attempt_id, borrowed=not attempt.borrowed)
+    return apply(context, snapshot, event).snapshot
+
+
+def _store(
+    context: Context, snapshot: Snapshot, attempt: Attempt, result: ProviderResult, event_id: str | None
+) -> None:
+    job = snapshot.job
     try:
         with (
             collect_result(context, job, attempt, result) as fetched,
@@ -155,8 +172,8 @@ def _store(poll: Poll, result: ProviderResult, event_id: str | None) -> None:
             how = "found by polling" if event_id is None else f"reported by webhook {event_id}"
             why = f"provider job {attempt.provider_job_id} completed, {how}"
             part = provider_part(job, parsed, provenance, asked=requested_pages_of(job, attempt), why=why)
-            store_part(context, poll.snapshot, part, AttemptEnd(attempt, bill))
+            store_part(context, snapshot, part, AttemptEnd(attempt, bill))
     except ProviderBusy as error:
-        poll.again(str(error), context.after(error.retry_after_s or 1.0))
+        NoResult(context, snapshot, attempt).again(str(error), context.after(error.retry_after_s or 1.0))
     except InvalidResponse as error:
-        poll.handle_unusable_result(result.job, error)
+        NoResult(context, snapshot, attempt).handle_unusable_result(result.job, error)

@@ -7,12 +7,10 @@ from dataclasses import replace
 from hashlib import sha256
 from typing import Final
 
-from actors.admission.page_plans import plan_of
-from actors.admission.reservations import plan_job, step_aside
+from actors.admission.reservations import page_limits_of, plan_job, step_aside
 from actors.context import Context, log
 from actors.results.fetch import with_archive
 from actors.results.parts import finish_with_stored_pages, store_part
-from actors.results.staging import markdown_chunks
 from domain.errors import NotFound, ResultLost
 from domain.job.columns import JobColumns
 from domain.job.coverage import needed_pages
@@ -30,6 +28,7 @@ from models.jobs.snapshot import Snapshot
 from models.storage.cutting import CannotCut, cut_pages
 from models.storage.result_archive import open_archive
 from models.storage.results import read_pages
+from models.storage.staging import markdown_chunks
 from models.storage.store import staged_path
 from models.tables import Job
 
@@ -112,7 +111,7 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages:
 
 
 def _price(context: Context, job: Job, pages: int) -> int:
-    return plan_of(context, job).amount(pages) if pages else 0
+    return page_limits_of(context, job).amount(pages) if pages else 0
 
 
 def _some_pages(context: Context, stack: ExitStack, job: Job, source: Job, pages: PageSet) -> ParsedDocument:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from actors.admission.admission_pass import Shortage
 from actors.admission.reservations import defer, reserve_with_headroom
 from actors.context import Context
+from actors.recovery.retry_limit import attempt_limit_error
 from actors.results.settlement import cost_of
-from actors.steps.retry_limit import attempt_limit_error
 from actors.transitions import apply
 from domain.job import events
 from domain.job.states import FINAL, AttemptState

@@ -3,22 +3,12 @@
 from __future__ import annotations
 
 from actors.context import Context
+from domain.job.polling import was_sent
 from domain.wire.messages import Event003Message, EventMessage
 from domain.wire.signatures import EVENT_ROUTE
 from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.jobs.snapshot import Snapshot
 from models.ratelimit import call_log
-
-
-def was_sent(snapshot: Snapshot, provider_job_id: str | None) -> bool:
-    """True if one of the job's attempts has this provider job."""
-    return provider_job_id is not None and any(other.provider_job_id == provider_job_id for other in snapshot.attempts)
-
-
-def was_stored(snapshot: Snapshot, provider_job_id: str | None) -> bool:
-    """True if this provider job's pages are in the job's result."""
-    stored = (other.provider_job_id for other in snapshot.attempts if other.parsed_pages is not None)
-    return provider_job_id is not None and provider_job_id in stored
 
 
 def record_ignored_event(context: Context, snapshot: Snapshot, event: EventMessage) -> None:

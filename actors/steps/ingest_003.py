@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from actors.context import Context, log
-from actors.results.late_events import record_late_event, record_rejected_event, was_sent
+from actors.recovery.late_events import record_late_event, record_rejected_event
 from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
 from domain.errors import DocumentRefused, NotFound
 from domain.job import events
 from domain.job.coverage import runs_in_ranges
 from domain.job.parts import whole_part
+from domain.job.polling import was_sent
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.settlement import Bill
 from domain.result.stored import decode_pages

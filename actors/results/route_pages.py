@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from actors.admission.reservations import plan_job
 from actors.context import LEASE, Context
+from actors.results.parse_locally import lease_renewer, with_items
 from actors.results.parts import store_part
-from actors.steps.parse_locally import lease_renewer, with_items
 from actors.transitions import apply
 from domain.job import events
 from domain.job.coverage import needed_pages

@@ -7,10 +7,9 @@ from dataclasses import replace
 from typing import Final
 
 from actors.context import LEASE, Context, log
-from actors.results.merging import NO_PAGES, merged, read_stored
+from actors.results.parse_locally import parse_pages, with_items
 from actors.results.parts import store_part
-from actors.steps.parse_locally import parse_pages, with_items
-from actors.steps.route_pages import classify_pages
+from actors.results.route_pages import classify_pages
 from actors.transitions import apply
 from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
@@ -24,6 +23,7 @@ from domain.job.states import Provenance
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
+from models.storage.merging import NO_PAGES, merged, read_stored
 from models.storage.results import read_reasons
 from models.tables import Job
 

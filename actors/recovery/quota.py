@@ -6,7 +6,7 @@ from actors.admission.admission_pass import REJECTED_BY_POLICY, Shortage
 from actors.admission.admit import may_fall_back
 from actors.admission.reservations import defer
 from actors.context import Context, log
-from actors.steps.parse_locally import parse_locally
+from actors.results.parse_locally import parse_locally
 from actors.transitions import apply
 from domain.clock import format_utc
 from domain.errors import CreditsExhausted, RequestRejected

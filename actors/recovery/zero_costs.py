@@ -7,8 +7,8 @@ from dataclasses import replace
 from uuid import UUID, uuid5
 
 from actors.context import Context, log
-from actors.middleware.limited_client import take_permit
-from actors.results.refetch import replace_files
+from actors.permits import take_permit
+from actors.recovery.refetch import replace_files
 from actors.results.settlement import fetch_cost
 from actors.transitions import apply
 from domain.errors import ProviderBusy, ResultLost

@@ -7,12 +7,11 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from actors.context import Context
+from actors.recovery.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, schedule_poll, start_timeout
 from actors.recovery.in_doubt import cancel_at_provider
-from actors.results.deadlines import OPERATOR_WAIT, extend_if_queued, is_overdue, schedule_poll, start_timeout
-from actors.results.merging import NO_PAGES
+from actors.recovery.retry import retry_job
 from actors.results.parts import AttemptEnd, store_part
 from actors.results.settlement import cost_of, read_bill
-from actors.steps.retry import retry_job
 from actors.transitions import apply
 from domain.errors import (
     DocumentRefused,
@@ -34,6 +33,7 @@ from domain.money.settlement import Bill
 from llamaparse.provider import JobStatus, Missing, NoPages, ProviderJob
 from models.jobs import attempts, records
 from models.jobs.snapshot import Snapshot, locked
+from models.storage.merging import NO_PAGES
 from models.tables import Attempt, Job
 
 WHO: Final = "ingest_result"
@@ -50,8 +50,8 @@ ATTEMPT_STATE_FOR: Final = {
 
 
 @dataclass(frozen=True)
-class Poll:
-    """One poll for a job's active attempt. The snapshot is from before the request, and may be stale."""
+class NoResult:
+    """A poll that brought no result. The snapshot is from before the request, and may be stale."""
 
     context: Context
     snapshot: Snapshot

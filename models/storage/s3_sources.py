@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-from actors.steps.source import DEADLINE_S
 from domain.clock import boot_seconds
 from domain.errors import (
     BadSetting,
@@ -21,6 +20,7 @@ from domain.settings import Settings
 from models.storage.remote.files import RemoteFiles
 from models.storage.remote.urls import resolve
 from models.storage.source_roots import locate
+from models.storage.sources import DEADLINE_S
 from models.storage.store import WORKER_PATIENCE_S
 
 

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from actors.context import Context
 from actors.results.fetch import with_archive
-from actors.results.merging import NO_PAGES
 from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
 from domain.errors import Permanent, StoreUnavailable, Waiting
@@ -22,6 +21,7 @@ from domain.money.settlement import Bill
 from domain.result.items import encode_items
 from models.jobs import records
 from models.jobs.snapshot import Snapshot, find_snapshot
+from models.storage.merging import NO_PAGES
 from models.storage.result_archive import write_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job

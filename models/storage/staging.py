@@ -7,7 +7,6 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 
-from actors.results.merging import StoredArchive, as_one, open_archive_of, with_provenance
 from domain.job.columns import JobColumns, ResultColumns
 from domain.job.coverage import provenance_of
 from domain.job.documents import ParsedDocument
@@ -19,6 +18,7 @@ from domain.result.missing_files import has_missing_files
 from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
 from domain.result.stored import page_chunks
 from models.jobs.records import StoredFile
+from models.storage.merging import StoredArchive, as_one, open_archive_of, with_provenance
 from models.storage.placement import placing
 from models.storage.results import parts_of, readable_parts
 from models.storage.store import Store, staged_path

@@ -1,4 +1,4 @@
-"""Decides when a provider job is polled, and when it counts as stuck.
+"""Reschedules the polls of a provider job that has not ended, and extends its deadline.
 
 A job gets `PARSEGATE_STUCK_AFTER_SECONDS` from its submission. Small plans run a few jobs at once and queue the rest,
 so that period restarts for a pending job whenever a job ahead of it makes progress. A running job gets its own timeout.
@@ -12,6 +12,7 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import Misconfigured, ProviderBusy, ProviderRejected, Transient
+from domain.job.polling import deadline_of, next_poll_at
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
@@ -31,32 +32,10 @@ OPERATOR_WAIT: Final = timedelta(days=30)
 """How long a job that may be paid for waits for an operator, for example to restore the key that it was sent with."""
 
 
-def deadline_of(context: Context, attempt: Attempt) -> datetime | None:
-    """When an attempt's job counts as stuck unless it makes progress; None if it was not sent."""
-    if attempt.submitted_at is None:
-        return None
-    return attempt.deadline_at or attempt.submitted_at + _period(context)
-
-
 def is_overdue(context: Context, attempt: Attempt, margin_s: float = 0.0) -> bool:
     """True if an attempt's deadline passed at least `margin_s` seconds ago."""
-    deadline = deadline_of(context, attempt)
+    deadline = deadline_of(context.settings, attempt)
     return deadline is not None and context.clock() >= deadline + timedelta(seconds=margin_s)
-
-
-def poll_delay_s(context: Context, attempt: Attempt, tries: int) -> float:
-    """Seconds until the next poll. The first one waits for the webhook, if one is expected."""
-    settings = context.settings
-    # A borrowed job sends its webhooks to its creator.
-    has_webhooks = settings.public_url is not None and not attempt.borrowed
-    first = float(settings.poll_after_seconds) if has_webhooks else 2.0
-    return float(min(first * 2.0 ** min(tries, 20), max(first, 300.0)))
-
-
-def next_poll_at(context: Context, attempt: Attempt, tries: int) -> datetime:
-    """When to poll next: after `poll_delay_s`, or at the attempt's deadline if that comes first."""
-    poll_at, stuck_at = context.after(poll_delay_s(context, attempt, tries)), deadline_of(context, attempt)
-    return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > context.clock() else poll_at
 
 
 def schedule_poll(
@@ -66,7 +45,9 @@ def schedule_poll(
     if attempt.state != AttemptState.SENT:
         return  # A webhook triggered this poll. The in-doubt search has its own schedule.
     if job.due_at is not None:
-        records.postpone(job, due_at or next_poll_at(context, attempt, job.tries + 1), message=message)
+        records.postpone(
+            job, due_at or next_poll_at(context.settings, context.clock(), attempt, job.tries + 1), message=message
+        )
     elif attempt.due_at is not None:
         attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
 

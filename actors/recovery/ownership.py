@@ -13,12 +13,9 @@ from enum import Enum, auto
 from typing import Final
 
 from actors.context import Context
-from actors.transitions import apply
-from domain.job.events import OriginCorrected
 from llamaparse.provider import ProviderJob
 from models.jobs import attempts, records
 from models.jobs.corrections import file_of
-from models.jobs.snapshot import Snapshot
 from models.tables import Attempt
 
 DATE_LAG: Final = timedelta(seconds=2)
@@ -67,15 +64,6 @@ def predates_call(provider_job: ProviderJob, *, began: datetime, ended: datetime
     # can have begun by the provider's clock.
     earliest = began - MAX_CLOCK_SKEW if server_date is None else server_date - (ended - began) - DATE_LAG
     return created_at < earliest.replace(microsecond=0)
-
-
-def confirm_origin(context: Context, snapshot: Snapshot, attempt: Attempt, provider_job: ProviderJob) -> Snapshot:
-    """Correct a sent attempt's `borrowed` if a poll shows tags that the create response lacked."""
-    is_wrong = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
-    if not is_wrong(context.instance, attempt.attempt_id) or attempts.is_shared(attempt):
-        return snapshot
-    event = OriginCorrected(attempt_id=attempt.attempt_id, borrowed=not attempt.borrowed)
-    return apply(context, snapshot, event).snapshot
 
 
 def _document_sha256(attempt: Attempt) -> str | None:

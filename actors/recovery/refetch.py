@@ -10,13 +10,11 @@ from typing import Final
 from uuid import UUID, uuid5
 
 from actors.context import Context, log
-from actors.middleware.limited_client import take_permit
+from actors.permits import take_permit
+from actors.recovery.missing_files import fetch_missing_files, knows_origins
 from actors.results.fetch import stage_archive, with_archive
-from actors.results.merging import NO_PAGES, merged, read_stored, with_document_numbers, with_provenance
-from actors.results.missing_files import fetch_missing_files, knows_origins
 from actors.results.provider_cache import CACHE_HOURS
 from actors.results.settlement import provider_for
-from actors.results.staging import stage_result
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
 from domain.job.coverage import has_parts, requested_pages_of, wanted_pages
 from domain.job.documents import ParsedDocument
@@ -32,8 +30,10 @@ from models.jobs import attempts, duplicates, follow_ups, records
 from models.jobs.corrections import is_same_work
 from models.jobs.redo import job_with_result
 from models.storage.cutting import CannotCut, only_pages
+from models.storage.merging import NO_PAGES, merged, read_stored, with_document_numbers, with_provenance
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import is_intact
+from models.storage.staging import stage_result
 from models.tables import Attempt, Job, Result
 
 MIN_INTERVAL_S: Final = 600.0

@@ -1,0 +1,42 @@
+"""Rules for polling: which provider jobs a job knows, when one is polled next, and when it counts as stuck."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from domain.job.change import Snapshot
+from domain.job.rows import AttemptRow
+from domain.settings import Settings
+
+
+def deadline_of(settings: Settings, attempt: AttemptRow) -> datetime | None:
+    """When an attempt's job counts as stuck unless it makes progress; None if it was not sent."""
+    if attempt.submitted_at is None:
+        return None
+    return attempt.deadline_at or attempt.submitted_at + timedelta(seconds=settings.stuck_after_seconds)
+
+
+def poll_delay_s(settings: Settings, attempt: AttemptRow, tries: int) -> float:
+    """Seconds until the next poll. The first one waits for the webhook, if one is expected."""
+    # A borrowed job sends its webhooks to its creator.
+    has_webhooks = settings.public_url is not None and not attempt.borrowed
+    first = float(settings.poll_after_seconds) if has_webhooks else 2.0
+    return float(min(first * 2.0 ** min(tries, 20), max(first, 300.0)))
+
+
+def next_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, tries: int) -> datetime:
+    """When to poll next: after `poll_delay_s`, or at the attempt's deadline if that comes first."""
+    poll_at = now + timedelta(seconds=poll_delay_s(settings, attempt, tries))
+    stuck_at = deadline_of(settings, attempt)
+    return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > now else poll_at
+
+
+def was_sent(snapshot: Snapshot, provider_job_id: str | None) -> bool:
+    """True if one of the job's attempts has this provider job."""
+    return provider_job_id is not None and any(other.provider_job_id == provider_job_id for other in snapshot.attempts)
+
+
+def was_stored(snapshot: Snapshot, provider_job_id: str | None) -> bool:
+    """True if this provider job's pages are in the job's result."""
+    stored = (other.provider_job_id for other in snapshot.attempts if other.parsed_pages is not None)
+    return provider_job_id is not None and provider_job_id in stored
