@@ -89,6 +89,8 @@ def judge_graphics(evidence: Evidence, draft: Draft) -> Graphics:
         return Graphics(PageReason.FORM)
     if in_body:
         return Graphics(PageReason.FORM if all(map(_is_checkbox, in_body)) else PageReason.PICTURE)
+    if any(_is_ticked(mark, marks) for mark in panels if _is_checkbox(mark)):
+        return Graphics(PageReason.FORM)
     labelled = {(round(mark.left), round(mark.top)) for mark, held in panels.items() if _is_labelled_box(mark, held)}
     verticals = {round(rule.left / _RULE_PT) for rule in rules if rule.height > 2 * _RULE_PT}
     is_diagram = len(labelled) > _MAX_LABELLED_BOXES or len(verticals) > _MAX_VERTICAL_RULES
@@ -113,6 +115,11 @@ def _is_bullet(mark: Mark, cells: list[Line], rules: list[Mark]) -> bool:
         cell.top < mark.middle < cell.bottom and -_MAX_BULLET_PT <= cell.left - mark.right < _MAX_INDENT_PT
         for cell in cells
     )
+
+
+def _is_ticked(box: Mark, marks: list[Mark]) -> bool:
+    """A tick box or a radio button can be as small as a bullet. The chosen one has a second mark inside."""
+    return any(mark.width < 0.8 * box.width and box.contains(mark) for mark in marks)
 
 
 def _crossing(mark: Mark, boxes: list[_B]) -> list[_B]:

@@ -24,6 +24,7 @@ from parsegate_local.steps import Steps
 _REASONS: Final = {
     Doubt.OCR_LAYER: PageReason.SCAN,
     Doubt.TABLE: PageReason.TABLE,
+    Doubt.ANNOTATION: PageReason.FORM,
     Doubt.WRONG_CHARACTERS: PageReason.GARBLED,
     Doubt.UNCLEAR_TEXT: PageReason.LAYOUT,
     Doubt.TURNED_TEXT: PageReason.LAYOUT,

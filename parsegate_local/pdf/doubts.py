@@ -14,4 +14,5 @@ class Doubt(Enum):
     TURNED_TEXT = "it has sideways or right-to-left text"
     READING_ORDER = "it has text side by side, in an uncertain order"
     LINE_END = "a word or web address at the end of a line could be joined in two ways"
+    ANNOTATION = "it has a comment or a redaction mark that could not be drawn"
     TABLE = "it has a table whose cells could not be verified"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import BinaryIO, Final
@@ -19,6 +19,7 @@ from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
+from parsegate_local.pdf.ink.visibility import COVERED
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
 from parsegate_local.pdf.tessdata import choose_languages
@@ -153,7 +154,7 @@ class PageReader:
         draft = draft_page(evidence)
         is_form = evidence.has_annotations and source.has_form
         if (is_form or draft.may_have_unruled_table) and (layout := source.engine.analyze(number)):
-            _consult(layout, draft)
+            _consult(layout, draft, evidence.hidden_annotations)
         if draft.parts or draft.notes:
             return draft
         return self._read_scan(source, number, number) or draft
@@ -199,13 +200,14 @@ class PageReader:
         return _draft_of(layout)
 
 
-def _consult(layout: Layout, draft: Draft) -> None:
+def _consult(layout: Layout, draft: Draft, hidden_annotations: Collection[int] = ()) -> None:
     """Add liteparse's tables and field values. It does not turn a page, so its boxes may not apply."""
     is_same_frame = abs(layout.width - draft.page.width) < 1
     if is_same_frame and (tables := found_tables(layout, draft.words)):
         draft.arrange(tables)
     text = "\n".join(line.text for line in draft.lines)
-    draft.notes += undrawn_field_values(layout, text)
+    covers = [word for line in draft.lines for word in line.words if COVERED in word.text]
+    draft.notes += undrawn_field_values(layout, text, hidden_annotations, covers)
 
 
 def _draft_of(layout: Layout) -> Draft:

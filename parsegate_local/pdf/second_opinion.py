@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from math import isfinite
 from statistics import median
 from typing import Final
@@ -97,10 +97,18 @@ def _is_list(table: Table) -> bool:
     return len(table.rows[0]) == 2 and 2 * sum(map(may_stand_apart, firsts)) > len(firsts)
 
 
-def undrawn_field_values(layout: Layout, text: str) -> Iterator[str]:
-    """Yield the ticked boxes, and the values that a viewer would draw because the file has no appearance for them."""
+def undrawn_field_values(layout: Layout, text: str, hidden: Collection[int], covers: list[Word]) -> Iterator[str]:
+    """Yield the ticked boxes, and the values that a viewer would draw because the file has no appearance for them.
+
+    Args:
+        hidden: the indexes of the annotations that a viewer does not show.
+        covers: the places where text is blacked out.
+    """
     drawn = _letters(text)
     for field in layout.form_fields or ():
+        place = _box(field.rect)
+        if field.annotation_index in hidden or (place is not None and any(map(place.holds, covers))):
+            continue
         label = field.alternate_name or field.name or field.id
         value = ", ".join(field.selected_options) or field.value or ""
         if field.type in {"checkbox", "radio"}:

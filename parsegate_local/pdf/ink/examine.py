@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -12,9 +13,10 @@ import pypdfium2.raw as pdfium_c
 
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.glyphs import Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
-from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, has_annotations, page_objects
+from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, page_objects
 from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, levels
 from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.visibility import visible_text
@@ -22,6 +24,8 @@ from parsegate_local.pdfium import PDFIUM_LOCK
 
 _MAX_UNSEEN_CONTRAST: Final = 4
 _MAX_PLAIN_STROKES: Final = 3
+_REPLACEMENT_TEXT: Final = re.compile(r"\d\d|(?:[A-Za-z0-9].*?){4}")
+"""More than a ligature holds. A file may name any text for what it prints, and no shape can be compared with that."""
 
 
 @dataclass(slots=True)
@@ -32,6 +36,7 @@ class Evidence:
         glyphs: those that can be seen, or that an OCR program laid over a picture.
         marks: the graphics that can be seen.
         wrong_share: the share of the glyphs that may not be the characters that they claim to be.
+        hidden_annotations: the indexes of those that a viewer does not show.
     """
 
     page: Box
@@ -40,6 +45,7 @@ class Evidence:
     doubts: set[Doubt] = field(default_factory=set)
     wrong_share: float = 0.0
     has_annotations: bool = False
+    hidden_annotations: set[int] = field(default_factory=set)
     has_too_many_marks: bool = False
     is_ocr_layer: bool = False
     is_blank: bool = False
@@ -55,11 +61,13 @@ def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker) 
         with closing(document[number - 1]) as page:
             if not has_annotations(page):
                 return _examine(page, fonts)
-            # This turns the values of fields, and stamps, into ordinary text. The file does not change.
-            pdfium_c.FPDFPage_Flatten(page, pdfium_c.FLAT_NORMALDISPLAY)
+            annotations = flatten(page)
         with closing(document[number - 1]) as page:
             evidence = _examine(page, fonts)
     evidence.has_annotations = True
+    evidence.hidden_annotations = annotations.hidden
+    if annotations.has_undrawn:
+        evidence.doubts.add(Doubt.ANNOTATION)
     return evidence
 
 
@@ -70,12 +78,12 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker) -> Evidence:
         page.set_rotation((page.get_rotation() - angle) % 360)
         glyphs = _glyphs_of(page)
     evidence = Evidence(Box(0, 0, *page.get_size()))
-    text_objects, marks = page_objects(page)
+    text_objects, marks, has_drawings = page_objects(page)
     glyphs = restore_repeats(glyphs, text_objects)
     sizes = sorted(glyph.style.size for glyph in glyphs[::10]) or [100.0]
-    has_graphics = bool(marks or pdfium_c.FPDFPage_GetAnnotCount(page))
+    has_graphics = has_drawings or pdfium_c.FPDFPage_GetAnnotCount(page) > 0
     picture = PagePicture(page, text_objects, sizes[len(sizes) // 2], has_graphics=has_graphics)
-    text = visible_text(glyphs, evidence.page, picture)
+    text = visible_text(glyphs, evidence.page, picture, _artwork(evidence.page, marks))
     evidence.glyphs = text.glyphs
     evidence.doubts = text.doubts
     evidence.is_ocr_layer = text.is_ocr_layer
@@ -88,9 +96,18 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker) -> Evidence:
     if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
         evidence.wrong_share = len(wrong) / len(text.glyphs)
+    if any(len(glyph.text) > 1 and _REPLACEMENT_TEXT.search(glyph.text) for glyph in text.glyphs):
+        evidence.doubts.add(Doubt.WRONG_CHARACTERS)
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)
     return evidence
+
+
+def _artwork(page: Box, marks: list[Mark]) -> list[Box]:
+    """The places that may show words without a font: images, and letters drawn as outlines."""
+    if len(marks) == MAX_MARKS:
+        return [page]
+    return [mark for mark in marks if mark.kind is not Kind.RECTANGLE]
 
 
 def _glyphs_of(page: pdfium.PdfPage) -> list[Glyph]:

@@ -28,7 +28,6 @@ _MAX_SEGMENTS: Final = 2000
 _MIN_PAPER_LEVEL: Final = 250
 _PATTERN_COLOUR: Final = (191, 191, 191)
 """What PDFium reports for a fill with a pattern, which may hold an image."""
-_PASSIVE_ANNOTATIONS: Final = {pdfium_c.FPDF_ANNOT_LINK, pdfium_c.FPDF_ANNOT_POPUP}
 
 _Point = tuple[float, float]
 
@@ -64,30 +63,23 @@ class Mark(Box):
         return thickness <= max(_MAX_RULE_PT, min(length / 60, 2 * _MAX_RULE_PT))
 
 
-def page_objects(page: pdfium.PdfPage) -> tuple[list[int], list[Mark]]:
-    """Return the handles of the text objects, and up to `MAX_MARKS` marks within the page's edges."""
+def page_objects(page: pdfium.PdfPage) -> tuple[list[int], list[Mark], bool]:
+    """Return the handles of the text objects, up to `MAX_MARKS` marks on the page, and whether it has any graphics.
+
+    A page without marks may have graphics, because PDFium reports a fill with a gradient as white.
+    """
     width, height = page.get_size()
     handles = list(map(bulk.page_object, repeat(bulk.address(page.raw)), range(pdfium_c.FPDFPage_CountObjects(page))))
     texts: list[int] = []
     drawings = list(_drawings(handles, to_viewport(page), texts, 0))
     marks = (mark for item, matrix in drawings for mark in _marks(item, matrix))
     inside = (mark for mark in marks if mark.right > 0 < mark.bottom and mark.left < width and mark.top < height)
-    return texts, list(islice(inside, MAX_MARKS))
+    return texts, list(islice(inside, MAX_MARKS)), bool(drawings)
 
 
 def image_share(page: Box, marks: list[Mark]) -> float:
     """Return how much of the page its images cover, counting overlaps twice."""
     return sum(mark.width * mark.height for mark in marks if mark.kind is Kind.IMAGE) / (page.width * page.height)
-
-
-def has_annotations(page: pdfium.PdfPage) -> bool:
-    """Whether the page has a field, a comment, a stamp or a signature, or is the placeholder of an XFA form."""
-    subtypes = set()
-    for index in range(pdfium_c.FPDFPage_GetAnnotCount(page)):
-        annotation = pdfium_c.FPDFPage_GetAnnot(page, index)
-        subtypes.add(pdfium_c.FPDFAnnot_GetSubtype(annotation))
-        pdfium_c.FPDFPage_CloseAnnot(annotation)
-    return bool(subtypes - _PASSIVE_ANNOTATIONS or page.pdf.get_formtype() == pdfium_c.FORMTYPE_XFA_FULL)
 
 
 def _drawings(

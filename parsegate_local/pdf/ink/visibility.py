@@ -28,6 +28,9 @@ _MAX_HIDDEN_SHARE: Final = 0.3
 _MAX_RUN_GAP_EM: Final = 0.7
 _MAX_STRIKE_EM: Final = 0.3
 _MIN_LEGIBLE_PT: Final = 3.0
+_MIN_VISIBLE_PT: Final = 1.0
+_BLEED_EM: Final = 0.1
+_TYPED_STROKES: Final = frozenset("-–—=/")
 _MAX_COMPARED_RUNS: Final = 200
 _LAST_LATIN: Final = "\u00ff"
 
@@ -39,6 +42,8 @@ class _Sight(Enum):
     COVERED = auto()
     ON_PICTURE = auto()
     """It leaves no trace, but something else is drawn in its place."""
+    OBSCURED = auto()
+    """It leaves no trace among rules or patterns, which cannot be a picture of it."""
     UNDRAWABLE = auto()
     """Its font is neither embedded nor installed."""
 
@@ -56,8 +61,8 @@ class VisibleText:
     is_ocr_layer: bool = False
 
 
-def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture) -> VisibleText:
-    """Compare each glyph with the picture."""
+def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: list[Box]) -> VisibleText:
+    """Compare each glyph with the picture. Unprinted text counts as an OCR layer only where it lies on `artwork`."""
     result = VisibleText()
     if glyphs and not page.contains(around(glyphs)):
         if any(page.holds(run[0]) != page.holds(run[-1]) for run in _runs(glyphs)):
@@ -72,6 +77,10 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture) -> Visibl
     _look_at_overprinted(runs, boxes, sights, picture, result.doubts)
     if _has_other_text_ink(boxes, picture):
         result.doubts.add(Doubt.WRONG_CHARACTERS)
+    for run, box in zip(runs, boxes, strict=True):
+        unprinted = [glyph for glyph in run if sights.get(glyph) is _Sight.ON_PICTURE]
+        if unprinted and not _is_on_artwork(box, run[0].style.size, artwork):
+            sights.update(dict.fromkeys(unprinted, _Sight.OBSCURED))
 
     on_picture = [glyph for glyph, sight in sights.items() if sight is _Sight.ON_PICTURE]
     result.is_ocr_layer = 2 * len(on_picture) > len(glyphs)
@@ -84,6 +93,11 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture) -> Visibl
     for sight, group in groupby(glyphs, key=lambda glyph: sights.get(glyph, _Sight.VISIBLE)):
         _keep(list(group), sight, result)
     return result
+
+
+def _is_on_artwork(box: Box, size: float, artwork: list[Box]) -> bool:
+    near = Box(box.left - size, box.top - size, box.right + size, box.bottom + size)
+    return any(near.shares_column(other) and other.top < near.bottom and near.top < other.bottom for other in artwork)
 
 
 def _has_half_hidden_word(runs: list[list[Glyph]], sights: dict[Glyph, _Sight]) -> bool:
@@ -110,7 +124,7 @@ def _keep(glyphs: list[Glyph], sight: _Sight, result: VisibleText) -> None:
         case _Sight.ON_PICTURE if result.is_ocr_layer or glyphs[0].style.is_invisible:
             result.glyphs += glyphs
             result.doubts.add(Doubt.OCR_LAYER)
-        case _Sight.ON_PICTURE:
+        case _Sight.ON_PICTURE | _Sight.OBSCURED:
             result.doubts.add(Doubt.UNCLEAR_TEXT)
 
 
@@ -148,6 +162,8 @@ def _look_at_run(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> di
     """Return the glyphs that are not plainly visible. Most are settled by one strip of pixels through their line."""
     first = run[0]
     size = first.style.size
+    if size < _MIN_VISIBLE_PT and not first.style.is_invisible and around(run).height < _MIN_VISIBLE_PT:
+        return dict.fromkeys(run, _Sight.HIDDEN)
     if first.style.angle or not _is_plain(picture, _core(first, first.left, run[-1].right)):
         suspects = run
     else:
@@ -246,8 +262,9 @@ def _look_at_overprinted(
 ) -> None:
     """Where two texts share a place, the ink of one would vouch for the other. Draw the page without each of them."""
     pairs = list(_overlapping(runs, boxes))
-    for side in zip(*pairs, strict=True):
-        chosen = [runs[index] for index in set(side)]
+    sides = [[runs[index] for index in set(side)] for side in zip(*pairs, strict=True)]
+    intruders = [[glyph] for side in sides for run in side for glyph in _intruders(run)]
+    for chosen in filter(None, [*sides, intruders]):
         ink = picture.ink_of({glyph.source for run in chosen for glyph in run})
         sights.update(_look_at_runs(chosen, picture, ink))
     for pair in pairs:
@@ -256,9 +273,23 @@ def _look_at_overprinted(
             doubts.add(Doubt.UNCLEAR_TEXT)
 
 
+def _intruders(run: list[Glyph]) -> Iterator[Glyph]:
+    """Yield the glyphs that may be the end of the other text: they are drawn separately, and touch their neighbour."""
+    for last, glyph in pairwise(run):
+        if glyph.source != last.source and glyph.left < last.right + _BLEED_EM * glyph.style.size:
+            yield glyph
+
+
+def _is_word_or_stroke(run: list[Glyph]) -> bool:
+    """A typewriter strikes words out with a row of dashes."""
+    if any(glyph.text.isalnum() for glyph in run):
+        return True
+    return len(run) > 1 and all(glyph.text in _TYPED_STROKES for glyph in run)
+
+
 def _overlapping(runs: list[list[Glyph]], boxes: list[Box]) -> Iterator[tuple[int, int]]:
     """Yield the indexes of runs that are printed over each other, the earlier one first. Accents do not count."""
-    worded = [index for index, run in enumerate(runs) if any(glyph.text.isalnum() for glyph in run)]
+    worded = [index for index, run in enumerate(runs) if _is_word_or_stroke(run)]
     worded.sort(key=lambda index: boxes[index].top)
     for position, index in enumerate(worded):
         box = boxes[index]

@@ -49,7 +49,7 @@ def _hex(words):
     return (words if isinstance(words, bytes) else words.encode("cp1252")).hex().encode()
 
 
-def pdf(*pages, font=b"", resources=b"", catalog=b"", objects=()):
+def pdf(*pages, font=b"", resources=b"", catalog=b"", page=b"", objects=()):
     """Pages of 600 by 800 points. `font` is named X, and `objects` are numbered from 3."""
     fonts = b"".join(
         b"/%b<</Subtype/Type1/BaseFont/%b/Encoding/WinAnsiEncoding>>" % (key.encode(), name.encode())
@@ -61,7 +61,7 @@ def pdf(*pages, font=b"", resources=b"", catalog=b"", objects=()):
     parts += objects
     for drawing in pages:
         entries = b"/MediaBox[0 0 600 800]/Resources<</Font<<%b/X<<%b>>>>%b>>" % (fonts, font, resources)
-        parts.append(b"<</Type/Page/Parent 2 0 R/Contents %d 0 R%b>>" % (len(parts) + 2, entries))
+        parts.append(b"<</Type/Page/Parent 2 0 R/Contents %d 0 R%b>>" % (len(parts) + 2, entries + page))
         parts.append(expensive_pdfs.stream(b"", drawing))
     return expensive_pdfs.pdf_of(*parts)
 

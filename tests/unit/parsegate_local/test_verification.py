@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.samples import expensive_pdfs
-from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, line, paragraph, pdf, reasons, shown, text
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, line, lines, paragraph, pdf, reasons, shown, text
 from tests.support.samples.local_parsing import parse
 
 BODY = paragraph(60, 200, LEASE)
@@ -146,3 +146,89 @@ def test_a_warning_names_the_pages_that_failed_verification():
     faint = BODY + b"q 0.93 g %b Q" % SECRET
     (warning,) = parse(pdf(BODY, faint, BODY, faint), "a.pdf").warnings
     assert "2, 4" in warning
+
+
+OVER_SECRET = b"/Rect[58 496 120 511]/QuadPoints[58 511 120 511 58 496 120 496]"
+
+
+def annotated(drawing, *annotations, **entries):
+    """Parse a page whose annotations are numbered from 3."""
+    references = b" ".join(b"%d 0 R" % (3 + index) for index in range(len(annotations)))
+    objects = [b"<</Type/Annot%b>>" % annotation for annotation in annotations] + entries.pop("objects", [])
+    return parse(pdf(drawing, page=b"/Annots[%b]" % references, objects=objects, **entries), "a.pdf")
+
+
+@pytest.mark.parametrize(
+    ("annotation", "expected"),
+    [
+        (b"/Subtype/Square/IC[0 0 0]", "███"),
+        (b"/Subtype/Highlight/C[0 0 0]", "███"),
+        (b"/Subtype/Highlight/C[1 1 0]", "Offer 4100"),
+        (b"/Subtype/StrikeOut/C[1 0 0]", "~~Offer 4100~~"),
+    ],
+)
+def test_an_annotation_that_the_viewer_draws_itself_counts(annotation, expected):
+    assert annotated(BODY + SECRET, annotation + OVER_SECRET).markdown == f"{LEASE}\n\n{expected}"
+
+
+@pytest.mark.parametrize("annotation", [b"/Subtype/Redact", b"/Subtype/FreeText/Contents(Void)"])
+def test_an_annotation_that_cannot_be_drawn_gives_a_warning(annotation):
+    assert len(annotated(BODY + SECRET, annotation + OVER_SECRET).warnings) == 1
+
+
+@pytest.mark.parametrize(
+    "annotations",
+    [
+        [b"/Subtype/FreeText/F 32"],
+        [b"/Subtype/Widget/FT/Tx/T(bid)/V(Offer 4100)/F 2"],
+        [b"/Subtype/Widget/FT/Tx/T(bid)/V(Offer 4100)/F 4", b"/Subtype/Square/IC[0 0 0]" + OVER_SECRET],
+    ],
+    ids=["not for viewing", "hidden field", "covered field"],
+)
+def test_hidden_annotations_and_fields_are_left_out(annotations):
+    first, *others = annotations
+    appearance = expensive_pdfs.stream(
+        b"/Subtype/Form/BBox[0 0 62 15]/Resources<</Font<</R<</Subtype/Type1/BaseFont/Helvetica>>>>>>",
+        b"BT /R 11 Tf 2 4 Td (Offer 4100) Tj ET",
+    )
+    first += OVER_SECRET + b"/AP<</N %d 0 R>>" % (3 + len(annotations))
+    parsed = annotated(BODY, first, *others, objects=[appearance], catalog=b"/AcroForm<</Fields[3 0 R]>>")
+    assert parsed.markdown.rstrip("█\n") == LEASE
+
+
+def test_text_under_a_gradient_is_left_out():
+    colours = b"/Function<</FunctionType 2/Domain[0 1]/N 1/C0[0.4]/C1[0.5]>>"
+    pattern = b"/Pattern<</P<</PatternType 2/Shading<</ShadingType 2/ColorSpace/DeviceGray/Coords[0 0 600 0]%b>>>>>>"
+    content = pdf(BODY + SECRET + b"/Pattern cs /P scn 55 496 90 16 re f", resources=pattern % colours)
+    assert parse(content, "a.pdf").markdown == LEASE
+
+
+@pytest.mark.parametrize(
+    "drawing",
+    [
+        box(60, 296, 200, 0.6) + b"q 3 Tr %b Q" % SECRET,
+        text(60, 300, "Offer 4100", size=0.6),
+    ],
+    ids=["invisible on a rule", "microscopic"],
+)
+def test_unreadable_text_is_not_taken_for_a_scan_or_for_small_print(drawing):
+    assert parse(pdf(BODY + drawing), "a.pdf").markdown == LEASE
+
+
+def test_the_last_letter_of_a_replaced_word_stays_hidden():
+    old = text(60, 300, "SECRE") + text(97.5, 300, "M")
+    new = box(58, 288, 60, 16, grey=1) + text(60, 300, "900 MM")
+    assert parse(pdf(BODY + old + new), "a.pdf").markdown == f"{LEASE}\n\n900 MM"
+
+
+@pytest.mark.parametrize(
+    ("reason", "drawing"),
+    [
+        ("garbled", b"/Span<</ActualText(Withdrawn)>>BDC %b EMC" % SECRET),
+        ("layout", SECRET + text(60, 300, "-" * 14)),
+        ("form", b"60 500 6 6 re 60 486 6 6 re S " + box(61.5, 295.5, 3, 3) + lines(70, 300, ["Agreed", "Refused"])),
+    ],
+    ids=["replacement text", "typed strike-out", "small ticked box"],
+)
+def test_text_that_may_mean_something_else_is_paid_for(reason, drawing):
+    assert reasons(pdf(BODY + drawing)) == [reason]
