@@ -32,6 +32,7 @@ class JobView:
     submitted_at: str
     message: str | None
     warnings: Sequence[str]
+    lacks_pages: bool
     is_simulated: bool
 
     @classmethod
@@ -53,5 +54,6 @@ class JobView:
             formatter.time(job.created_at),
             job.message,
             completeness["warnings"],
+            bool(completeness["truncated"] or completeness["failed_pages"]),
             is_simulated(job),
         )

@@ -8,11 +8,13 @@ import pytest
 from click.testing import CliRunner
 from structlog.testing import capture_logs
 
+from domain.settings import Mode
 from models.tables import Job
 from parsegate.cli import cli
 from tests.integration.gateway.dashboard.test_access import visit
 from tests.support.provider.proxy import provider_proxy
 from tests.support.provider.simulator_control import EFFECTIVE, make_pdf
+from tests.support.samples import drawn_pages
 from tests.support.serving_site import changing_results, site_of
 from tests.support.waiting import until
 
@@ -97,7 +99,24 @@ def test_every_interface_reports_what_the_result_lacks(site, hooks, fault, trunc
     for visitor in visit(site.gateway):
         visitor.log_in(site.sdk.api_key)
         assert warning in unescape(visitor.http.get(f"/dashboard/jobs/{job_id}").text)
-        assert 'class="tag incomplete"' in visitor.http.get("/dashboard/jobs").text
+        label = "incomplete" if truncated or failed_pages else "warning"
+        assert f'class="tag incomplete">{label}<' in visitor.http.get("/dashboard/jobs").text
+
+
+def test_an_unverified_local_page_has_a_warning_but_is_not_incomplete(site):
+    site.world.mode = Mode.MOCK
+    overprinted = drawn_pages.paragraph(60, 200, drawn_pages.LEASE) + drawn_pages.text(60, 200, "-" * 30)
+    job_id = site.http.post("/v1/documents", files={"file": ("a.pdf", drawn_pages.pdf(overprinted))}).json()["job_id"]
+    path = f"/v1/documents/{job_id}"
+    site.wait(job_id)
+
+    job = site.http.get(path).json()
+    (warning,) = job["warnings"]
+    assert (job["truncated"], job["failed_pages"], site.http.get(f"{path}/result").status_code) == (False, [], 200)
+    for visitor in visit(site.gateway):
+        visitor.log_in(site.sdk.api_key)
+        page = visitor.http.get(f"/dashboard/jobs/{job_id}").text
+        assert (warning in page, ">incomplete<" in page, "Retry missing pages" in page) == (True, False, False)
 
 
 def test_a_complete_result_has_no_warning(site):
