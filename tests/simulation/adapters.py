@@ -13,13 +13,14 @@ from peewee import OperationalError, SqliteDatabase
 
 from domain.errors import StoreUnavailable
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.wire.messages import Message
 from models.db.database import database
 from models.db.engines import COMPILED_STATEMENTS
 from models.storage.store import Store
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.parser import parse_locally
-from tests.simulation.documents import is_counted, length_of, page_text, selected_pages
+from tests.simulation.documents import is_counted, is_easy, length_of, page_text, selected_pages
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
 
@@ -205,6 +206,13 @@ class Parsers:
         """See `parsegate_local.pool.ParserPool.count`."""
         text = _peek(content)
         return PageCount(length_of(text), False, "pdf") if is_counted(text) else count_pages(content, filename)
+
+    def classify(self, content: BinaryIO, *, pages: Sequence[int], on_wait: object) -> ClassifiedPages:
+        """See `parsegate_local.pool.ParserPool.classify`."""
+        text = _peek(content)
+        easy = [number for number in pages if is_easy(text, number)]
+        classes = (PageClass(number, PageReason.PLAIN_TEXT if number in easy else PageReason.TABLE) for number in pages)
+        return ClassifiedPages(tuple(classes), tuple(ParsedPage(number, page_text(text, number)) for number in easy))
 
     def warm_up(self) -> None:
         """There is nothing to load."""

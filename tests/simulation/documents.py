@@ -9,8 +9,8 @@ from typing import Any
 
 
 def has_long_documents(seed: int) -> bool:
-    """A fifth of all histories have them. The others draw nothing for them, so their seeds keep their meaning."""
-    return seed % 10 >= 8
+    """True for one history in ten. Those with overlapping jobs have a long document of their own."""
+    return seed % 10 == 9
 
 
 def long_document(random: Random, text: str) -> tuple[str, dict[str, Any]]:
@@ -18,7 +18,12 @@ def long_document(random: Random, text: str) -> tuple[str, dict[str, Any]]:
     tier, most = random.choice([("fast", 24), ("cost_effective", 9)])
     pages, counted = random.randint(2, most), random.random() < 0.5
     split = random.random() < 0.5 or (counted and pages > 6)
-    return f"{text} It has {pages} {'counted' if counted else 'uncounted'} pages.", {"tier": tier, "split": split}
+    return with_length(text, pages, counted=counted), {"tier": tier, "split": split}
+
+
+def with_length(text: str, pages: int, *, counted: bool) -> str:
+    """A document's text that states its number of pages, and whether Parsegate can count them."""
+    return f"{text} It has {pages} {'counted' if counted else 'uncounted'} pages."
 
 
 def length_of(text: str) -> int:
@@ -30,6 +35,11 @@ def length_of(text: str) -> int:
 def is_counted(text: str) -> bool:
     """Whether Parsegate can count the pages."""
     return " counted pages" in text
+
+
+def is_easy(text: str, number: int) -> bool:
+    """Whether routing keeps a page local. About half of all pages are easy."""
+    return Random(f"{text} {number}").random() < 0.5
 
 
 def page_text(text: str, number: int) -> str:

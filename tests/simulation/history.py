@@ -34,9 +34,10 @@ from models.storage.store import Store
 from tests.simulation.adapters import Faults, Network, SimDatabase
 from tests.simulation.fibers import Fiber, Fibers
 from tests.simulation.invariants import Invariants, InvariantViolation
+from tests.simulation.overlaps import has_overlaps, overlapping_profile
 from tests.simulation.people import People
 from tests.simulation.processes import INSTANCE, KEY, Host, SharedEnvironment, next_sweep_at
-from tests.simulation.profile import BILL, Profile, draw
+from tests.simulation.profile import BILL, REUSE_PERIOD, Profile, draw
 from tests.simulation.provider import BASE_URL, Provider, ProviderJob
 from tests.support.plan import PRO_PLAN
 
@@ -77,6 +78,8 @@ class History:
     def __init__(self, seed: int, folder: Path, *, keep_log: bool) -> None:
         self.seed, self.random, self.folder = seed, Random(seed), folder
         self.profile: Profile = draw(self.random)
+        if has_overlaps(seed):
+            self.profile = overlapping_profile(self.random, self.profile)
         self.steps = self.crashes = 0
         self.log: list[str] | None = [f"seed {seed}: {self.profile}"] if keep_log else None
         self.fibers = Fibers(_MIDNIGHT - timedelta(seconds=self.profile.before_midnight_s), close_connection)
@@ -317,7 +320,7 @@ def _settings(profile: Profile, folder: Path) -> Settings:
             **PRO_PLAN,
             "PARSEGATE_MODE": profile.mode.value,
             "PARSEGATE_ON_BUDGET_EXHAUSTED": profile.on_exhausted.value,
-            "PARSEGATE_REUSE_SECONDS": "172800" if profile.reuses else "0",
+            "PARSEGATE_REUSE_SECONDS": str(int(REUSE_PERIOD.total_seconds())) if profile.reuses else "0",
             "LLAMA_CLOUD_API_KEY": KEY,
             "LLAMA_CLOUD_BASE_URL": BASE_URL,
             **public,

@@ -21,7 +21,8 @@ from models.db.database import database
 from models.jobs.redo import job_with_result
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
-from tests.simulation.documents import is_counted, length_of, page_text
+from tests.simulation.documents import is_counted, is_easy, length_of, page_text
+from tests.simulation.double_billing import pages_billed_twice
 from tests.simulation.people import People
 from tests.simulation.profile import Profile
 from tests.simulation.provider import Provider, ProviderJob
@@ -144,7 +145,7 @@ class Invariants:
             for job in jobs[document_id]:
                 yield from self._end_of(job, store, events)
         if self.profile.reuses:
-            yield from self._same_work([job for mine in jobs.values() for job in mine])
+            yield from pages_billed_twice(self.provider, self.people)
         known = {str(row.provider_job_id) for row in Attempt.select() if row.provider_job_id}
         for made in self.provider.jobs.values():
             if made.job_id not in known:
@@ -160,22 +161,6 @@ class Invariants:
             yield f"the provider billed {billed} millicredits, and {settled} are settled"
         if database.execute_sql("SELECT sum(reserved) FROM budget_window").fetchone()[0]:
             yield "money is still held"
-
-    def _same_work(self, jobs: list[Any]) -> Iterator[str]:
-        """A tenant pays once for the same text and tier, unless a job did not complete or was deleted."""
-        works: dict[tuple[str, str, str], list[Any]] = defaultdict(list)
-        for job in jobs:
-            works[job.tenant, job.tier, self.people.texts[job.document_id]].append(job)
-        billed = {job.parsegate_job for job in self.provider.billed()}
-        for mine in works.values():
-            # A retry of failed or missing pages is not the same work, and a truncated result is not reused.
-            whole = [job for job in mine if not (job.redoes and job.remaining_pages is not None) and not job.truncated]
-            paid = [str(job.job_id) for job in whole if str(job.job_id) in billed]
-            came_to_nothing = any(
-                job.state != JobState.COMPLETED or job.document_id in self.people.deleted for job in mine
-            )
-            if len(paid) > 1 and not came_to_nothing:
-                yield f"paid twice for the same work: {' and '.join(paid)}"
 
     def _remains_of_deleted(self, document_id: UUID, store: Path) -> Iterator[str]:
         for job in self.provider.jobs.values():
@@ -228,17 +213,38 @@ class Invariants:
             return
         pages = json.loads(path.with_suffix(".json").read_text())["pages"]
         numbers = [page["page_number"] for page in pages]
-        expected = sorted(set(numbers)) if job.truncated else list(range(1, length_of(text) + 1))
+        wanted = self.people.wanted_pages(job.document_id)
+        expected = [number for number in wanted if number in numbers or not job.truncated]
         if numbers != expected:
             yield f"job {job.job_id} has the pages {numbers} instead of {expected}"
         if job.truncated and job.state == JobState.COMPLETED and is_counted(text):
             yield f"job {job.job_id} has counted pages, and completed with only {numbers}"
         if path.read_text() != "\n\n".join(page_text(text, page["page_number"]) for page in pages if page["success"]):
             yield f"the Markdown of job {job.job_id} is not that of its pages"
+        yield from self._mislabelled_pages(job, text, pages)
         stored = {row.provider_job_id for row in Attempt.select().where(Attempt.job == job.job_id) if row.parsed_pages}
         for made in self.provider.jobs.values():
             if made.job_id in stored and not set(made.pages) <= set(numbers):
                 yield f"job {job.job_id} has dropped pages of {made.job_id}"
+
+    def _mislabelled_pages(self, job: Any, text: str, pages: list[dict[str, Any]]) -> Iterator[str]:
+        """Only a routed job has local pages, and a provider's page was parsed for the job's tenant and tier."""
+        submission = self.people.submissions[job.document_id]
+        parsed: set[int] = set()
+        for made in self.provider.billed():
+            tenant = self.people.submissions[made.document_id]["tenant"]
+            if (made.text, made.tier) == (text, submission["tier"]) and (
+                tenant == submission["tenant"] or self.profile.returns_earlier_jobs
+            ):
+                parsed |= made.read_pages
+        for page in pages:
+            number = page["page_number"]
+            provenance = page.get("provenance") or job.provenance
+            may_be_local = submission.get("routing") == "auto" and is_easy(text, number)
+            if provenance == "local" and not may_be_local:
+                yield f"job {job.job_id} has a local page {number}, which routing may not keep"
+            if provenance in {"real", "cached"} and page["success"] and number not in parsed:
+                yield f"page {number} of job {job.job_id} is {provenance}, but the provider never parsed it"
 
     def _has_cause(self, job: Any) -> bool:
         """Whether a user or the provider caused the job to end without a result."""

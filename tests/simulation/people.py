@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from random import Random
 from typing import Any, Final
@@ -21,8 +21,9 @@ from models.storage.erasures import get_erasure, open_erasure, remove_stored
 from models.storage.store import Store
 from models.tables import Job
 from tests.simulation.adapters import Network
-from tests.simulation.documents import has_long_documents, long_document
+from tests.simulation.documents import has_long_documents, long_document, selected_pages
 from tests.simulation.fibers import Fibers
+from tests.simulation.overlaps import has_overlaps, overlapping_submissions, submission_delay_s
 from tests.simulation.profile import Profile
 
 TIERS: Final = ("fast", "cost_effective", "agentic")
@@ -54,32 +55,50 @@ class People:
         self._instance, self._exchange, self._say = instance, exchange, say
         self.texts: dict[UUID, str] = {}
         """The text of each submitted document."""
-        self.deleted: set[UUID] = set()
+        self.submissions: dict[UUID, dict[str, Any]] = {}
+        """The fields that each document was submitted with."""
+        self.deleted: dict[UUID, datetime] = {}
+        """When each deleted document was deleted."""
         self.cancelled: set[UUID] = set()
         """Job ids."""
 
     def submit_all(self, seed: int, within_s: float) -> None:
         """Submit every document within a time span, some of them twice."""
-        random, text, work = self._random, "", dict[str, Any]()
+        random = self._random
+        if has_overlaps(seed):
+            text, submissions = overlapping_submissions(random, f"Document of seed {seed}.", self._profile.documents)
+            for number, fields in enumerate(submissions):
+                delay_s = submission_delay_s(random) if number else 0.0
+                self._submit(text, fields, within_s, delay_s)
+            return
+        text = ""
+        fields: dict[str, Any] = {}
         for number in range(self._profile.documents):
-            document_id, source = uuid4(), self._folder / "sources" / f"{number}.txt"
             if not text or random.random() >= self._profile.same_again:
                 text = f"Document {number} of seed {seed}."
-                work = {"tenant": f"t{random.randrange(self._profile.tenants)}", "tier": random.choice(TIERS)}
+                fields = {"tenant": f"t{random.randrange(self._profile.tenants)}", "tier": random.choice(TIERS)}
                 if has_long_documents(seed):
-                    text, fields = long_document(random, text)
-                    work |= fields
-            self.texts[document_id] = text
-            source.write_text(text)
-            submission = {
-                "document_id": str(document_id),
-                "source": source.as_uri(),
-                "priority": random.choice([0, 0, 5]),
-                **work,
-            }
-            for _ in range(1 + (self._random.random() < self._profile.orders_again)):
-                at = self._fibers.began + timedelta(seconds=self._random.uniform(0, within_s))
-                self._network.put(Message("submit_document", submission, str(uuid4()), 0), at=at, sender_waits=True)
+                    text, long_fields = long_document(random, text)
+                    fields |= long_fields
+            self._submit(text, fields, within_s)
+
+    def _submit(self, text: str, fields: dict[str, Any], within_s: float, delay_s: float = 0.0) -> None:
+        document_id = uuid4()
+        source = self._folder / "sources" / f"{len(self.texts)}.txt"
+        source.write_text(text)
+        self.texts[document_id] = text
+        self.submissions[document_id] = fields
+        self._say(f"{WHO} will submit {document_id}: {text} {fields}")
+        priority = self._random.choice([0, 0, 5])
+        submission = {"document_id": str(document_id), "source": source.as_uri(), "priority": priority, **fields}
+        for _ in range(1 + (self._random.random() < self._profile.orders_again)):
+            at = self._fibers.began + timedelta(seconds=delay_s + self._random.uniform(0, within_s))
+            self._network.put(Message("submit_document", submission, str(uuid4()), 0), at=at, sender_waits=True)
+
+    def wanted_pages(self, document_id: UUID) -> tuple[int, ...]:
+        """The pages that a document's submission selects."""
+        options = self.submissions[document_id].get("options", {})
+        return selected_pages(self.texts[document_id], options.get("page_ranges", {}))
 
     def cancel_one(self) -> None:
         """Cancel some job."""
@@ -127,5 +146,5 @@ class People:
         erasure = get_erasure(document_id)
         assert erasure is not None
         remove_stored(self._store, erasure.document, now)
-        self.deleted.add(document_id)
+        self.deleted.setdefault(document_id, now)
         self._network.put(Message.for_actor("erase_document", now, document_id=document_id))

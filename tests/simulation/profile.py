@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import timedelta
 from random import Random
 from typing import Final
 
@@ -19,6 +20,7 @@ MOMENTS: Final = (
 )
 """When to inject the targeted fault. The billable call has extra weight."""
 MAX_BILLS: Final = 2
+REUSE_PERIOD: Final = timedelta(days=2)
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,7 @@ from email.utils import format_datetime
 from random import Random
 from typing import Any, Final
 from urllib.parse import parse_qs
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import httpx
 
@@ -56,6 +56,10 @@ class ProviderJob:
     @property
     def parsegate_job(self) -> str:
         return self.user_metadata["parsegate_job"]
+
+    @property
+    def document_id(self) -> UUID:
+        return UUID(self.user_metadata["parsegate_document"])
 
     def status(self, now: datetime) -> str:
         """The status that a `GET` returns."""
