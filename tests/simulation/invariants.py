@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -13,6 +12,7 @@ from typing import Any, Final
 from uuid import UUID
 from zipfile import ZipFile, is_zipfile
 
+from domain.errors import ResultLost
 from domain.job.states import ATTEMPT_FINAL, FINAL, AttemptState, JobState, can_transition
 from domain.settings import OnExhausted
 from domain.wire.events import EventType
@@ -20,6 +20,8 @@ from models.db.compiled_queries import Prepared
 from models.db.database import database
 from models.jobs.redo import job_with_result
 from models.money.ledger_check import find_ledger_inconsistencies
+from models.storage.results import read_markdown, read_pages
+from models.storage.store import Store
 from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
 from tests.simulation.documents import is_counted, is_easy, length_of, page_text
 from tests.simulation.double_billing import pages_billed_twice
@@ -207,11 +209,12 @@ class Invariants:
         """Every page is in the result exactly once and in order, unless the job says that it lacks pages."""
         if job.parsed_path is None:
             return
-        path = store / job.parsed_path
-        if not path.exists() or sha256(path.read_bytes()).hexdigest() != job.parsed_sha256:
-            yield f"the result of job {job.job_id} is not the one that it tells of"
+        try:
+            markdown = read_markdown(Store(str(store)), job).decode()
+            pages = read_pages(Store(str(store)), job)["pages"]
+        except ResultLost as error:
+            yield f"the result of job {job.job_id} cannot be read: {error}"
             return
-        pages = json.loads(path.with_suffix(".json").read_text())["pages"]
         numbers = [page["page_number"] for page in pages]
         wanted = self.people.wanted_pages(job.document_id)
         expected = [number for number in wanted if number in numbers or not job.truncated]
@@ -219,7 +222,7 @@ class Invariants:
             yield f"job {job.job_id} has the pages {numbers} instead of {expected}"
         if job.truncated and job.state == JobState.COMPLETED and is_counted(text):
             yield f"job {job.job_id} has counted pages, and completed with only {numbers}"
-        if path.read_text() != "\n\n".join(page_text(text, page["page_number"]) for page in pages if page["success"]):
+        if markdown != "\n\n".join(page_text(text, page["page_number"]) for page in pages if page["success"]):
             yield f"the Markdown of job {job.job_id} is not that of its pages"
         yield from self._mislabelled_pages(job, text, pages)
         stored = {row.provider_job_id for row in Attempt.select().where(Attempt.job == job.job_id) if row.parsed_pages}
