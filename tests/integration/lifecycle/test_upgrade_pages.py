@@ -54,6 +54,8 @@ DOCUMENTS = {
         "routed_all_easy": (ALL, 0),
     },
 }
+# Release 0.1.0 stored only Markdown and text, so its finished results are reused only for the same selection.
+INDIVISIBLE = {"7d5b0fb": {"whole", "selection"}, "f4f12f4": set()}
 
 
 class Upgraded:
@@ -62,6 +64,7 @@ class Upgraded:
     def __init__(self, world, commit, job_ids):
         self.world = world
         self.documents = DOCUMENTS[commit]
+        self.divisible = [name for name in self.documents if name not in INDIVISIBLE[commit]]
         self.job_ids = job_ids
 
     def submit(self, name, **fields):
@@ -128,19 +131,23 @@ def upgraded(request, release, simulator, tmp_path):
 
 def test_released_jobs_finish_and_later_jobs_pay_only_for_new_pages(upgraded):
     upgraded.finish_released_jobs()
-    assert upgraded.credits_billed() == {name: cost for name, (_, cost) in upgraded.documents.items()}
+    released_cost = {name: cost for name, (_, cost) in upgraded.documents.items()}
+    assert upgraded.credits_billed() == released_cost
 
-    for name in upgraded.documents:
-        assert upgraded.finish(upgraded.submit(name, options=SELECTION)) == SELECTED, name
-        assert upgraded.finish(upgraded.submit(name)) == ALL, name
-    assert upgraded.credits_billed() == dict.fromkeys(upgraded.documents, len(ALL))
+    for name, (pages, _) in upgraded.documents.items():
+        if name in upgraded.divisible or pages == SELECTED:
+            assert upgraded.finish(upgraded.submit(name, options=SELECTION)) == SELECTED, name
+        if name in upgraded.divisible or pages == ALL:
+            assert upgraded.finish(upgraded.submit(name)) == ALL, name
+    assert upgraded.credits_billed() == released_cost | dict.fromkeys(upgraded.divisible, len(ALL))
 
 
 def test_jobs_submitted_before_the_released_ones_finish_share_their_pages(upgraded):
-    new_jobs = [upgraded.submit(name) for name in upgraded.documents]
+    new_jobs = [upgraded.submit(name) for name in upgraded.divisible]
 
     for job in new_jobs:
         assert upgraded.finish(job) == ALL, job.tenant
     upgraded.finish_released_jobs()
 
-    assert upgraded.credits_billed() == dict.fromkeys(upgraded.documents, len(ALL))
+    billed = upgraded.credits_billed()
+    assert {name: billed[name] for name in upgraded.divisible} == dict.fromkeys(upgraded.divisible, len(ALL))
