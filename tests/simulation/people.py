@@ -67,6 +67,7 @@ class People:
         random = self._random
         if has_overlaps(seed):
             text, submissions = overlapping_submissions(random, f"Document of seed {seed}.", self._profile.documents)
+            within_s = random.choice([within_s, within_s / 20])  # Jobs that arrive together compete for pages.
             for number, fields in enumerate(submissions):
                 delay_s = submission_delay_s(random) if number else 0.0
                 self._submit(text, fields, within_s, delay_s)
