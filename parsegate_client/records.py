@@ -130,19 +130,21 @@ class Result(Record):
 class _Priced(Record):
     """What a quote and its files have in common.
 
-    `pages` includes the `local_pages`, which are free. Unless `is_upper_bound` is true, the cost can exceed the quote.
+    `pages` includes the `local_pages` and the `reused_pages`, which are free. Unless `is_upper_bound` is true, the cost
+    can exceed the quote.
     """
 
     pages: int
     is_upper_bound: bool = False
     local_pages: int = field(default=0, repr=False)
+    reused_pages: int = field(default=0, repr=False)
     saved_credits: float = field(default=0, repr=False)
     saved_usd: float = field(default=0, repr=False)
 
     @property
     def paid_pages(self) -> int:
         """The most pages that would be paid for."""
-        return self.pages - self.local_pages
+        return self.pages - self.local_pages - self.reused_pages
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -20,6 +20,7 @@ class MayCostMore(StrEnum):
     CONTINUES = "The page count is an estimate. A longer document continues within the budget, and costs more."
     UNKNOWN_OPTION = "An option that Parsegate does not know is passed to the provider, which may charge for it."
     ROUTED = "Routing classifies the pages again on submission. If that fails, every page is paid for."
+    REUSED = "Reused pages are paid for again if their earlier result is deleted, expires or cannot be divided."
     PRICE_CHANGE = "The document may have to wait, and the configured prices change later."
 
 

@@ -28,7 +28,7 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
         table.add_row(
             _cell(file["filename"]),
             _format_pages(file),
-            *_paid_cell(file),
+            *_paid_cell(quote, file),
             file["tier"],
             _format_number(file["credits"]),
             format_dollars(file["usd"]),
@@ -39,7 +39,7 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
         table.add_row(
             _total_label(files),
             f"{quote['pages']:,}",
-            *_paid_cell(quote),
+            *_paid_cell(quote, quote),
             "",
             _format_number(quote["credits"]),
             format_dollars(quote["usd"]),
@@ -48,8 +48,25 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
     return table
 
 
-def _paid_cell(entry: Mapping[str, Any]) -> list[str]:
-    return [f"{entry['paid_pages']:,}"] if "paid_pages" in entry else []
+def _paid_cell(quote: Mapping[str, Any], entry: Mapping[str, Any]) -> list[str]:
+    return [f"{entry.get('paid_pages', entry['pages']):,}"] if "paid_pages" in quote else []
+
+
+def _free_page_notes(quote: Mapping[str, Any]) -> Iterator[str]:
+    """Yield what routing and reuse save. All pages of a quote have the same price."""
+    local = quote.get("local_pages", 0)
+    reused = quote.get("reused_pages", 0)
+
+    def saving(pages: int) -> str:
+        share = pages / (local + reused)
+        credits = _format_credits(round(quote["saved_credits"] * share, 3))
+        return f"{credits} ({format_dollars(round(quote['saved_usd'] * share, 9))})"
+
+    of_all = f"of {pluralize(quote['pages'], 'page')}"
+    if local:
+        yield f"Routing parses {local:,} {of_all} locally, which saves {saving(local)}."
+    if reused:
+        yield f"Earlier results already have {reused:,} {of_all}, which saves {saving(reused)}."
 
 
 def _format_pages(file: Mapping[str, Any]) -> str:
@@ -72,10 +89,7 @@ def quote_notes(quote: Mapping[str, Any]) -> Iterator[str]:
             yield f"{printable(file['filename'])}: {file['reason']}"
         if "routing_note" in file:
             yield f"{printable(file['filename'])}: {file['routing_note']}"
-    if quote.get("local_pages"):
-        saved = f"{_format_credits(quote['saved_credits'])} ({format_dollars(quote['saved_usd'])})"
-        pages = f"{quote['local_pages']:,} of {pluralize(quote['pages'], 'page')}"
-        yield f"Routing parses {pages} locally, which saves {saved}."
+    yield from _free_page_notes(quote)
     if any(file["pages_guessed"] for file in quote["files"]):
         yield "~ is an estimate and <= the page limit. The limit's price is reserved, but only parsed pages are billed."
     if not is_paid:

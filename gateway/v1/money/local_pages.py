@@ -76,7 +76,8 @@ class LocalPageCounter:
         classified = self._parsers.classify(content, pages=list(selected), with_text=False, on_wait=check_time)
         if not classified.classes:
             return replace(document, routing_note=routing_note(Unrouted.UNREADABLE, submission.options))
-        return replace(document, local_pages=len(classified.easy))
+        easy = PageSet.of(classified.easy)
+        return replace(document, local_pages=len(easy), easy=easy)
 
 
 def check_declared(submission: Submission, document: Counted) -> Counted:

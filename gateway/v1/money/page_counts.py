@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,7 @@ from pydantic_core import ErrorDetails
 
 from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.documents import PageCount
+from domain.job.page_sets import EMPTY, PageSet
 from domain.job.submission import safe_filename
 from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
@@ -25,7 +27,7 @@ from gateway.http.problems import Problem
 from gateway.http.spool import Spool
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
-from models.storage.store import Store
+from models.storage.store import CHUNK_BYTES, Store
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
 MAX_FILES: Final = 100
@@ -73,6 +75,9 @@ class CountedDocument(BaseModel):
     local_pages: int | None = Field(
         default=None, ge=0, le=MAX_PAGES, strict=True, description="The pages that `routing=auto` parses locally."
     )
+    reused_pages: int = Field(
+        default=0, ge=0, le=MAX_PAGES, strict=True, description="The pages that an earlier quote found paid for."
+    )
 
 
 CountedPages: Final[type[BaseModel]] = create_model(
@@ -106,6 +111,9 @@ class Counted:
         copy: its content, if it is a PDF that was kept.
         local_pages: how many pages routing would parse locally, if that is known.
         routing_note: why it is not.
+        easy: which pages those are, if the document was classified.
+        sha256: of its content, if that was uploaded.
+        reused_pages: how many pages its job would copy from other jobs.
     """
 
     filename: str
@@ -113,6 +121,9 @@ class Counted:
     copy: IO[bytes] | None = None
     local_pages: int | None = None
     routing_note: str | None = None
+    easy: PageSet = EMPTY
+    sha256: str | None = None
+    reused_pages: int = 0
 
 
 @dataclass(frozen=True)
@@ -222,12 +233,13 @@ class PageCounter:
                 size = copy.tell()
                 async with self._permit(counts) as limit_s:
                     pages = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
+                sha256 = await run_in(self._pool, _hash_of, copy)
                 if keep is None or pages.kind != "pdf" or not self._can_keep(size):
-                    return Counted(filename, pages)
+                    return Counted(filename, pages, sha256=sha256)
                 self._kept_sizes.append(size)
                 keep.callback(self._kept_sizes.remove, size)
                 keep.push_async_exit(spooled.pop_all())
-                return Counted(filename, pages, copy)
+                return Counted(filename, pages, copy, sha256=sha256)
         except RequestRejected as error:
             if error.reason not in UNPRICEABLE:
                 raise
@@ -252,6 +264,14 @@ class PageCounter:
     def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> PageCount:
         copy.flush()
         return self._parsers.count(copy, filename, limit_s=limit_s)  # type: ignore[arg-type]
+
+
+def _hash_of(file: IO[bytes]) -> str:
+    digest = hashlib.sha256()
+    file.seek(0)
+    while chunk := file.read(CHUNK_BYTES):
+        digest.update(chunk)
+    return digest.hexdigest()
 
 
 def declared_counts(body: Mapping[str, object]) -> Sequence[Counted]:
@@ -284,12 +304,13 @@ def _declared_count(document: object) -> Counted:
         declared.pages - estimated,
         min(declared.sheets, estimated),
     )
-    return Counted(safe_filename(declared.filename or "document"), pages, local_pages=declared.local_pages)
+    filename = safe_filename(declared.filename or "document")
+    return Counted(filename, pages, local_pages=declared.local_pages, reused_pages=declared.reused_pages)
 
 
 def _describe_error(error: ErrorDetails) -> str:
     if error["type"] == "missing":
         return _INVALID_DOCUMENT
-    if (name := error["loc"][0]) in {"pages", "estimated_pages", "sheets", "local_pages"}:
+    if (name := error["loc"][0]) in {"pages", "estimated_pages", "sheets", "local_pages", "reused_pages"}:
         return f"{name} must be a whole number from {int(name in {'pages', 'estimated_pages'})} to {MAX_PAGES:,}."
     return "pages_guessed must be true or false, and filename and kind must be strings."

@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import datetime
 from decimal import Decimal
-from typing import Final, Literal, Self
+from typing import Final, Literal, NamedTuple, Self
 
 import falcon.asgi
 from pydantic import Field
@@ -50,6 +50,7 @@ from gateway.v1.money.page_counts import (
     declared_counts,
 )
 from gateway.v1.money.rate import AssumedRate
+from gateway.v1.money.reused_pages import with_reused_pages
 from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
 from models.admin.tokens import TokenScope
 from models.money.budgets import find_balances
@@ -62,24 +63,44 @@ Start = Literal["never"] | Time | None
 _OWN_FIELDS: Final = ("pages", "documents")
 
 
+class _Pages(NamedTuple):
+    """How many of the quoted pages come from where."""
+
+    paid: int
+    local: int
+    reused: int
+
+
 class RoutedPages(ResponseModel):
-    """Present with `routing=auto`: the pages that would be paid for, those parsed locally, and what that saves."""
+    """Present with `routing=auto` or reused pages: which pages would be paid for, and what the others save."""
 
     paid_pages: Omittable[int] = Field(
-        default=None, description="With `routing=auto`, the most pages that would be billed."
+        default=None, description="With `routing=auto` or reused pages, the pages that would be billed."
     )
     local_pages: Omittable[int] = Field(
         default=None, description="With `routing=auto`, the pages that would be parsed locally, for free."
     )
-    saved_credits: Omittable[Number] = Field(default=None, description="The price of the local pages, in credits.")
-    saved_usd: Omittable[Number] = Field(default=None, description="The price of the local pages, in dollars.")
+    reused_pages: Omittable[int] = Field(
+        default=None, description="The pages that are already paid for, and would be copied from an earlier result."
+    )
+    saved_credits: Omittable[Number] = Field(
+        default=None, description="The price of the local and reused pages, in credits."
+    )
+    saved_usd: Omittable[Number] = Field(
+        default=None, description="The price of the local and reused pages, in dollars."
+    )
 
-    def set_routed_pages(self, paid_pages: int, local_pages: int, terms: Terms, prices: Prices) -> None:
-        saved = local_pages * terms.page_price
-        self.paid_pages = paid_pages
-        self.local_pages = local_pages
+    def set_free_pages(self, pages: _Pages, terms: Terms, prices: Prices, *, is_routed: bool) -> None:
+        if not is_routed and not pages.reused:
+            return
+        saved = (pages.local + pages.reused) * terms.page_price
+        self.paid_pages = pages.paid
         self.saved_credits = to_credits(saved)
         self.saved_usd = to_usd(saved, prices.usd_per_credit)
+        if is_routed:
+            self.local_pages = pages.local
+        if pages.reused:
+            self.reused_pages = pages.reused
 
 
 class FileQuote(RoutedPages):
@@ -92,6 +113,7 @@ class FileQuote(RoutedPages):
     a reason code in `error` and no pages. With `split`, a document fits if its first range does.
 
     With `routing=auto`, `credits` is the price of the `paid_pages`, and `routing_note` says why all pages are priced.
+    Pages of an uploaded file that are already paid for count as `reused_pages`, and are not priced.
     """
 
     filename: Filename
@@ -220,6 +242,10 @@ class Quotes(Resource):
         now = self._clock()
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
+        documents = [
+            with_reused_pages(self._settings, now, submission, document) if isinstance(document, Counted) else document
+            for document in documents
+        ]
         plans = [_plan(terms, document) for document in documents]
         if len(plans) == 1 and isinstance(error := plans[0], RequestRejected):
             name = documents[0].filename
@@ -235,7 +261,8 @@ class Quotes(Resource):
             fits = _fits_in_ranges(self._settings, capacities, priced, fits, now)
         fits = [fit if plan.wanted else Fit(True, now, "") for plan, fit in zip(priced, fits, strict=True)]
         files: list[FileQuote] = []
-        total = paid_total = local_total = 0
+        total = 0
+        divisions: list[_Pages] = []
         next_fits = iter(fits)
         is_routed = submission.effective_routing is Routing.AUTO
         common_reason = MayCostMore.UNKNOWN_OPTION if has_unknown_options(submission.options) else None
@@ -255,12 +282,9 @@ class Quotes(Resource):
             if reason is not None:
                 files[-1].is_upper_bound = False
                 files[-1].price_note = reason.value
-            if is_routed:
-                local = min(document.local_pages or 0, plan_pages(document.pages, terms).wanted)
-                files[-1].pages += local
-                files[-1].set_routed_pages(pages, local, terms, prices)
-                paid_total += pages
-                local_total += local
+            divisions.append(_divide(document, terms, pages))
+            files[-1].pages = sum(divisions[-1])
+            files[-1].set_free_pages(divisions[-1], terms, prices, is_routed=is_routed)
         response = QuoteResponse(
             files=files,
             tier=submission.tier,
@@ -275,8 +299,12 @@ class Quotes(Resource):
             mode=submission.mode or effective_mode(self._dependencies.configured_mode).mode,
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )
-        if is_routed:
-            response.set_routed_pages(paid_total, local_total, terms, prices)
+        all_pages = _Pages(
+            paid=sum(pages.paid for pages in divisions),
+            local=sum(pages.local for pages in divisions),
+            reused=sum(pages.reused for pages in divisions),
+        )
+        response.set_free_pages(all_pages, terms, prices, is_routed=is_routed)
         return response
 
 
@@ -344,9 +372,19 @@ def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | RequestRejec
     if isinstance(document, Unpriced):
         return document.error
     try:
-        return without_local_pages(plan_pages(document.pages, terms), document.local_pages or 0)
+        whole = plan_pages(document.pages, terms)
     except RequestRejected as error:
         return error
+    free_pages = (document.local_pages or 0) + document.reused_pages
+    if document.reused_pages and free_pages >= whole.estimated:
+        free_pages = whole.wanted  # An estimated document that is copied whole needs no headroom either.
+    return without_local_pages(whole, free_pages)
+
+
+def _divide(document: Counted, terms: Terms, paid_pages: int) -> _Pages:
+    selected = plan_pages(document.pages, terms).wanted
+    local = min(document.local_pages or 0, selected)
+    return _Pages(paid_pages, local, min(document.reused_pages, selected - local))
 
 
 def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], now: datetime) -> int:
@@ -358,10 +396,16 @@ def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], 
 def _why_may_cost_more(submission: Submission, document: Counted, pages: int) -> MayCostMore | None:
     if document.local_pages:
         return MayCostMore.ROUTED
+    if document.reused_pages and not pages:
+        return MayCostMore.REUSED
     count = document.pages
-    return why_may_cost_more(
-        pages=pages, is_estimate=count.guessed, is_sheet=bool(count.sheets), options=submission.options
+    reason = why_may_cost_more(
+        pages=pages + document.reused_pages,
+        is_estimate=count.guessed,
+        is_sheet=bool(count.sheets),
+        options=submission.options,
     )
+    return reason or (MayCostMore.REUSED if document.reused_pages else None)
 
 
 def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fit, prices: Prices) -> FileQuote:

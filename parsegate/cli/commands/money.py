@@ -75,7 +75,7 @@ def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) 
 def _combine_quotes(client: Client, parts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> dict[str, Any]:
     """Merge the quotes from several requests into one, so that their files share the budget."""
     files = [file for part in parts for file in part["files"]]
-    names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages")
+    names = ("filename", "pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages", "reused_pages")
     counted = [{name: file[name] for name in names if name in file} for file in files if "error" not in file]
     body = {"documents": counted, **without_page_selection(fields)}
     response = call(client, "POST", "/v1/quote", json=body) if counted else parts[0]

@@ -20,7 +20,7 @@ BATCH_BYTES: Final = 20_000_000
 MAX_DOCUMENTS: Final = 10_000
 """The most that one request can price together."""
 UPLOAD_TIMEOUT_S: Final = 120.0
-_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages")
+_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages", "reused_pages")
 
 
 def check_fields(client: Client, fields: Mapping[str, Any]) -> None:
@@ -45,10 +45,12 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
     counts: list[dict[str, Any]] = []
     unbounded: list[dict[str, Any]] = []
     local_pages, saved_usd, notes = 0, Decimal(0), Counter[str]()
+    reused_pages = 0
     for batch in _batches([task for task in tasks if not task.input.is_url]):
         for file in _quote_files(client, batch, fields):
             priced, pages, usd, tier = priced + 1, pages + file["pages"], usd + Decimal(str(file["usd"])), file["tier"]
             local_pages += file.get("local_pages", 0)
+            reused_pages += file.get("reused_pages", 0)
             saved_usd += Decimal(str(file.get("saved_usd", 0)))
             notes.update([file["routing_note"]] if "routing_note" in file else [])
             if not file["is_upper_bound"]:
@@ -63,10 +65,16 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
             f"Quote: {count(priced, 'document')}, {pages_word} {count(pages, 'page')} on {tier}, "
             f"{price_word} {format_usd(usd)}."
         )
+        free_pages = local_pages + reused_pages
         if local_pages:
             yield (
-                f"Routing parses {count(local_pages, 'page')} locally and pays for {pages - local_pages:,}, "
-                f"which saves {format_usd(saved_usd)}."
+                f"Routing parses {count(local_pages, 'page')} locally and pays for {pages - free_pages:,}, "
+                f"which saves {format_usd(saved_usd * local_pages / free_pages)}."
+            )
+        if reused_pages:
+            yield (
+                f"Earlier results already have {count(reused_pages, 'page')}, "
+                f"which saves {format_usd(saved_usd * reused_pages / free_pages)}."
             )
         yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
         yield from price_notes(unbounded)
