@@ -4,6 +4,7 @@ immediately.
 
 from __future__ import annotations
 
+import json
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -15,6 +16,7 @@ import pytest
 
 from models.db.database import close_connection, open_database
 from models.tables import LedgerEntry
+from tests.support.money import pdf
 from tests.support.system.installation import Start, installation, run_to_end
 
 WORKERS = [("worker", "--processes", "4", "--threads", "4")]
@@ -59,6 +61,29 @@ def test_concurrent_duplicates_are_paid_once(
         text = system.http.get(f"/v1/documents/{job_ids[7]}/result").raise_for_status().text
         assert "Policy 2" in text
         assert "ledger: ok" in run_to_end(start_program("doctor", environment=system.settings))
+
+
+@pytest.mark.timeout(300)
+def test_concurrent_overlapping_selections_pay_for_each_page_once(start_program, amqp_url, postgres_url, tmp_path):
+    content = pdf(24)
+    selections = [range(first, first + 5) for first in range(1, 21)] * 2
+    with installation(
+        start_program, amqp_url, postgres_url, tmp_path, workers=WORKERS, simulator=SIMULATOR, **SETTINGS
+    ) as system:
+
+        def submit(pages):
+            options = {"page_ranges": {"target_pages": f"{pages[0]}-{pages[-1]}"}}
+            data = {"tier": "fast", "options": json.dumps(options)}
+            response = system.http.post("/v1/documents", files={"file": ("book.pdf", content)}, data=data)
+            return response.raise_for_status().json()["job_id"]
+
+        with ThreadPoolExecutor(8) as pool:
+            job_ids = list(pool.map(submit, selections))
+        wait_for_states(system.http, job_ids, {"completed"})
+        assert httpx.get(f"{system.simulator_url}/_sim/stats").json()["credits_billed"] == 24
+        for job_id, pages in zip(job_ids, selections, strict=True):
+            result = system.http.get(f"/v1/documents/{job_id}/result?format=json").raise_for_status().json()
+            assert [page["text"].strip() for page in result["pages"]] == [f"This is page {number}." for number in pages]
 
 
 @pytest.mark.timeout(300)

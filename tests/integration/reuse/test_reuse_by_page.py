@@ -1,6 +1,7 @@
 """No page of the same work is paid for twice, whichever jobs ask for it."""
 
 import json
+from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 
@@ -10,6 +11,7 @@ from domain.job.states import JobState
 from domain.job.submission import result_paths
 from domain.money.amounts import Millicredits
 from domain.money.budgets import applicable_budgets
+from domain.settings import OnExhausted
 from models.jobs.old_work_keys import upgrade_work_keys
 from models.jobs.records import get_job
 from models.jobs.snapshot import get_snapshot
@@ -216,3 +218,14 @@ def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, f
     upgrade_work_keys(services.settings, services.store, site.world.now())
     run(site, submit(site, content, tier="agentic"))
     assert asked == ["2", "1,3"]
+
+
+def test_a_fallback_keeps_the_paid_pages_and_its_own_are_never_copied(site):
+    content = pdf(4)
+    run(site, select(site, content, "1-2"))
+    settings = site.world.services.settings.model_copy(update={"on_budget_exhausted": OnExhausted.MOCK})
+    site.world.services = replace(site.world.services, settings=settings)
+    daily_budget(site, 0)
+    assert provenances(site, run(site, submit(site, content))["job_id"]) == ["cached"] * 2 + ["mock"] * 2
+    daily_budget(site, None)
+    assert provenances(site, run(site, submit(site, content))["job_id"]) == ["cached"] * 2 + ["real"] * 2
