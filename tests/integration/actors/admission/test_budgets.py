@@ -564,7 +564,9 @@ def test_bill_over_the_reservation_is_settled_and_recorded_as_drift(make: WorldF
     (logged,) = [line for line in lines if line["log_level"] == "error"]
     (event,) = Delivery.select().where(Delivery.event_type == "billing.drift")
     assert (logged["log_level"], logged["drift"], logged["billed_credits"]) == ("error", "over_reservation", 6)
-    assert json.loads(event.body)["data"] == {name: logged[name] for name in json.loads(event.body)["data"]}
+    data = json.loads(event.body)["data"]
+    assert data.pop("simulated") is False
+    assert data == {name: logged[name] for name in data}
     assert (logged["job_id"], logged["priced_credits"]) == (str(job.job_id), 3)
     assert json.loads(event.body)["data"]["correlation_id"] == str(job.correlation_id)
     assert [(row.kind, row.priced, row.billed) for row in Drift.select()] == [
