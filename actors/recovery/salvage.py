@@ -70,7 +70,7 @@ def salvage_paid_result(
     """
     salvage = _Salvage(context, provider, job, attempt)
     abandoned = [*abandoned, *open_attempts_of_same_work(job)]
-    own = attempts.for_document(job.document_id) if _has_earlier_attempts(job, attempt) else [attempt]
+    own = attempts.with_unconfirmed_hints(job.document_id) if _has_earlier_attempts(job, attempt) else [attempt]
     confirmed = [other.attempt_id for other in (*own, *abandoned) if _confirm_hint(salvage, other)]
     if confirmed and records.get_job(job.job_id).state != JobState.RESERVED:
         return True  # the webhook named this attempt's own provider job, which is now adopted
@@ -146,7 +146,7 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
     doubt is about to be resolved.
     """
     if _has_earlier_attempts(salvage.job, salvage.attempt):
-        paid = attempts.paid_without_result(salvage.job.document_id)
+        paid = attempts.paid_without_result(salvage.job.document_id, needed_pages(salvage.job))
         yield from (attempt for attempt in paid if is_same_work(attempt.job, salvage.job))
     for other in abandoned:
         if not _may_help(salvage.job, other):
