@@ -1,7 +1,8 @@
 """How much more CPU a document takes in many page ranges than in a few.
 
-`parsegate up` parses one PDF with `split`. Whenever a range reaches the simulator, the budget is raised by one more.
-The figure is the CPU time of Parsegate's processes from the upload until the job has completed, without the simulator.
+The production steps run in this process on SQLite, with a clock that skips their waits. One PDF is submitted with
+`split`, and the budget is raised by one range at a time. The figure is the CPU time of the thread that runs the steps,
+from the submission until the job has completed, so it leaves out the simulator and the page counter.
 """
 
 from __future__ import annotations
@@ -10,50 +11,61 @@ import random
 import tempfile
 import time
 from collections.abc import Callable, Mapping
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
-import httpx
 from fpdf import FPDF
 
+from actors.scheduler.loop import sweep
 from bench.flight import HIGH_RATE_LIMITS
-from bench.kit import Spread, Table, cpu_s, interleaved, is_full, ratio
-from bench.memory import up_settings
+from bench.kit import Spread, Table, interleaved, is_full, ratio
+from domain.money.amounts import Millicredits
+from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import SimulatorSettings, serve
-from tests.support.provider.proxy import PARSE, Exchange, provider_proxy
-from tests.support.system.processes import Program
-from tests.support.system.servers import free_port
+from models.jobs.queue import wake_deferred
+from models.jobs.records import get_job
+from models.money.budgets import set_budget
+from models.tables import Job
+from tests.support.database import state_of
+from tests.support.world import World, world_of
 
 PAGES: Final = 2_000
 RANGES: Final = (10, 200)
 QUICK_PAGES: Final = 40
 QUICK_RANGES: Final = (2, 4)
 MAX_RATIO: Final = 3
-CREDITS_PER_PAGE: Final = 3
-"""On the tier `cost_effective`, whose results have items."""
+RESULTS: Final[Mapping[str, Mapping[str, Any]]] = {
+    "text and items": {},
+    "with screenshots": {"output_options": {"images_to_save": ["screenshot"]}},
+}
+TIER: Final = "cost_effective"
+PAGE_PRICE: Final = 3_000
 LINES_PER_PAGE: Final = 40
 WORDS_PER_LINE: Final = 12
-TIMEOUT_S: Final = 900.0
+MAX_WAITS: Final = 100
+SIMULATOR_WAIT_S: Final = 0.05
 
 
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
-    """Measure both numbers of ranges in a new process, once per round."""
+    """Measure each kind of result in both numbers of ranges, once per round."""
     pages, (few, many) = (PAGES, RANGES) if is_full(seconds) else (QUICK_PAGES, QUICK_RANGES)
     document = make_document(folder / "book.pdf", pages)
-    names = {count: f"{pages:,} pages in {count} ranges" for count in (few, many)}
-    subjects = {name: partial(measure, folder, document, pages, count) for count, name in names.items()}
+    subjects = {
+        f"{name}, {count}": partial(measure, document, options, pages, count)
+        for name, options in RESULTS.items()
+        for count in (few, many)
+    }
     found = interleaved(rounds, subjects, say)
-    ratios = {name: ratio(found, name, names[few], "cpu_s") for name in names.values()}
-    rows = [(name, Spread.of(found[name]["cpu_s"]).shown(1), f"{times:.2f}") for name, times in ratios.items()]
-    target = f"{many} ranges take at most {MAX_RATIO} times the CPU of {few}"
-    return Table(
-        name="ranges",
-        columns=("document", "CPU seconds", f"vs. {few} ranges"),
-        rows=rows,
-        data=found,
-        targets=[(target, ratios[names[many]] <= MAX_RATIO)],
-    )
+    rows, targets = [], []
+    for name in RESULTS:
+        times = ratio(found, f"{name}, {many}", f"{name}, {few}", "cpu_s")
+        figures = [Spread.of(found[f"{name}, {count}"]["cpu_s"]).shown(1) for count in (few, many)]
+        rows.append((name, *figures, f"{times:.1f}"))
+        targets.append((f"{name}: at most {MAX_RATIO} times the CPU", times <= MAX_RATIO))
+    columns = (f"result of {pages:,} pages", f"CPU s in {few} ranges", f"CPU s in {many} ranges", "ratio")
+    return Table(name="ranges", columns=columns, rows=rows, data=found, targets=targets)
 
 
 def make_document(path: Path, pages: int) -> Path:
@@ -70,45 +82,37 @@ def make_document(path: Path, pages: int) -> Path:
     return path
 
 
-def measure(folder: Path, document: Path, pages: int, ranges: int) -> Mapping[str, float]:
+def measure(document: Path, options: Mapping[str, Any], pages: int, ranges: int) -> Mapping[str, float]:
     """The CPU seconds for one document in so many ranges."""
-    sent: list[str] = []
-
-    def allow_next_range() -> None:
-        credits_allowed = (len(sent) + 1) * (pages // ranges) * CREDITS_PER_PAGE
-        http.put("/v1/budget", json={"limit_credits": credits_allowed}).raise_for_status()
-
-    def on_request(exchange: Exchange) -> None:
-        if (exchange.method, exchange.path) == ("POST", PARSE):
-            sent.append(exchange.request_json["page_ranges"]["target_pages"])
-            allow_next_range()
-
-    settings = SimulatorSettings(latency_s=0.1, parse_limit="1000/1", upload_limit="1000/1")
-    port = free_port()
-    environment = {**HIGH_RATE_LIMITS, "PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
+    range_pages = pages // ranges
+    settings = SimulatorSettings(latency_s=0.001, parse_limit="1000/1", upload_limit="1000/1")
+    environment: dict[str, Any] = {**HIGH_RATE_LIMITS, "PARSEGATE_SOURCE_ROOTS": str(document.parent)}
     with (
-        tempfile.TemporaryDirectory(dir=folder) as data,
+        tempfile.TemporaryDirectory(dir=document.parent) as data,
         serve(settings) as simulator,
-        provider_proxy(simulator.base_url, on_request) as url,
-        Program("up", "--port", str(port), folder=folder, environment=up_settings(data, url) | environment) as up,
-        httpx.Client(base_url=up.ready_url(), timeout=60) as http,
+        state_of("sqlite", Path(data)),
+        world_of(simulator, Path(data), **environment) as world,
     ):
-        http.headers["Authorization"] = f"Bearer {Path(data, 'admin-token').read_text().strip()}"
-        allow_next_range()
-        before_s = cpu_s(up.process.pid)
-        form = {"tier": "cost_effective", "split": "true"}
-        accepted = http.post("/v1/documents", files={"file": (document.name, document.read_bytes())}, data=form)
-        parsed_pages = _wait(http, accepted.raise_for_status().json()["job_id"])
-        used_s = cpu_s(up.process.pid) - before_s
-    assert (parsed_pages, len(sent)) == (pages, ranges), f"{parsed_pages} pages in the ranges {sent}"
+        started_s = time.thread_time()
+        job = world.submit_file(document, tier=TIER, options=options, split=True)
+        for allowed in range(range_pages, pages + 1, range_pages):
+            _parse_up_to(world, job, allowed)
+        used_s = time.thread_time() - started_s
+        assert not get_job(job.job_id).warnings
+        assert world.stats()["jobs"]["COMPLETED"] == ranges
     return {"cpu_s": used_s}
 
 
-def _wait(http: httpx.Client, job_id: str) -> int:
-    """The pages of a job, once it has completed. It asks rarely, because answering counts as CPU time."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while (job := http.get(f"/v1/documents/{job_id}").json())["state"] != "completed":
-        assert job["state"] != "failed", job["message"]
-        assert time.monotonic() < deadline, f"the job is still {job['state']}: {job['message']}"
-        time.sleep(2)
-    return int(job["parsed_pages"])
+def _parse_up_to(world: World, job: Job, pages: int) -> None:
+    """Raise the budget to the price of so many pages, and run the job until it has them."""
+    zone = world.services.settings.budget_timezone
+    set_budget(GLOBAL_DAY, Millicredits(pages * PAGE_PRICE), who="bench", now=world.now(), zone=zone)
+    wake_deferred(world.now())
+    for _ in range(MAX_WAITS):
+        sweep(world.services)
+        world.drain()
+        if get_job(job.job_id).parsed_pages == pages:
+            return
+        time.sleep(SIMULATOR_WAIT_S)
+        world.ahead += timedelta(seconds=3)
+    raise AssertionError(f"the job did not reach page {pages}: {get_job(job.job_id).message}")

@@ -103,16 +103,6 @@ def only_pages(
         yield stack.enter_context(_staged(store, job_id, cut, parsed.warnings))
 
 
-def why_not_cuttable(store: Store, source: Job, pages: PageSet, *, same_selection: bool = False) -> str | None:
-    """The message of the `CannotCut` that `cut_pages` would raise, or None. Raises its other errors."""
-    try:
-        with ExitStack() as stack:
-            _choose(_open_stored(stack, store, source, pages), pages, source.options, same_selection)
-    except CannotCut as error:
-        return str(error)
-    return None
-
-
 def _open_stored(stack: ExitStack, store: Store, source: Job, wanted: PageSet) -> Side:
     if source.parsed_path is None or source.parsed_pages is None:
         raise CannotCut("The job has no result that is divided into pages.")

@@ -8,7 +8,7 @@ import pytest
 from domain.errors import ResultLost
 from domain.job.page_sets import PageSet
 from models.jobs.records import get_job
-from models.storage.cutting import CannotCut, cut_pages, why_not_cuttable
+from models.storage.cutting import CannotCut, cut_pages
 from models.storage.result_archive import open_archive, open_archive_at
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
@@ -79,7 +79,8 @@ def test_an_ordered_image_without_a_page_prevents_cutting(site, hooks):
         lambda payload: payload.update(json.loads(json.dumps(payload).replace('"img_p2_1.png"', '"image_0.png"')))
     )
     source = parse(site, 3, {"images_to_save": ["embedded"]})
-    assert "image_0.png" in why_not_cuttable(site.world.services.store, source, PageSet.parse("1"))
+    with pytest.raises(CannotCut, match="image_0"):
+        cut(site, source, "1")
 
 
 def test_absent_pages_and_lost_files_are_reported(site):
