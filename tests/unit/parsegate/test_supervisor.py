@@ -123,14 +123,14 @@ def test_unavailable_server_is_retried_and_its_address_printed(capsys: pytest.Ca
 
 
 BROKEN = """
-from actors.startup import Startup
+from actors import startup
 from actors.broker import RabbitBroker
 
-class Broken(Startup):
-    def start(self, broker, settings):
-        raise LookupError("nobody thought of this")
+def broken():
+    raise LookupError("nobody thought of this")
 
-broker = RabbitBroker(middleware=[Broken()])
+startup.read_settings = broken
+broker = RabbitBroker(middleware=[startup.Startup()])
 broker.emit_after("process_boot")
 print("went on")
 """
