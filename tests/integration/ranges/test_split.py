@@ -146,7 +146,10 @@ def test_redo_pays_only_for_the_fallback_pages(site, asked):
     admin = {"Authorization": f"Bearer {site.gateway.token(TokenScope.ADMIN)}"}
     redo = site.http.post("/v1/redo", json={"provenance": "mock"}, headers=admin).raise_for_status().json()
     assert (redo["pages"], redo["credits"]) == (3, 9)
-    assert run(site, redo["jobs"][0]["job_id"])["provenance"] == "real"
+    redone = run(site, redo["jobs"][0]["job_id"])
+    assert redone["provenance"] == "real"
+    rows = site.http.get("/v1/usage?by=provenance").json()["rows"]
+    assert {row["key"]: row["pages"] for row in rows if row["pages"]} == {"real": redone["parsed_pages"]}
     assert (asked, result(site, job_id)["provenance"]) == (["1-4", "5-7"], "real")
 
 

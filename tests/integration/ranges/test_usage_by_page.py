@@ -68,3 +68,10 @@ def test_a_fallback_page_counts_as_mock(site):
     site.world.mode = Mode.MOCK
     run(site, submit(site, 2))
     assert pages_by(site, "provenance") == {"mock": 2}
+
+
+def test_a_document_that_is_partly_copied_counts_both_kinds_of_page(site):
+    content = mixed_pdf("ppp")
+    run(site, submit(site, content, options={"page_ranges": {"target_pages": "2"}}))
+    run(site, submit(site, content))
+    assert pages_by(site, "provenance") == {"real": 3, "cached": 1}
