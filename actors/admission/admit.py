@@ -34,7 +34,7 @@ from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
 from models.db.database import reading
 from models.jobs import attempts, queue, records
-from models.jobs.duplicates import keys_with_pages
+from models.jobs.duplicates import deferred_jobs_helped_by, keys_with_pages
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
 from models.money.budgets import budget_keys, find_balances
@@ -88,12 +88,17 @@ def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPa
 
 def admit_if_waiting(context: Context) -> None:
     """Run an admission pass after budget was released, unless nothing waits or enough jobs are about to be sent."""
-    if _has_capacity():
+    if queue.has_waiting() and _has_capacity():
         admit_waiting(context)
 
 
 def admit_after(context: Context, job: Job) -> None:
-    """Run an admission pass if a job has made room: by being sent, or by costing less than it reserved."""
+    """Start the jobs that a job has helped: by being sent, by costing less than it reserved, or with its pages."""
+    if not queue.has_waiting():
+        return
+    # An admission pass would not reach one that is behind another job of its budget.
+    for job_id in deferred_jobs_helped_by(job):
+        context.enqueue("check_budget", job_id=job_id)
     if _has_capacity() and (
         queue.has_waiting_for_capacity()
         or (attempts.billed_below_reservation(job.job_id) and queue.has_waiting_for_budget(budget_keys(job)))
@@ -102,7 +107,7 @@ def admit_after(context: Context, job: Job) -> None:
 
 
 def _has_capacity() -> bool:
-    return queue.has_waiting() and queue.backlog().unsent <= MAX_UNSENT // 2
+    return queue.backlog().unsent <= MAX_UNSENT // 2
 
 
 def admit_job(

@@ -9,6 +9,7 @@ from uuid import UUID
 
 from peewee import JOIN, fn
 
+from domain.job.coverage import needed_pages
 from domain.job.duplicates import submission_tag, work_key_for
 from domain.job.plan import KnownPages
 from domain.job.sharing import known_pages
@@ -162,6 +163,25 @@ def keys_with_pages(jobs: Sequence[Job], settings: Settings, now: datetime) -> s
         holders = list(query.tuples())
     waiting = {(job.work_key, job.job_id) for job in jobs}
     return {key for key, job_id in holders if (key, job_id) not in waiting or keys.count(key) > 1}
+
+
+def deferred_jobs_helped_by(job: Job) -> list[UUID]:
+    """The jobs that wait for budget, and can copy some of their pages from what `job` has stored by now."""
+    if job.work_key is None:
+        return []
+    query = Job.select().where(
+        Job.work_key == job.work_key,
+        Job.finished_at.is_null(),
+        Job.state == JobState.DEFERRED,
+        Job.turn.is_null(False),
+        Job.job_id != job.job_id,
+    )
+    with reading():
+        deferred = list(query)
+        source = Job.get_or_none(Job.job_id == job.job_id, _has_pages()) if deferred else None
+    if source is None:
+        return []
+    return [other.job_id for other in deferred if known_pages(other, source, None).stored & needed_pages(other)]
 
 
 def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:

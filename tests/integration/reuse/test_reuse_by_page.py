@@ -148,6 +148,19 @@ def test_a_job_does_not_wait_for_pages_that_a_deferred_job_only_plans_to_buy(sit
     assert (run(site, first)["state"], asked) == ("completed", ["1-4", "5-7"])
 
 
+def test_a_deferred_job_copies_its_pages_as_soon_as_another_job_has_paid_for_them(site, asked):
+    user_budget(site, "ann", 6)
+    run(site, submit(site, 4, user_id="ann"))
+    content = pdf(5)
+    ahead = submit(site, 3, user_id="ann")
+    behind = submit(site, content, user_id="ann")
+    assert [run(site, job_id)["state"] for job_id in (ahead, behind)] == ["deferred", "deferred"]
+    run(site, submit(site, content, user_id="bob"))
+    job = site.world.run_until(get_job(uuid_of(behind)), JobState.COMPLETED)
+    assert (job.cost, asked) == (0, [4, 5])
+    assert run(site, ahead)["state"] == "deferred"
+
+
 def user_budget(site, user_id, credits):
     keys = applicable_budgets("default", user_id, None)
     key = next(key for key in keys if key.scope.value == "user" and key.period.value == "day")
