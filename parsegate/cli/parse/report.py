@@ -130,7 +130,7 @@ class Report:
         self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}. Results are in {self._folder}.")
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
-            self.note(f"{count(self._counts['warned'], 'result')} may be incomplete. See the warnings above.")
+            self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
         if self._counts["truncated"]:
             self.note(
                 f"To get the rest of {count(self._counts['truncated'], 'truncated result')}, run this again when there "
