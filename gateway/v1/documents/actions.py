@@ -23,7 +23,7 @@ from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
-from gateway.v1.documents.job_responses import JobResponse, SubmissionResponse
+from gateway.v1.documents.job_responses import JobResponse, SubmissionResponse, job_response
 from gateway.v1.documents.resource import (
     FIRST_CHECK_DELAY,
     LOCATION,
@@ -34,7 +34,6 @@ from models.admin.tokens import Bearer, TokenScope
 from models.jobs.cancel import cancel_job
 from models.jobs.records import latest_job
 from models.jobs.redo import create_retry
-from models.storage.completeness import completeness_of
 from models.tables import Job
 
 ONLY_THE_TIER: Final = (
@@ -70,7 +69,7 @@ class JobCancel(Resource):
             RequestConflict: 409, the job has already ended.
         """
         job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
-        resp.media = JobResponse.from_job(job, self._settings, await run_in(self._pool, completeness_of, job))
+        resp.media = await run_in(self._pool, job_response, job, self._settings)
 
     def cancel(self, job_id: UUID, bearer: Bearer) -> Job:
         """Cancel a job. Blocks on the database."""

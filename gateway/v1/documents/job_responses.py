@@ -33,6 +33,7 @@ from gateway.http.responses import (
     Warnings,
 )
 from models.money.price_history import past_prices
+from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
 from models.trial.open_data import is_simulated
 
@@ -182,3 +183,14 @@ class JobListResponse(ResponseModel):
     items: list[JobResponse]
     next_cursor: str | None
     deleted_job_ids: Omittable[list[Id]] = None
+
+
+def job_response(job: Job, settings: Settings) -> JobResponse:
+    """Describe a job. This may query the database, so call it in a thread."""
+    return JobResponse.from_job(job, settings, completeness_of(job))
+
+
+def job_responses(jobs: list[Job], settings: Settings) -> list[JobResponse]:
+    """Describe several jobs, with no more queries than for one. Call it in a thread."""
+    completeness = completeness_by_job(jobs)
+    return [JobResponse.from_job(job, settings, completeness[job.job_id]) for job in jobs]

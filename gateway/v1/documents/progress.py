@@ -30,10 +30,9 @@ from gateway.http.responses import (
 from gateway.http.threads import run_in
 from gateway.openapi.description import NO_CONTENT, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
-from gateway.v1.documents.job_responses import HistoryEntryResponse, JobResponse
+from gateway.v1.documents.job_responses import HistoryEntryResponse, job_response
 from models.admin.tokens import Bearer, TokenScope, find_bearer_by_id
 from models.jobs.records import get_job, history
-from models.storage.completeness import completeness_of
 from models.tables import History, Job
 
 POLL_INTERVAL_S: Final = 0.5
@@ -123,7 +122,7 @@ class JobEvents(Resource):
                         event="step", event_id=event_id, json=HistoryEntryResponse.model_validate(step).to_json()
                     )
                 if job is not None and has_ended:
-                    view = JobResponse.from_job(job, self._settings, await run_in(self._pool, completeness_of, job))
+                    view = await run_in(self._pool, job_response, job, self._settings)
                     yield SSEvent(event="end", event_id=str(after), json=view.to_json())
                     return
                 if now - last_sent >= KEEP_ALIVE_S:

@@ -40,6 +40,7 @@ from gateway.v1.documents.job_responses import (
     JobListResponse,
     JobResponse,
     SubmissionResponse,
+    job_responses,
 )
 from gateway.v1.documents.submission import (
     FormSubmission,
@@ -56,7 +57,7 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path
-from models.storage.completeness import completeness_by_job, completeness_of
+from models.storage.completeness import completeness_of
 from models.storage.store import Store
 from models.tables import Job
 
@@ -99,9 +100,8 @@ class Documents(Resource):
             # One extra row shows whether there is a next page.
             found = await run_in(self._pool, lambda: list_jobs(filters, limit + 1, position))
         page = found[:limit]
-        completeness = await run_in(self._pool, completeness_by_job, page)
         response = JobListResponse(
-            items=[JobResponse.from_job(job, self._settings, completeness[job.job_id]) for job in page],
+            items=await run_in(self._pool, job_responses, page, self._settings),
             next_cursor=encode_cursor(page[-1]) if len(found) > limit else None,
         )
         if filters.id_prefix is not None:
