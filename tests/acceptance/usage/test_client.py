@@ -122,8 +122,9 @@ def test_failures_are_typed(site, client, make_client):  # noqa: F811
         client.cancel(failed.value.job)
     with pytest.raises(api.InvalidRequest, match="teir"):
         client.submit(LETTER, teir="fast")
+    client.submit(LETTER, document_id=failed.value.job.document_id)  # a correction
     with pytest.raises(api.Conflict):
-        client.submit(LETTER, document_id=failed.value.job.document_id)
+        client.submit(b"Another letter", filename="letter.txt", document_id=failed.value.job.document_id)
     with pytest.raises(api.NotFound):
         client.result(uuid4())
     # The server refuses this before it has read the upload.

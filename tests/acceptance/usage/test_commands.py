@@ -191,7 +191,8 @@ def test_jobs_can_be_listed_cancelled_and_retried(start_program: Start) -> None:
     rows = output_of(start_program("jobs", "list", "--limit", "2", environment=EIGHTY))
     assert "policy-letter.pdf" not in rows
     cursor = re.findall(r"--cursor (\S+)$", rows, re.MULTILINE)[0]
-    assert re.search(rf"{done} +completed +real +3 ", output_of(start_program("jobs", "list", "--cursor", cursor)))
+    rows = output_of(start_program("jobs", "list", "--cursor", cursor))
+    assert re.search(rf"{done} +completed +real \(simulated\) +3 ", rows)
     found = json.loads(output_of(start_program("jobs", "list", "--search", "LETTER", "--state", "completed", "--json")))
     assert [job["job_id"] for job in found["items"]] == [done]
     refused = output_of(start_program("jobs", "cancel", waiting[0], done), 1).splitlines()
