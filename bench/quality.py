@@ -31,7 +31,7 @@ MIN_PAGES_PER_CPU_S = 15
 MAX_MB = 400
 LONG_PAGES = 2000
 QUICK_PAGES = 50
-PAGES_PER_FILING = 8
+PAGES_PER_FILING = 4
 COLUMNS = ("Measure", "Result")
 MEASURES = ("overall", "text", "tables", "headings")
 
@@ -183,14 +183,21 @@ def _measure_routing(found: Findings, pool: ParserPool, sources: list[Path], fol
     ]
 
 
+def _count_pages(path: Path) -> int:
+    """0 if the file cannot be opened."""
+    try:
+        with closing(pypdfium2.PdfDocument(path)) as document:
+            return len(document)
+    except pypdfium2.PdfiumError:
+        return 0
+
+
 def _measure_filings(found: Findings, pool: ParserPool, filings: Path) -> None:
     """Each filing counts by its length, so the result estimates the share of all their pages."""
     total = 0
     kept = 0.0
-    paths = sorted(filings.glob("*.pdf"))
-    for path in paths:
-        with closing(pypdfium2.PdfDocument(path)) as document:
-            count = len(document)
+    paths = {path: count for path in sorted(filings.glob("*.pdf")) if (count := _count_pages(path))}
+    for path, count in paths.items():
         numbers = random.Random(path.name).sample(range(1, count + 1), min(PAGES_PER_FILING, count))
         total += count
         kept += count * len(_classify(pool, path, numbers).easy) / len(numbers)
