@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Self
 
 from pydantic import Field
@@ -190,7 +191,7 @@ def job_response(job: Job, settings: Settings) -> JobResponse:
     return JobResponse.from_job(job, settings, completeness_of(job))
 
 
-def job_responses(jobs: list[Job], settings: Settings) -> list[JobResponse]:
+def job_responses(jobs: Sequence[Job], settings: Settings) -> list[JobResponse]:
     """Describe several jobs, with no more queries than for one. Call it in a thread."""
     completeness = completeness_by_job(jobs)
     return [JobResponse.from_job(job, settings, completeness[job.job_id]) for job in jobs]
