@@ -52,9 +52,9 @@ def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
             }
             for place, one in enumerate(ids, first["turn"] + 1)
         ]
-        for part in range(0, len(jobs), 1000):
-            Document.insert_many(documents[part : part + 1000]).execute()
-            Job.insert_many(jobs[part : part + 1000]).execute()
+        for part in range(0, len(jobs), 500):
+            Document.insert_many(documents[part : part + 500]).execute()
+            Job.insert_many(jobs[part : part + 500]).execute()
         TenantQueuePosition.update(turn=jobs[-1]["turn"]).where(TenantQueuePosition.tenant == "busy").execute()
 
 
