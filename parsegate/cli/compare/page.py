@@ -83,7 +83,7 @@ def compare_page(parsers: ParserPool, sampled: SampledPage, provider: ProviderPa
 
 
 def check_writable(path: Path) -> None:
-    """Raise `StoreUnavailable` unless the report can be written, so that nothing is paid for in vain."""
+    """Raise `StoreUnavailable` unless the report can be written, so that no page is paid for and then lost."""
     _write_beside(path, b"").unlink()
 
 
