@@ -33,7 +33,7 @@ OTHERS: Final[Mapping[str, Mapping[str, str]]] = {
     "attempt": {
         "provider_job_id": "'pjb-' || n",
         "file_id": "NULL",
-        # At the provider's published pace: 432,000 of them today.
+        # At five jobs a second: 432,000 of them today.
         "settled_at": "settled_at - n * interval '200 milliseconds'",
     },
 }

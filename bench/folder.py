@@ -1,7 +1,8 @@
 """``parsegate parse`` on a folder of small files: whether the provider's rate limit is what bounds it, and its memory.
 
-The simulator runs in this process with the provider's limit of 50 jobs in 10 seconds. The command runs either against
-``parsegate up``, so that its own memory shows, or with its embedded server. Memory is the command's high-water mark.
+The simulator runs in this process with a limit of 50 jobs in 10 seconds, a tenth of the published one. The command runs
+either against ``parsegate up``, so that its own memory shows, or with its embedded server. Memory is the command's
+high-water mark.
 """
 
 from __future__ import annotations
@@ -62,6 +63,7 @@ def _measure(parent: Path, count: int, *, embedded: bool) -> dict[str, float]:
             "LLAMA_CLOUD_BASE_URL": simulator.base_url,
             "LLAMA_CLOUD_API_KEY": "llx-bench",
             "PARSEGATE_DAILY_BUDGET_USD": "100",
+            "PARSEGATE_PARSE_LIMIT": f"{LIMIT}/{WINDOW_S}",
         }
         if not embedded:
             stack.enter_context(Program("up", "--port", "0", folder=folder, environment=environment)).ready_url()

@@ -216,13 +216,13 @@ class Settings(BaseModel):
         "PARSEGATE_USD_PER_CREDIT", default=()
     )
     """Dollars per credit. Unset: the list price of `PARSEGATE_PLAN`."""
-    parse_limit: RateLimit = _setting("PARSEGATE_PARSE_LIMIT", default=(Rate(50, 10),))
-    """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/10,200/60`. `parsegate
+    parse_limit: RateLimit = _setting("PARSEGATE_PARSE_LIMIT", default=(Rate(500, 10),))
+    """Rate limit for creating parse jobs, as COUNT/SECONDS. Combine windows with commas: `50/1,500/60`. `parsegate
     limits set` overrides it until `parsegate limits set parse default`.
     """
-    upload_limit: RateLimit = _setting("PARSEGATE_UPLOAD_LIMIT", default=(Rate(50, 5),))
+    upload_limit: RateLimit = _setting("PARSEGATE_UPLOAD_LIMIT", default=(Rate(50, 1),))
     """Rate limit for file uploads to the provider."""
-    read_limit: RateLimit = _setting("PARSEGATE_READ_LIMIT", default=(Rate(300, 10),))
+    read_limit: RateLimit = _setting("PARSEGATE_READ_LIMIT", default=(Rate(80, 1),))
     """Rate limit for all other provider calls, such as fetching a job's status or result."""
     hourly_limit: RateLimit | None = _setting("PARSEGATE_HOURLY_LIMIT")
     """Rate limit over all provider calls together. The window can have any length: `1000/3600`, or `20/60` for the free

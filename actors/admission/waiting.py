@@ -21,7 +21,7 @@ from models.money.budgets import budget_keys, find_balances
 from models.tables import Job
 
 SECONDS_PER_JOB: Final = 0.2
-"""How much later a queued job is reviewed for each job ahead of it: the provider accepts 50 jobs in 10 seconds."""
+"""How much later a queued job is reviewed for each job ahead of it. Admission normally takes it sooner."""
 
 
 def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, backlog: queue.Backlog) -> None:

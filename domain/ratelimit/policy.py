@@ -67,7 +67,7 @@ _FIELDS: Final = {
 PUBLISHED: Final[dict[EndpointGroup, Rate]] = {
     group: Settings.model_fields[field].default[0] for group, field in _FIELDS.items()
 }
-"""The provider's published limits, which are also the default settings. The read limit is unpublished and a guess."""
+"""The provider's published limits, which are also the default settings. An account may have less."""
 
 ABANDONED_AFTER: Final = {
     EndpointGroup.UPLOAD: timedelta(seconds=930),

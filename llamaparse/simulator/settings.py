@@ -51,9 +51,9 @@ class SimulatorSettings:
     """
 
     seed: int = 0
-    parse_limit: str = "50/10"
+    parse_limit: str = "500/10"
     """Parse creations for the organization (the whole simulator)."""
-    upload_limit: str = "50/5"
+    upload_limit: str = "50/1"
     """File uploads for each project (each key)."""
     latency_s: float = 0.2
     """Median time from a job's creation to its end."""

@@ -22,7 +22,7 @@ DAILY: Final = "global/day"
 BUDGET_S: Final = 60.0
 """How long the gateway may need until it takes a new limit."""
 DOCUMENTS_PER_S: Final = 5
-"""Documents a second that go to the provider: its published limit, but without its bursts."""
+"""Documents a second that go to the provider: few enough that the faults strike while they are in flight."""
 SETTINGS: Final = {
     "PARSEGATE_DAILY_BUDGET_USD": "0.00125",
     "PARSEGATE_BUDGET_TIMEZONE": noon_zone(),

@@ -158,8 +158,8 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option("--port", default=9009, show_default=True, type=PORT, help="Use 0 for any free port.")
 @click.option("--seed", default=0, show_default=True, help="The random seed.")
-@click.option("--parse-limit", default="50/10", show_default=True, help="Rate limit for parse jobs, as COUNT/SECONDS.")
-@click.option("--upload-limit", default="50/5", show_default=True, help="Upload limit per project, as COUNT/SECONDS.")
+@click.option("--parse-limit", default="500/10", show_default=True, help="Rate limit for parse jobs, as COUNT/SECONDS.")
+@click.option("--upload-limit", default="50/1", show_default=True, help="Upload limit per project, as COUNT/SECONDS.")
 @click.option("--latency", default=0.2, show_default=True, type=click.FloatRange(0), help="Seconds a parse takes.")
 @click.option(
     "--fault",

@@ -24,7 +24,7 @@ from parsegate_client import AuthenticationError, Client, ConnectionFailed, Pars
 
 THREADS: Final = 4
 MAX_IN_FLIGHT: Final = 500
-"""Enough to use the provider's five jobs a second while a job takes up to 100 seconds."""
+"""Five times as many as the provider's largest plan runs at once."""
 MIN_POLL_S: Final = 0.2
 POLL_S_PER_JOB: Final = 0.005
 """A longer list is requested less often."""

@@ -59,8 +59,8 @@ def test_configured_limits_are_shown_and_explained(gateway: Gateway) -> None:
     body = gateway.client(TokenScope.READ).get("/v1/limits").raise_for_status().json()
     assert {name: body[name] for name in ("parse", "upload", "read", "hourly", "in_flight")} == {
         "parse": "50/10,200/60",
-        "upload": "50/5",
-        "read": "300/10",
+        "upload": "50/1",
+        "read": "80/1",
         "hourly": "1000/3600",
         "in_flight": None,
     }
@@ -209,7 +209,7 @@ def test_the_command_line_shows_and_sets(start_program: Callable[..., Program], 
     assert status == 0
     assert "set by" in shown.lower()
     assert "parse: 10 per 2 s" in shown
-    assert json.loads(run("set", "parse", "default", "--json")[1])["parse"] == "50/10"
+    assert json.loads(run("set", "parse", "default", "--json")[1])["parse"] == "500/10"
     status, output = run("set", "parse", "quick")
     assert status == 1
     assert len(output.splitlines()) == 1
