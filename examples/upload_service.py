@@ -12,7 +12,6 @@ from __future__ import annotations
 import json
 import os
 import shutil
-import time
 import uuid
 from pathlib import Path
 from wsgiref.simple_server import make_server
@@ -42,19 +41,11 @@ class Documents:
 
     def _submit(self, document_id: str, path: Path, name: str) -> None:
         message = {
-            "queue_name": "submit",
-            "actor_name": "submit_document",
-            "args": [],
-            "options": {},
-            "message_id": str(uuid.uuid4()),
-            "message_timestamp": int(time.time() * 1000),
-            "kwargs": {
-                "document_id": document_id,
-                "user_id": USER_ID,
-                "source": path.as_uri(),
-                "filename": name,
-                "tier": "cost_effective",
-            },
+            "document_id": document_id,
+            "user_id": USER_ID,
+            "source": path.as_uri(),
+            "filename": name,
+            "tier": "cost_effective",
         }
         # One connection per message is simple and thread-safe. At high volume, reuse a connection.
         with pika.BlockingConnection(pika.URLParameters(self._amqp_url)) as connection:

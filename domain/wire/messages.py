@@ -2,6 +2,7 @@
 
 The format is Dramatiq's plain JSON, so any language can publish a message. Dramatiq runs whichever actor a body names
 and trusts its options, so `validate_message` accepts only the messages that belong on a queue.
+A submission may also be plain JSON: its fields alone, without Dramatiq's envelope.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from hashlib import sha256
 from typing import Annotated, Any, Final
 from uuid import UUID, uuid4
 
@@ -23,6 +25,8 @@ from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
 MAX_BODY_BYTES: Final = 1024 * 1024
 """Messages carry ids, not documents."""
+ENVELOPE_FIELDS: Final = frozenset({"actor_name", "queue_name", "args", "kwargs"})
+"""A body with one of these is a Dramatiq message. Not `options`, which a submission has too."""
 
 STAGED_003: Final = "staging/{job_id}.003-{event_id}"
 """The store path of a staged "003" result. It starts with the job id so that erasure finds it."""
@@ -229,6 +233,9 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     """
     fields = _decode(body)
     queue = queue.removesuffix(".DQ")
+    # The exchange cannot decide this: a replayed dead letter arrives through the default one.
+    if queue == ACTORS["submit_document"].queue and ENVELOPE_FIELDS.isdisjoint(fields):
+        return _plain_submission(fields, body)
     actor_name = fields.get("actor_name")
     spec = ACTORS.get(actor_name) if isinstance(actor_name, str) else None
     if spec is None or spec.queue != queue:
@@ -253,6 +260,12 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     return Message(str(actor_name), kwargs, message_id, timestamp)
 
 
+def _plain_submission(fields: dict[str, Any], body: bytes) -> Message:
+    """The message id only connects the log lines of redeliveries. The `document_id` prevents a second job."""
+    kwargs = check_payload(ACTORS["submit_document"], fields, prefix="")
+    return Message("submit_document", kwargs, message_id=sha256(body).hexdigest()[:32], message_timestamp=0)
+
+
 def _check_envelope(fields: Mapping[str, Any], submission: Submission) -> None:
     """Refuse a price field beside `kwargs`. Dramatiq's `options` are easily mistaken for the parse options."""
     outside = [(name, value) for name, value in fields.items() if name != "options"]
@@ -263,8 +276,12 @@ def _check_envelope(fields: Mapping[str, Any], submission: Submission) -> None:
         raise MessageRefused(str(error)) from None
 
 
-def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
-    """Validate `kwargs` and return them as JSON values with canonical ids. Raise `MessageRefused` if invalid."""
+def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -> dict[str, Any]:
+    """Validate `kwargs` and return them as JSON values with canonical ids. Raise `MessageRefused` if invalid.
+
+    Args:
+        prefix: where the fields are in the sender's body, for error messages.
+    """
     if not isinstance(kwargs, dict):
         raise MessageRefused("kwargs must be an object")
     try:
@@ -272,9 +289,9 @@ def check_payload(spec: ActorSpec, kwargs: object) -> dict[str, Any]:
     except ValidationError as error:
         raise MessageRefused(describe_validation_error(error)) from None
     if isinstance(payload, Submission) and payload.source is None:
-        raise MessageRefused("kwargs.source is required; set it to the document's URL")
+        raise MessageRefused(f"{prefix}source is required; set it to the document's URL")
     if isinstance(payload, Submission) and payload.mode is not None:
-        raise MessageRefused("kwargs.mode is not allowed in a message; set it over HTTP with an admin token")
+        raise MessageRefused(f"{prefix}mode is not allowed in a message; set it over HTTP with an admin token")
     try:
         return payload.model_dump(mode="json", exclude_unset=True)
     except (ValueError, RecursionError, OverflowError) as error:

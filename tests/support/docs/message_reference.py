@@ -35,7 +35,8 @@ def events_page() -> str:
     forms = dict.fromkeys(EVENT_DATA_TYPES.values())
     return (
         f"{NOTE}# Events\n\nEvents are published as CloudEvents 1.0 JSON on the topic exchange `{EVENTS_EXCHANGE}`. "
-        "Document events are also signed and sent to the request's `callback_url`. An event's `data` has the fields "
+        "Document events are also signed and sent to the request's `callback_url`, and budget events to "
+        "[`PARSEGATE_BUDGET_ALERT_URL`](../budgets.md#alerts). An event's `data` has the fields "
         "below and a `correlation_id`. The message headers also carry the job, tenant and correlation id. "
         f"[asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
         f"{rows}{''.join(map(_fields_of, forms))}"
@@ -72,9 +73,9 @@ def orders_page() -> str:
             )
         )
     return (
-        f"{NOTE}# Request fields\n\nThese fields go in the `kwargs` of a message to the `{SUBMIT_EXCHANGE}` exchange, "
-        "or in the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
-        "replaced by `source_url` or a `file` part. [RabbitMQ](../rabbitmq.md#submit-a-document-by-hand) shows a "
+        f"{NOTE}# Request fields\n\nThese fields are the JSON of a message to the `{SUBMIT_EXCHANGE}` exchange, "
+        "or the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
+        "replaced by `source_url` or a `file` part. [Submit documents](../submit.md) shows a "
         "complete message, and [asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
         f"{table(('Field', 'Type', 'Default', 'Description'), *rows)}"
     )
@@ -141,6 +142,7 @@ def asyncapi() -> dict[str, Any]:
             "schemas": schemas,
             "messages": {
                 "order": {"summary": "A request to parse a document.", "payload": message},
+                "plainOrder": {"summary": "The same request without Dramatiq's envelope.", "payload": kwargs},
                 **events,
             },
         },
@@ -153,7 +155,7 @@ def _channels(events: Iterable[str]) -> dict[str, Any]:
     Args:
         events: their names among the messages.
     """
-    order = {"order": {"$ref": "#/components/messages/order"}}
+    order = {name: {"$ref": f"#/components/messages/{name}"} for name in ("order", "plainOrder")}
     return {
         "orders": {
             "address": SUBMIT_EXCHANGE,

@@ -37,6 +37,8 @@ def test_every_code_block_is_valid_in_its_language(kind: str, text: str, monkeyp
             payload = json.loads(text)
             if "actor_name" in payload:
                 validate_message(text.encode(), payload["queue_name"])
+            elif "document_id" in payload and "source" in payload:
+                validate_message(text.encode(), "submit")
         case "yaml":
             assert yaml.safe_load(text)
         case "bash":
