@@ -30,6 +30,7 @@ from domain.config.sources import describe_invalid_setting, describe_unknown_nam
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas, parse_storage_quotas
 from domain.config.values import (
     parse_amqp_url,
+    parse_callback_url,
     parse_database_url,
     parse_directories,
     parse_dollars,
@@ -202,8 +203,14 @@ class Settings(BaseModel):
     thresholds: Annotated[tuple[int, ...], BeforeValidator(parse_percentages)] = _setting(
         "PARSEGATE_BUDGET_THRESHOLDS", default=(50, 80, 100)
     )
-    """Percentages of a budget that are reported once per day or month, as a log line and, with RabbitMQ, a
-    `budget.threshold` event. `none` turns this off.
+    """Percentages of a budget that are reported once per day or month, as a log line and a `budget.threshold` event.
+    `none` turns this off.
+    """
+    budget_alert_url: Annotated[SecretStr, BeforeValidator(parse_callback_url)] | None = _setting(
+        "PARSEGATE_BUDGET_ALERT_URL", secret=True
+    )
+    """A URL that receives `budget.threshold` and `budget.exhausted` as signed callbacks. A private host must be in
+    `PARSEGATE_PRIVATE_HOSTS`. Unset: none.
     """
     plan: Annotated[Plan, spelled_as(Plan)] = _setting("PARSEGATE_PLAN", default=Plan.PAY_AS_YOU_GO)
     """The plan of your LlamaCloud account: `pay_as_you_go` or `pro`. It chooses the list price of a credit."""

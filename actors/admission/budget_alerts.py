@@ -47,17 +47,24 @@ def report_exhausted(context: Context, refusal: Refusal) -> None:
             return
         amounts = {"limit": refusal.limit, "free": refusal.free}
         data = _event_data(context, refusal.key, refusal.window.name, amounts, now)
-        context.events.publish(EventType.EXHAUSTED, str(refusal.key), data, now)
+        publish_alert(context, EventType.EXHAUSTED, str(refusal.key), data, now)
         fields = {"budget": str(refusal.key), "window": refusal.window.name}
         message = f"budget exhausted, {_CONSEQUENCES[context.settings.on_budget_exhausted]}"
         after_commit(lambda: log.warning(message, **fields))
+
+
+def publish_alert(context: Context, event_type: EventType, budget: str, data: Mapping[str, Any], now: datetime) -> None:
+    """Add a budget's event to the outbox, for the events exchange and the alert URL. Call it in a transaction."""
+    setting = context.settings.budget_alert_url
+    url = None if setting is None else setting.get_secret_value()
+    context.events.publish(event_type, budget, data, now, url=url)
 
 
 def _report(context: Context, crossed: Crossed, now: datetime) -> None:
     amounts = {"limit": crossed.limit, "spent": crossed.spent, "reserved": crossed.reserved}
     for percent in crossed.percents:
         data = {"percent": percent, **_event_data(context, crossed.key, crossed.window_name, amounts, now)}
-        context.events.publish(EventType.THRESHOLD, str(crossed.key), data, now)
+        publish_alert(context, EventType.THRESHOLD, str(crossed.key), data, now)
     fields = {
         "budget": str(crossed.key),
         "window": crossed.window_name,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from actors.admission.admission_pass import REJECTED_BY_POLICY, Shortage
 from actors.admission.admit import may_fall_back
+from actors.admission.budget_alerts import publish_alert
 from actors.admission.reservations import defer
 from actors.context import Context, log
 from actors.results.parse_locally import parse_locally
@@ -37,7 +38,7 @@ def _record_exhaustion(context: Context, error: CreditsExhausted) -> Exhausted:
     with transaction():
         if mark_exhausted(account.until, account.message, now=now):
             data = {"budget": "account", "until": format_utc(account.until), "why": account.message}
-            context.events.publish(EventType.EXHAUSTED, "account", data, now)
+            publish_alert(context, EventType.EXHAUSTED, "account", data, now)
             log.error("provider account has no credits left", until=str(account.until), error=account.message)
     context.flags.invalidate()
     return account

@@ -15,6 +15,9 @@ from pydantic import SecretStr
 from domain.money.amounts import Unit, parse_amount_or_unlimited
 from domain.spelling import parse_boolean
 
+MAX_CALLBACK_BYTES: Final = 2000
+"""The URL is part of an index key on deliveries, which PostgreSQL limits to 2,704 bytes."""
+
 _S3_PREFIX: Final = re.compile(r"s3://[A-Za-z0-9._-]+(/(?!\.\.?(/|$))[^/]+)*/?")
 _SECRET_KEY: Final = re.compile(r"[0-9a-fA-F]{64}")
 
@@ -66,6 +69,15 @@ def parse_http_url(text: object) -> object:
     if not _has_host(url, "http", "https"):
         raise ValueError("must be an http:// or https:// URL")
     return url.rstrip("/")
+
+
+def parse_callback_url(text: object) -> object:
+    """Validate the HTTP URL of a receiver. A trailing slash is part of its address."""
+    url = str(text).strip()
+    parse_http_url(url)
+    if len(url.encode()) > MAX_CALLBACK_BYTES:
+        raise ValueError(f"must be at most {MAX_CALLBACK_BYTES} bytes")
+    return url
 
 
 def parse_amqp_url(text: object) -> object:

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, StringConstraints
 
+from domain.config.values import MAX_CALLBACK_BYTES
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
 from domain.ids import CallerId, internal_id
 from domain.job.metadata import Metadata
@@ -26,9 +27,6 @@ MAX_NAME: Final = 255
 
 ShortText = Annotated[str, StringConstraints(min_length=1, max_length=MAX_NAME)]
 UrlText = Annotated[str, StringConstraints(min_length=1, max_length=4096)]
-
-MAX_CALLBACK_BYTES: Final = 2000
-"""The URL is part of an index key on deliveries, which PostgreSQL limits to 2,704 bytes."""
 
 
 def _check_callback_url(url: str) -> str:

@@ -25,6 +25,9 @@ from models.trial.open_data import is_trial
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
+OPERATOR_TENANT: Final = ""
+"""The tenant of the operator's callbacks. No token or job can have it, so no tenant sees them or has their secret."""
+
 GROUP_LABELS: Final = {
     EndpointGroup.UPLOAD: "uploads",
     EndpointGroup.CREATE: "parse requests",
@@ -36,20 +39,23 @@ GROUP_LABELS: Final = {
 class ServiceEvents:
     """Writes service events to the outbox and the log. Call each method in the transaction that makes the change.
 
-    `instance` is the installation's id. Events go only to the events exchange, if `exchange` is set.
+    `instance` is the installation's id. Events go to the events exchange, if `exchange` is set.
     """
 
     instance: str
     exchange: bool
 
-    def publish(self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime) -> None:
-        """Add an event to the outbox, for the scheduler to send."""
-        if self.exchange:
-            data = {**data, "simulated": is_trial()}
-            event = cloud_event(event_type, subject, data, instance=self.instance, now=now)
-            deliveries.add_deliveries(
-                deliveries.EventSubject(), event_type, {deliveries.EVENTS: encode_event(event)}, now
-            )
+    def publish(
+        self, event_type: EventType, subject: str, data: Mapping[str, Any], now: datetime, *, url: str | None = None
+    ) -> None:
+        """Add an event to the outbox, for the scheduler to send. `url` is an operator's address that gets it too."""
+        targets = deliveries.targets_of(url, exchange=self.exchange)
+        if not targets:
+            return
+        data = {**data, "simulated": is_trial()}
+        body = encode_event(cloud_event(event_type, subject, data, instance=self.instance, now=now))
+        owner = deliveries.EventSubject(None if url is None else OPERATOR_TENANT)
+        deliveries.add_deliveries(owner, event_type, dict.fromkeys(targets, body), now)
 
     def report_drift(
         self,

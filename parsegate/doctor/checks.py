@@ -42,6 +42,7 @@ from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.price_check import describe_rate
+from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
 from parsegate_local.pdf.tessdata import installed_languages
@@ -115,6 +116,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield _run_check("workers", lambda: check_workers(url), "start 'parsegate worker'")
         yield _check_policies(url, management_url)
     yield from _check_proxy(settings)
+    yield from check_alert_url(settings)
     if settings.public_url is not None:
         fix = "start the gateway and check that PARSEGATE_PUBLIC_URL reaches it, also from the internet"
         yield _run_check("public URL", lambda: _check_public_url(str(settings.public_url), settings.proxies), fix)
@@ -289,6 +291,19 @@ def _check_proxy(settings: Settings) -> Iterator[Finding]:
                 others = f"so do sources and callbacks at {hosts}"
             message = f"provider calls use {proxy.url} ({proxy.variable}); {others} (PARSEGATE_PROXY_HOSTS)"
             yield Finding("proxy", True, message)
+
+
+def check_alert_url(settings: Settings) -> Iterator[Finding]:
+    """Check what can be told from the URL itself. Nothing is sent to it."""
+    if settings.budget_alert_url is None:
+        return
+    url = settings.budget_alert_url.get_secret_value()
+
+    def check() -> str:
+        check_url(url, settings.private_hosts)
+        return f"sent to {httpx.URL(url).host}"
+
+    yield _run_check("budget alerts", check, "check PARSEGATE_BUDGET_ALERT_URL and PARSEGATE_PRIVATE_HOSTS")
 
 
 def _check_public_url(url: str, proxies: Proxies) -> str:

@@ -11,9 +11,10 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, FailFast, Field, ValidationError, create_model
 from pydantic.fields import FieldInfo
 
+from domain.config.values import MAX_CALLBACK_BYTES
 from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored, submission_terms
-from domain.job.submission import MAX_CALLBACK_BYTES, Submission, UrlText
+from domain.job.submission import Submission, UrlText
 from domain.money.pricing import check_options
 from domain.settings import Settings
 from domain.wire.messages import describe_validation_error

@@ -24,6 +24,7 @@ from models.jobs.listing import find_by_id_prefix
 from models.jobs.records import find_job
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.outbox.job_webhooks import reseal
+from models.outbox.service_events import OPERATOR_TENANT
 from models.trial.databases import Databases
 from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import NAME
@@ -91,8 +92,9 @@ def _resolve_job_id(settings: Settings, prefix: str) -> UUID:
 
 @secrets.command("callback")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant to print keys for.")
+@click.option("--alerts", is_flag=True, help="Print the keys for PARSEGATE_BUDGET_ALERT_URL instead.")
 @json_option
-def callback(tenant: str, as_json: bool) -> None:
+def callback(tenant: str, alerts: bool, as_json: bool) -> None:
     """Print the keys that verify a tenant's callbacks.
 
     The secret (whsec_...) is specific to the tenant and works with any Standard Webhooks library. The public key
@@ -100,6 +102,10 @@ def callback(tenant: str, as_json: bool) -> None:
 
     Example: parsegate secrets callback --tenant acme
     """
+    if alerts:
+        if tenant != DEFAULT_TENANT:
+            raise click.UsageError("Budget alerts belong to no tenant. Use either --alerts or --tenant.")
+        tenant = OPERATOR_TENANT
     key = bytes.fromhex(_active_keys(read_settings())[0])
     keys = {"tenant": tenant, "secret": callback_secret(key, tenant), "public_key": event_public_key(key)}
     print_result(keys, _print_keys, as_json=as_json)
