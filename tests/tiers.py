@@ -79,7 +79,7 @@ BY_NAME = {
 }
 
 # These download packages: see third_party.py and conda.py.
-FULL_FIXTURES = {"rabbitmq4", "seaweedfs", "reader_python", "node_modules"}
+FULL_FIXTURES = {"rabbitmq4", "seaweedfs", "reader_python", "apps_python", "node_modules"}
 
 # Parameter values that choose the backend.
 WITHOUT_SERVERS = {"sqlite", "embedded"}

@@ -1,6 +1,6 @@
 """Third-party packages that only some tests need. Each is installed on first use, from a lock file, inside `.venv`.
 
-Tests use them through the fixtures `reader_python` and `node_modules`.
+Tests use them through the fixtures `reader_python`, `apps_python` and `node_modules`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
@@ -40,14 +40,25 @@ def original_proxies() -> dict[str, str]:
 @pytest.fixture(scope="session")
 def reader_python() -> str:
     """Path of a Python with LlamaIndex's reader (`llama-parse`), which conflicts with the official SDK."""
-    lock = REQUIREMENTS / "reader.txt"
+    return python_with("reader", REQUIREMENTS / "reader.txt")
+
+
+@pytest.fixture(scope="session")
+def apps_python() -> str:
+    """Path of a Python with the clients and libraries of docs/apps.md. Of Open WebUI, only its loaders can run."""
+    return python_with("apps", REQUIREMENTS / "apps.txt", REQUIREMENTS / "open-webui.txt")
+
+
+def python_with(name: str, *locks: Path) -> str:
+    """Return the Python of an environment that has exactly the packages of the lock files."""
 
     def install(folder: Path) -> None:
         _run(folder, sys.executable, "-m", "venv", "--without-pip", ".")
         pip = (sys.executable, "-m", "pip", "--python", str(folder / "bin" / "python"))
-        _run(folder, *pip, "install", "--no-input", "--no-compile", "--require-hashes", "-r", str(lock))
+        requirements = [f"--requirement={lock}" for lock in locks]
+        _run(folder, *pip, "install", "--no-input", "--no-compile", "--no-deps", "--require-hashes", *requirements)
 
-    return str(install_once(INSTALLED / "reader", lock, install) / "bin" / "python")
+    return str(install_once(INSTALLED / name, locks, install) / "bin" / "python")
 
 
 @pytest.fixture(scope="session")
@@ -59,12 +70,13 @@ def node_modules() -> Path:
         shutil.copytree(project, folder, dirs_exist_ok=True)
         _run(folder, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund")
 
-    return install_once(INSTALLED / "node", project / "package-lock.json", install) / "node_modules"
+    return install_once(INSTALLED / "node", [project / "package-lock.json"], install) / "node_modules"
 
 
-def install_once(folder: Path, lock: Path, install: Callable[[Path], None]) -> Path:
-    """Call `install` on an empty `folder`, unless it already holds a complete installation of this lock file."""
-    wanted = f"{hashlib.sha256(lock.read_bytes()).hexdigest()} {sys.version}"
+def install_once(folder: Path, locks: Sequence[Path], install: Callable[[Path], None]) -> Path:
+    """Call `install` on an empty `folder`, unless it already holds a complete installation of the lock files."""
+    digest = hashlib.sha256(b"".join(lock.read_bytes() for lock in locks)).hexdigest()
+    wanted = f"{digest} {sys.version}"
     stamp = folder / "installed"
     folder.parent.mkdir(parents=True, exist_ok=True)
     with folder.with_suffix(".lock").open("w") as mutex:
