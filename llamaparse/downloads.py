@@ -7,7 +7,7 @@ the provider's own scheme, host and port are exempt from the address guard.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from http import HTTPStatus
@@ -22,11 +22,14 @@ from llamaparse.provider import Download, DownloadFailed
 from llamaparse.session import Timeouts
 from parsegate.egress.address_guard import AddressGuard
 from parsegate.egress.redirects import follow_redirects
-from parsegate.egress.transport import DeadlineTransport, UncheckedHost, no_cookies
+from parsegate.egress.transport import DeadlineTransport, UncheckedHost
 from parsegate.egress.tunnel import ProxyFailed
 
 MAX_FILE_BYTES: Final = 2 * 1024**3
 MIN_BYTES_PER_S: Final = 10 * 1024
+MAX_IDLE_CONNECTIONS: Final = 48
+"""Enough for every download thread and worker thread of a process."""
+_HEADERS: Final = {"Accept": "*/*", "Accept-Encoding": "identity", "User-Agent": "parsegate"}
 _MEDIA_TYPE: Final = re.compile(r"[\w.+-]{1,60}/[\w.+-]{1,120}", re.ASCII)
 _EXPIRED: Final = frozenset({HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.GONE})
 _RANGE_ANSWERS: Final = frozenset(
@@ -51,10 +54,18 @@ class Downloader:
         proxies: Proxies | None = None,
     ) -> None:
         self._origin = _origin(httpx.URL(base_url))
-        self._extensions = {"deadline_s": timeouts.upload_deadline_s, "least_bytes_per_s": MIN_BYTES_PER_S}
-        self._transports = [DeadlineTransport(proxies=proxies), DeadlineTransport(guard=guard, proxies=proxies)]
-        self._exempt = _client(transport or self._transports[0], timeouts)
-        self._guarded = _client(self._transports[1], timeouts)
+        self._extensions = {
+            "timeout": httpx.Timeout(timeouts.read_s, connect=timeouts.connect_s).as_dict(),
+            "deadline_s": timeouts.upload_deadline_s,
+            "least_bytes_per_s": MIN_BYTES_PER_S,
+        }
+        # Transports without an `httpx.Client`: cookies and redirects are unwanted, and a client costs CPU.
+        self._transports = [
+            DeadlineTransport(guard=guard_or_none, proxies=proxies, max_keepalive_connections=MAX_IDLE_CONNECTIONS)
+            for guard_or_none in (None, guard)
+        ]
+        self._exempt = transport or self._transports[0]
+        self._guarded = self._transports[1]
 
     def close(self) -> None:
         """Close all connections."""
@@ -81,15 +92,16 @@ class Downloader:
     def _get(self, stack: ExitStack, url: str, offset: int) -> httpx.Response:
         """Request a file from `offset` on. `stack` holds only the latest response open."""
         stack.close()
-        headers = {"Range": f"bytes={offset}-"} if offset else None
+        headers = {**_HEADERS, "Range": f"bytes={offset}-"} if offset else _HEADERS
         with _translate_errors():
-            response = stack.enter_context(follow_redirects(self._client_for, url, self._extensions, headers))
+            response = stack.enter_context(follow_redirects(partial(self._send, headers), url))
         if response.status_code not in (_RANGE_ANSWERS if offset else {HTTPStatus.OK}):
             raise DownloadFailed(f"HTTP {response.status_code}", expired=response.status_code in _EXPIRED)
         return response
 
-    def _client_for(self, url: httpx.URL) -> httpx.Client:
-        return self._exempt if _origin(url) == self._origin and not url.userinfo else self._guarded
+    def _send(self, headers: Mapping[str, str], url: httpx.URL) -> httpx.Response:
+        transport = self._exempt if _origin(url) == self._origin and not url.userinfo else self._guarded
+        return transport.handle_request(httpx.Request("GET", url, headers=headers, extensions=self._extensions))
 
 
 class _Transfer:
@@ -199,17 +211,6 @@ def media_type(value: object) -> str | None:
 def _origin(url: httpx.URL) -> tuple[str, bytes, int | None]:
     # httpx reports a scheme's default port as None.
     return url.scheme, url.raw_host, url.port
-
-
-def _client(transport: httpx.BaseTransport, timeouts: Timeouts) -> httpx.Client:
-    return httpx.Client(
-        transport=transport,
-        timeout=httpx.Timeout(timeouts.read_s, connect=timeouts.connect_s),
-        headers={"Accept-Encoding": "identity", "User-Agent": "parsegate"},
-        cookies=no_cookies(),
-        follow_redirects=False,
-        trust_env=False,
-    )
 
 
 @contextmanager

@@ -189,8 +189,12 @@ def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:
     host = urlsplit(source).hostname
     # `until` makes all redirects share one deadline, which the job's lease relies on.
     limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": MIN_BYTES_PER_S}
+
+    def get(url: httpx.URL) -> httpx.Response:
+        return http.send(http.build_request("GET", url, extensions=dict(limits)), stream=True)
+
     try:
-        with follow_redirects(lambda _url: http, source, limits) as response:
+        with follow_redirects(get, source) as response:
             host = response.url.host
             if response.status_code in {408, 425, 429} or response.status_code >= 500:
                 raise SourceUnavailable(f"The source at {host} returned HTTP {response.status_code}.")

@@ -121,7 +121,7 @@ class AddressGuard:
         self._names = frozenset(names)
         self._networks = tuple(networks)
 
-    def check_url(self, url: str) -> None:
+    def check_url(self, url: str | httpx.URL) -> None:
         """Raise RequestRejected if the URL is not HTTP(S), contains credentials or is visibly private.
 
         Makes no DNS lookup.

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Final
 
 import httpx
 
@@ -12,34 +12,25 @@ MAX_REDIRECTS: Final = 5
 
 
 @contextmanager
-def follow_redirects(
-    client_for: Callable[[httpx.URL], httpx.Client],
-    url: str,
-    extensions: Mapping[str, Any],
-    headers: Mapping[str, str] | None = None,
-) -> Iterator[httpx.Response]:
+def follow_redirects(get: Callable[[httpx.URL], httpx.Response], url: str) -> Iterator[httpx.Response]:
     """GET `url` and yield the first response that is not a redirect, with its body unread.
 
     Args:
-        client_for: the client for one hop. It must not follow redirects itself.
-        extensions: for each request, such as ``deadline_s``.
-        headers: sent to every hop, so they must hold no credential.
+        get: requests one hop, without reading its body or following it. It must send no credential.
 
     Raises:
         httpx.TooManyRedirects: there are more than `MAX_REDIRECTS`.
         httpx.InvalidURL: the URL or a redirect's location is malformed.
-        httpx.TransportError, RequestRejected: as the client raises them.
+        httpx.TransportError, RequestRejected: as `get` raises them.
     """
     try:
         target = httpx.URL(url)
         for _ in range(MAX_REDIRECTS + 1):
-            client = client_for(target)
-            request = client.build_request("GET", target, headers=headers, extensions=dict(extensions))
-            response = client.send(request, stream=True)
-            if response.next_request is None:
+            response = get(target)
+            if not response.has_redirect_location:
                 break
             response.close()
-            target = response.next_request.url
+            target = _next_hop(target, response.headers["Location"])
         else:
             raise httpx.TooManyRedirects(f"more than {MAX_REDIRECTS} redirects")
     except UnicodeError:  # httpx lets it escape for a malformed international host name
@@ -48,3 +39,10 @@ def follow_redirects(
         yield response
     finally:
         response.close()
+
+
+def _next_hop(url: httpx.URL, location: str) -> httpx.URL:
+    try:
+        return url.join(location)
+    except ValueError:  # from urllib, for a malformed IPv6 address
+        raise httpx.InvalidURL("the location of a redirect is malformed") from None

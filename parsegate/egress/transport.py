@@ -29,6 +29,7 @@ from domain.clock import boot_seconds
 from domain.config.proxies import DEFAULT_PORTS, Proxies, Proxy, authority, is_local_name
 from domain.errors import BadSetting
 from parsegate.egress.address_guard import AddressGuard
+from parsegate.egress.connections import ConnectionPool
 from parsegate.egress.tunnel import NestedTls, ProxyFailed, open_tunnel, proxy_errors, proxy_headers
 
 MonotonicClock = Callable[[], float]
@@ -352,19 +353,18 @@ class DeadlineTransport(httpx.BaseTransport):
         self._proxies, self._proxy_unlisted = proxies or Proxies({}), proxy_unlisted
         self._direct = _Backend(guard, resolve, clock)
         self._new_pool = functools.partial(
-            httpcore.ConnectionPool,
+            ConnectionPool,
             ssl_context=self._tls,
             max_connections=max_connections,
-            max_keepalive_connections=max_keepalive_connections,
-            keepalive_expiry=keepalive_s,
-            retries=0,
+            max_idle=max_keepalive_connections,
+            keepalive_s=keepalive_s,
         )
-        self._pool = self._new_pool(network_backend=self._direct)
-        self._proxy_pools: dict[tuple[Proxy, _ProxyMode], httpcore.ConnectionPool] = {}
+        self._pool = self._new_pool(self._direct)
+        self._proxy_pools: dict[tuple[Proxy, _ProxyMode], ConnectionPool] = {}
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         if self._guard is not None:
-            self._guard.check_url(str(request.url))
+            self._guard.check_url(request.url)
         url, limits = request.url, _limits(request, self._clock)
         outgoing = httpcore.Request(
             method=request.method,
@@ -407,7 +407,7 @@ class DeadlineTransport(httpx.BaseTransport):
     def _send_via(self, proxy: Proxy, route: _ProxyMode, request: httpcore.Request) -> httpcore.Response:
         pool = self._proxy_pools.get((proxy, route))
         if pool is None:
-            pool = self._new_pool(network_backend=_ProxyBackend(self._direct, proxy, route, self._tls))
+            pool = self._new_pool(_ProxyBackend(self._direct, proxy, route, self._tls))
             pool = self._proxy_pools.setdefault((proxy, route), pool)
         if route is not _ProxyMode.FORWARD:
             return pool.handle_request(request)
