@@ -20,6 +20,7 @@ from domain.errors import StoreUnavailable
 from domain.job.engines import Engine, choose_engine
 from domain.ratelimit.bulkhead import Bulkhead, Bulkheads
 from domain.ratelimit.policy import EndpointGroup
+from domain.ratelimit.shared_threads import SharedThreads
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message
 from llamaparse.provider import Provider
@@ -56,6 +57,7 @@ class Context:
         instance: this installation's id, which tags its jobs at the provider.
         parsers: the child processes that parse locally and count pages.
         bulkheads: concurrency limits for calls to user-supplied URLs.
+        download_threads: download the linked files of results.
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         flags: the quota state and the freeze after a database restore, cached likewise.
@@ -76,6 +78,7 @@ class Context:
     bulkheads: Bulkheads = field(default_factory=Bulkheads)
     parser_bulkhead: Bulkhead = field(default_factory=Bulkhead)
     counter_bulkhead: Bulkhead = field(default_factory=Bulkhead)
+    download_threads: SharedThreads = field(default_factory=SharedThreads)
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))

@@ -93,7 +93,8 @@ def store_configured_mode(context: Context) -> None:
 
 
 def close_context(context: Context) -> None:
-    """Close the context's HTTP clients and parser processes."""
+    """Close the context's HTTP clients, threads and parser processes."""
+    context.download_threads.close()
     context.http.close()
     context.parsers.close()
     if context.provider is not None:

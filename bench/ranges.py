@@ -1,14 +1,16 @@
 """How much more CPU a document takes in many page ranges than in a few.
 
 The production steps run in this process on SQLite, with a clock that skips their waits. One PDF is submitted with
-`split`, and the budget is raised by one range at a time. The figure is the CPU time of the thread that runs the steps,
-from the submission until the job has completed, so it leaves out the simulator and the page counter.
+`split`, and the budget is raised by one range at a time. The figure is the CPU time of the thread that runs the steps
+and of the download threads, from the submission until the job has completed. It leaves out the simulator and the page
+counter.
 """
 
 from __future__ import annotations
 
 import random
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Mapping
 from datetime import timedelta
@@ -23,6 +25,7 @@ from bench.flight import HIGH_RATE_LIMITS
 from bench.kit import Spread, Table, interleaved, is_full, ratio
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY
+from domain.ratelimit.shared_threads import THREAD_NAME
 from llamaparse.simulator import SimulatorSettings, serve
 from models.jobs.queue import wake_deferred
 from models.jobs.records import get_job
@@ -93,14 +96,21 @@ def measure(document: Path, options: Mapping[str, Any], pages: int, ranges: int)
         state_of("sqlite", Path(data)),
         world_of(simulator, Path(data), **environment) as world,
     ):
+        earlier_threads = set(threading.enumerate())
         started_s = time.thread_time()
         job = world.submit_file(document, tier=TIER, options=options, split=True)
         for allowed in range(range_pages, pages + 1, range_pages):
             _parse_up_to(world, job, allowed)
-        used_s = time.thread_time() - started_s
+        used_s = time.thread_time() - started_s + _download_cpu_s(earlier_threads)
         assert not get_job(job.job_id).warnings
         assert world.stats()["jobs"]["COMPLETED"] == ranges
     return {"cpu_s": used_s}
+
+
+def _download_cpu_s(earlier_threads: set[threading.Thread]) -> float:
+    """The CPU seconds of the download threads that have started since `earlier_threads` were listed."""
+    threads = (thread for thread in set(threading.enumerate()) - earlier_threads if thread.name == THREAD_NAME)
+    return sum(time.clock_gettime(time.pthread_getcpuclockid(thread.ident or 0)) for thread in threads)
 
 
 def _parse_up_to(world: World, job: Job, pages: int) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final
 
@@ -41,6 +41,9 @@ class LlamaParseResult:
     fetch: Callable[[Sequence[str]], FullResult]
     downloader: Downloader
     _may_renew: bool = True
+    _renewals: int = 0
+    _expired: dict[str, int] = field(default_factory=dict)
+    """For each file whose link has expired, the number of renewals before that link."""
 
     @property
     def lacking(self) -> Sequence[str]:
@@ -57,17 +60,23 @@ class LlamaParseResult:
     def document(self) -> ParsedDocument:
         return to_parsed_document(self.body, self.request.tier)
 
+    def download(self, file: Artifact, resume_at: ResumePoint | None = None) -> AbstractContextManager[Download]:
+        # Links expire together, and one renewal serves all the downloads that were running.
+        if self._expired.get(file.name) == self._renewals and self._may_renew:
+            self._renew_links()
+        return self._open(file, self._links.urls[file.name], self._renewals, resume_at)
+
     @contextmanager
-    def download(self, file: Artifact, resume_at: ResumePoint | None = None) -> Iterator[Download]:
-        size, announced_type = file.attributes.get("size_bytes"), file.attributes.get("content_type")
-        url = self._links.urls[file.name]
+    def _open(self, file: Artifact, url: str, renewals: int, resume_at: ResumePoint | None) -> Iterator[Download]:
+        size = file.attributes.get("size_bytes")
         expected_bytes = size if isinstance(size, int) else None
+        announced_type = media_type(file.attributes.get("content_type"))
         try:
             with self.downloader.open(url, expected_bytes=expected_bytes, resume_at=resume_at) as download:
-                yield replace(download, content_type=download.content_type or media_type(announced_type))
+                yield replace(download, content_type=download.content_type or announced_type)
         except DownloadFailed as error:
-            if error.expired and self._may_renew:
-                self._renew_links()
+            if error.expired:
+                self._expired[file.name] = renewals
             raise
         self._may_renew = True
 
@@ -78,6 +87,7 @@ class LlamaParseResult:
     def _renew_links(self) -> None:
         # Not again until a download has succeeded: the links may fail for another reason.
         self._may_renew = False
+        self._renewals += 1
         try:
             self._links.urls |= _Links(self.fetch(sorted(filter(has_links, self.expand)))).urls
         except (Transient, Misconfigured, ProviderRejected) as error:

@@ -182,7 +182,11 @@ class ProviderResult(Protocol):
         """The pages. Raises `InvalidResponse` if they are missing or inconsistent."""
 
     def download(self, file: Artifact, resume_at: ResumePoint | None = None) -> AbstractContextManager[Download]:
-        """Start downloading one of `files`. Raises `DownloadFailed`; an expired link is renewed for the next try."""
+        """Prepare the download of one of `files`, with a new link if its last one had expired.
+
+        Call it in the message's thread, because a new link takes a permit. The download starts when the returned
+        context is entered, which any thread may do, and which raises `DownloadFailed`.
+        """
 
 
 Gate = Callable[[EndpointGroup, bool], AbstractContextManager[None]]

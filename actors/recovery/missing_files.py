@@ -15,7 +15,7 @@ from uuid import UUID, uuid5
 from actors.context import Context, log
 from actors.permits import take_permit
 from actors.results.downloads import DownloadPass
-from actors.results.fetch import lease_renewer
+from actors.results.fetch import download_threads_for, lease_renewer
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
 from domain.job.follow_ups import FREQUENT_DOWNLOADS_FOR, STOP_DOWNLOADS_AFTER, FollowUpKind, download_delay
 from domain.result.artifacts import Artifact, ResumePoint
@@ -78,7 +78,7 @@ def _complete_archive(context: Context, job: Job, follow_up: FollowUp) -> bool:
         if not knows_origins(archive):
             return not _refetch_whole(context, follow_up) and _give_up(job, files)
         renew_lease = lease_renewer(context, lambda until: follow_ups.postpone(follow_up, until))
-        downloads = DownloadPass(sources.open, archive, renew_lease)
+        downloads = DownloadPass(sources.open, archive, renew_lease, download_threads_for(context, job))
         staged = downloads.stage(
             context.store,
             job.job_id,

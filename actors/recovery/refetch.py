@@ -102,7 +102,7 @@ def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) ->
             # Only the Markdown or the pages were lost, or the provider has less now than the archive.
             replace_files(context, job, parsed)
         else:
-            archive = stage_archive(context.store, job, result, earlier=earlier)
+            archive = stage_archive(context, job, result, earlier=earlier)
             replace_files(context, job, stack.enter_context(with_archive(context, parsed, archive)))
     log.warning("lost result fetched again", job_id=str(job_id))
 
@@ -122,7 +122,7 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
                 continue
             result = provider.fetch_result(str(paid.provider_job_id), paid.job.tier, job.options)
             part = result.document()
-            archive = stage_archive(context.store, job, result)
+            archive = stage_archive(context, job, result)
             with (
                 with_archive(context, part, archive) as staged,
                 with_document_numbers(context.store, job, paid, staged) as whole,

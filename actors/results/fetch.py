@@ -10,11 +10,12 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from hashlib import sha256
 from typing import Final
 
 from actors.context import LEASE, Context, log
-from actors.results.downloads import DownloadPass
+from actors.results.downloads import DownloadPass, Submit
 from domain.errors import NotFound, ProviderBusy, ResultLost
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.follow_ups import FIRST_DELAY
@@ -55,7 +56,7 @@ def _download_files(
 ) -> StagedArchive:
     failures = attempt.download_failures
     renew_lease = lease_renewer(context, lambda until: records.postpone(job, until, counts=False))
-    downloads = DownloadPass(result.download, on_progress=renew_lease)
+    downloads = DownloadPass(result.download, on_progress=renew_lease, submit=download_threads_for(context, job))
 
     def is_final() -> bool:
         return downloads.retryable_error is None or failures >= MAX_DOWNLOAD_FAILURES
@@ -115,15 +116,21 @@ def lease_renewer(context: Context, postpone: Callable[[datetime], object]) -> C
     return renew
 
 
+def download_threads_for(context: Context, job: Job) -> Submit:
+    """Runs a job's downloads within its tenant's share of the process's threads."""
+    return partial(context.download_threads.try_submit, job.tenant)
+
+
 def stage_archive(
-    store: Store, job: Job, result: ProviderResult, *, earlier: ResultArchive | None = None
+    context: Context, job: Job, result: ProviderResult, *, earlier: ResultArchive | None = None
 ) -> StagedArchive:
     """Stage a result with those of its files that can be downloaded now. The caller moves or deletes the archive.
 
     Args:
         earlier: an intact archive of the same result; its files are not downloaded again.
     """
-    archive = _stage(store, job, result, DownloadPass(result.download, earlier), lambda: True)
+    downloads = DownloadPass(result.download, earlier, submit=download_threads_for(context, job))
+    archive = _stage(context.store, job, result, downloads, lambda: True)
     assert archive is not None
     return archive
 

@@ -194,16 +194,15 @@ class ArchiveWriter:
         """Record a file that could not be downloaded."""
         self.artifacts.append(replace(artifact, error=error))
 
-    def keep_interrupted(self, name: str, resume_at: ResumePoint) -> None:
-        """Keep what the latest `add_artifact` wrote before its download broke off at `resume_at`."""
-        self._interrupted[name] = {"member": f"files/{self._members}", **asdict(resume_at)}
+    def add_interrupted(self, name: str, chunks: Iterable[bytes], resume_at: ResumePoint) -> None:
+        """Keep the beginning of a file whose download broke off at `resume_at`."""
+        self._interrupted[name] = {"member": self._add("files", chunks, compress=False), **asdict(resume_at)}
 
     def copy_interrupted(self, source: ResultArchive, name: str) -> None:
         """Copy the beginning of a missing file, unless `source` has none or this archive has a newer one."""
         resume_at = source.resume_point(name)
         if resume_at is not None and name not in self._interrupted:
-            self._add("files", source.iter_interrupted(name), compress=False)
-            self.keep_interrupted(name, resume_at)
+            self.add_interrupted(name, source.iter_interrupted(name), resume_at)
 
     def write_manifest(self) -> None:
         """Add the manifest, after everything else."""

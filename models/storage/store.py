@@ -15,6 +15,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from datetime import datetime, timedelta
 from hashlib import sha256
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import IO, BinaryIO, Final, cast
 from uuid import UUID, uuid4
 
@@ -101,6 +102,15 @@ class Store:
             return _SpoolWriter(self.remote, path, max_bytes, allow_empty, is_staged=in_place)
         part = f"{self._root}/{path if in_place else f'{STAGING}/{uuid4().hex}.part'}"
         return _DiskWriter(f"{self._root}/{path}", part, max_bytes, allow_empty)
+
+    def temporary_file(self) -> IO[bytes]:
+        """A file without a name, beside the staged files: the system's temporary folder may be in memory."""
+        if self.remote:
+            return self.remote.temporary_file()
+        folder = f"{self._root}/{STAGING}"
+        with _disk_errors("written"):
+            os.makedirs(folder, mode=0o700, exist_ok=True)
+            return TemporaryFile(dir=folder)
 
     def delete_stale_staged(self, now: datetime) -> int:
         """Delete what interrupted writes left in `staging` over a day ago. Return the number of files and uploads."""

@@ -39,6 +39,7 @@ EXPECTED_OUTPUT = {
     "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
     "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
+    "images": ["| several at a time |", "| one by one |"],
     "ranges": ["| text and items |", "| with screenshots |"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }

@@ -13,6 +13,7 @@ from urllib.parse import parse_qs
 import pytest
 
 from actors.recovery.refetch import refetch_result
+from actors.results import downloads
 from domain.errors import NotFound, ResultLost
 from domain.job.states import JobState, Provenance
 from domain.job.submission import archive_path
@@ -25,6 +26,7 @@ from models.tables import Job
 from tests.support.database import state_of
 from tests.support.provider.proxy import PARSE, provider_proxy
 from tests.support.system.raw_server import RawServer, reply
+from tests.support.waiting import poll_ticks
 from tests.support.world import KEY, World, world_of
 
 SIGNATURE = "s3cr3t-signature"
@@ -272,17 +274,20 @@ def test_a_result_taken_over_from_a_cancelled_job_has_its_files(site):
     assert site.world.stats()["jobs_created"] == 1
 
 
-def test_a_slow_download_keeps_the_scheduler_away(site):
+def test_a_slow_download_keeps_the_scheduler_away(site, monkeypatch):
     def slowly(conversation):
-        site.world.ahead += timedelta(seconds=50)
-        due_in.append(Job.get().due_at - site.world.now())
+        for _ in range(3):
+            site.world.ahead += timedelta(seconds=50)
+            renewed.append(any(Job.get().due_at - site.world.now() > timedelta(seconds=50) for _ in poll_ticks(3)))
         close_connection()
         site.serve_file(conversation)
 
-    due_in, site.images = [], ["a", "b", "c", "d"]
-    with RawServer(slowly) as site.files:
+    monkeypatch.setattr(downloads, "PROGRESS_INTERVAL_S", 0.01)
+    renewed = []
+    site.images = [f"{number}.png" for number in range(20)]
+    with RawServer(slowly, site.serve_file) as site.files:
         site.parse()
-    assert min(due_in[1:]) > timedelta()
+    assert renewed == [True] * 3
 
 
 @pytest.mark.parametrize("has_markdown", [True, False])
