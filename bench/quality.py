@@ -79,7 +79,7 @@ def _write_long_pdf(sources: list[Path], pages: int, path: Path) -> None:
 
 def _read_long(task: str, path: str) -> None:
     """Print the pages read, the child's CPU seconds and the sum of both peaks in MB. Run it in a fresh process."""
-    with closing(ParserPool(max_resident_bytes=2**40)) as pool, open(path, "rb") as content:
+    with closing(ParserPool(max_cores=1, max_resident_bytes=2**40)) as pool, open(path, "rb") as content:
         pages = pool.classify(content).classes if task == "route" else pool.parse(content, path).pages
         (child,) = pool._children
         peak_mb = _peak_mb(child._process.pid) + _peak_mb("self")

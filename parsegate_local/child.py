@@ -2,7 +2,7 @@
 
 ``python -m parsegate_local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES``
 
-`parsegate_local.pool` starts it and describes the protocol.
+`parsegate_local.child_handle` starts it and describes the protocol.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import ParsedPage
+from parsegate_local.child_handle import LENGTH_PREFIX, resource_limit_error, send_message
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
-from parsegate_local.pool import LENGTH_PREFIX, resource_limit_error
-from parsegate_local.steps import Steps
+from parsegate_local.steps import HelperFinished, Steps
 
 NICENESS: Final = 10
 """Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
@@ -52,7 +52,7 @@ def main(arguments: list[str]) -> None:
     # From here on, errors travel over the socket. Tesseract's remarks would only corrupt the parent's log.
     with open(os.devnull, "wb") as nowhere:
         os.dup2(nowhere.fileno(), sys.stderr.fileno())
-    _send(parent, {"ready": True})
+    send_message(parent, {"ready": True})
     while True:
         header, descriptors, *_ = socket.recv_fds(parent, LENGTH_PREFIX.size, 1)
         if len(header) < LENGTH_PREFIX.size:
@@ -60,7 +60,7 @@ def main(arguments: list[str]) -> None:
         with io.BufferedReader(_DescriptorReader(descriptors[0])) as content:
             body = parent.recv(LENGTH_PREFIX.unpack(header)[0], socket.MSG_WAITALL)
             response = _handle_task(parent, json.loads(body), content)
-        _send(parent, {**response, "retires": _resident_bytes() > max_resident_bytes})
+        send_message(parent, {**response, "retires": _resident_bytes() > max_resident_bytes})
 
 
 def _resident_bytes() -> int:
@@ -80,12 +80,20 @@ def _exit_on_disconnect(parent: socket.socket) -> None:
 def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
     def begin(numbers: Sequence[int]) -> None:
         signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
-        _send(parent, {"step": list(numbers)})
+        send_message(parent, {"step": list(numbers)})
 
+    def ask(*question: Any) -> Any:
+        send_message(parent, {"question": question})
+        (length,) = LENGTH_PREFIX.unpack(parent.recv(LENGTH_PREFIX.size, socket.MSG_WAITALL))
+        return json.loads(parent.recv(length, socket.MSG_WAITALL).decode("utf-8", "surrogatepass"))
+
+    steps = Steps(begin, task.get("suspects", ()), task.get("skipped", ()), ask, task.get("is_helper", False))
     # This timer counts the CPU time of all threads. Its signal, SIGPROF, ends the process.
     signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
     try:
-        return _run_task(parent, task, content, Steps(begin, task.get("suspects", ()), task.get("skipped", ())))
+        return _run_task(parent, task, content, steps)
+    except HelperFinished:
+        return {}
     except MemoryError:
         error = resource_limit_error()
         return {"refused": [type(error).__name__, str(error), error.reason]}
@@ -128,13 +136,7 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
 
 def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:
     for page in pages:  # one message for all would take several times their size in both processes
-        _send(parent, {"page": astuple(page)})
-
-
-def _send(parent: socket.socket, response: dict[str, Any]) -> None:
-    body = json.dumps(response, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
-    parent.sendall(LENGTH_PREFIX.pack(len(body)))
-    parent.sendall(body)
+        send_message(parent, {"page": astuple(page)})
 
 
 class _DescriptorReader(io.RawIOBase):

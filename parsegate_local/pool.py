@@ -3,10 +3,6 @@
 PDFium and the other readers are not safe against hostile files: 2 KB can demand gigabytes or hours. A child process
 contains the damage. Children are reused, so a small document does not pay for a process start.
 
-Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
-Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
-its pages, and sends each parsed page. A child exits as soon as the socket closes, however its parent ended.
-
 Time limits count CPU time, so a busy machine fails no document, and apply to each step, so neither does its length.
 """
 
@@ -19,29 +15,27 @@ import logging
 import math
 import os
 import shutil
-import signal
-import socket
-import struct
-import subprocess
-import sys
 import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from pathlib import Path
+from functools import partial
 from tempfile import TemporaryFile
 from typing import IO, Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, ParsegateError, RequestRejected, StoreUnavailable, Waiting
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from parsegate_local.child_handle import Child, ChildDied, resource_limit_error
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
+from parsegate_local.sharing import Abandoned, Cores, SharedDocument
 
 logger = logging.getLogger(__name__)
 
-LENGTH_PREFIX: Final = struct.Struct(">I")
 MAX_CHILDREN: Final = 2
+MAX_CORES: Final = 2
+"""A long PDF gets a second child while fewer children than this are parsing."""
 MAX_RENDERERS: Final = 4
 """The size of the dashboard's separate pool."""
 MEMORY_BYTES: Final = 1536 * 1024 * 1024
@@ -57,48 +51,15 @@ MAX_PARSE_TRIES: Final = 7
 """Finding a page that exceeds a limit takes up to two tries, so a document may have three such pages."""
 ACQUIRE_TIMEOUT_S: Final = 5.0
 """How long a thread waits for a free child."""
-START_TIMEOUT_S: Final = 60.0
 MAX_TRIES: Final = 2
 """A child can die for reasons unrelated to its document, such as the OOM killer, so a second child retries."""
-MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
-"""Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
-RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
-"""What each page of a PDF or an image adds to that limit, up to `MAX_PAGED_RESPONSE_BYTES`."""
-MAX_PAGED_RESPONSE_BYTES: Final = 256 * 1024 * 1024
 
-_POLL_S: Final = 1.0
 _CHUNK_BYTES: Final = 1024 * 1024
-_INHERITED_VARIABLES: Final = (
-    "PATH",
-    "HOME",
-    "LANG",
-    "LC_ALL",
-    "LC_CTYPE",
-    "TMPDIR",
-    "LD_LIBRARY_PATH",
-    "PYTHONPATH",
-    "TESSDATA_PREFIX",
-)
-"""A child reads untrusted files, so it must not inherit keys or passwords."""
-_SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
-"""With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
 _REFUSALS: Final = {kind.__name__: kind for kind in (DocumentRefused, RequestRejected)}
 
 
 class ParserInternalError(Exception):
     """The local parser raised an unexpected exception."""
-
-
-class _ChildDied(Exception):
-    """A child exited without responding, or was stuck.
-
-    Args:
-        pages: those of the step that it had begun.
-        timed_out: it exceeded its time limit, so another child would too.
-    """
-
-    def __init__(self, pages: Sequence[int] = (), *, timed_out: bool = False) -> None:
-        self.pages, self.timed_out = set(pages), timed_out
 
 
 class ParserPool:
@@ -108,6 +69,7 @@ class ParserPool:
 
     Args:
         max_children: how many may parse at once. As many again may do other work, so parsing never delays pricing.
+        max_cores: 1 keeps every document in one child.
         memory_bytes: the address space limit of each child.
         max_resident_bytes: the memory that a child may retain between documents.
         parse_s, count_s: the CPU time limit of each step.
@@ -119,6 +81,7 @@ class ParserPool:
         self,
         *,
         max_children: int = MAX_CHILDREN,
+        max_cores: int = MAX_CORES,
         memory_bytes: int = MEMORY_BYTES,
         max_resident_bytes: int = MAX_RESIDENT_BYTES,
         parse_s: float = PARSE_TIMEOUT_S,
@@ -130,9 +93,10 @@ class ParserPool:
         self._parse_s, self._count_s, self._stall_s, self._wait_s = parse_s, count_s, stall_s, wait_s
         self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
         self._parse_permits, self._last_parse_at = threading.BoundedSemaphore(max_children), time.monotonic()
+        self._cores = Cores(min(max_cores, max_children, len(os.sched_getaffinity(0))))
         self._lock = threading.Lock()
-        self._idle: list[_Child] = []
-        self._children: set[_Child] = set()
+        self._idle: list[Child] = []
+        self._children: set[Child] = set()
         self._is_closed = self._is_warm = False
         weakref.finalize(self, _close_all, self._children)
 
@@ -235,7 +199,7 @@ class ParserPool:
             was_warm, self._is_warm = self._is_warm, True
         if not was_warm:
             with suppress(RuntimeError):  # no thread available; the first parse starts a child instead
-                for _ in range(self._max_children):
+                for _ in range(min(self._max_children, MAX_CHILDREN)):
                     threading.Thread(target=self._warm_up_child, name="local parser gets ready", daemon=True).start()
 
     def _warm_up_child(self) -> None:
@@ -266,7 +230,7 @@ class ParserPool:
                     with self._borrow_child() as child:
                         remaining_s = max(min(limit_s, deadline - time.monotonic()), 0.001)
                         return _raise_for_error(child.request({**task, "limit_s": remaining_s}, descriptor, deadline))
-                except _ChildDied as death:
+                except ChildDied as death:
                     if death.timed_out:
                         break
         raise resource_limit_error()
@@ -281,9 +245,8 @@ class ParserPool:
         for _ in range(MAX_PARSE_TRIES):
             task = {**task, "suspects": sorted(suspects), "skipped": sorted(skipped)}
             try:
-                with self._borrow_child() as child:
-                    response = child.request(task, descriptor, on_wait=on_wait)
-            except _ChildDied as death:
+                response = self._parse_shared(task, descriptor, on_wait)
+            except ChildDied as death:
                 if len(death.pages) == 1 and (death.timed_out or death.pages <= suspects):
                     skipped |= death.pages
                 suspects |= death.pages
@@ -296,22 +259,49 @@ class ParserPool:
                 return _raise_for_error(response)
         raise resource_limit_error()
 
+    def _parse_shared(self, task: dict[str, Any], descriptor: int, on_wait: Callable[[], None]) -> dict[str, Any]:
+        """Run a task in a lead child, which may get a helper. The failure of either ends both."""
+        shared = SharedDocument(self._cores, descriptor, partial(self._help, task))
+        try:
+            with self._borrow_child() as child:
+                answer = partial(shared.answer_lead, on_wait=on_wait)
+                return child.request(task, descriptor, on_wait=on_wait, answer=answer)
+        except Abandoned:
+            assert shared.helper_error is not None
+            raise shared.helper_error from None
+        finally:
+            shared.close()
+
+    def _help(self, task: dict[str, Any], shared: SharedDocument, descriptor: int) -> None:
+        with self._borrow_child() as child:
+            response = child.request(
+                {**task, "is_helper": True},
+                descriptor,
+                on_wait=shared.check_helper_is_needed,
+                answer=shared.answer_helper,
+            )
+        _raise_for_error(response)
+
     @contextmanager
     def _parse_permit(self) -> Iterator[None]:
         # If no parse has begun lately, all running ones are long, and waiting would only block the caller's thread.
         with _holding(self._parse_permits, max(self._last_parse_at + self._wait_s - time.monotonic(), 0)):
             self._last_parse_at = time.monotonic()
-            yield
+            self._cores.take()
+            try:
+                yield
+            finally:
+                self._cores.release()
 
     @contextmanager
-    def _borrow_child(self) -> Iterator[_Child]:
+    def _borrow_child(self) -> Iterator[Child]:
         child = self._acquire()
         try:
             yield child
         finally:
             self._release(child)
 
-    def _acquire(self) -> _Child:
+    def _acquire(self) -> Child:
         while True:
             with self._lock:
                 if self._is_closed:
@@ -322,151 +312,22 @@ class ParserPool:
             if child.is_alive:
                 return child
             self._discard(child)
-        child = _Child(self._memory_bytes, self._max_resident_bytes, self._stall_s)
+        child = Child(self._memory_bytes, self._max_resident_bytes, self._stall_s)
         with self._lock:
             self._children.add(child)
         return child
 
-    def _release(self, child: _Child) -> None:
+    def _release(self, child: Child) -> None:
         with self._lock:
             if child.is_usable and not self._is_closed:
                 self._idle.append(child)
                 return
         self._discard(child)
 
-    def _discard(self, child: _Child) -> None:
+    def _discard(self, child: Child) -> None:
         with self._lock:
             self._children.discard(child)
         child.close()
-
-
-class _Child:
-    """The parent's handle on a child process.
-
-    Raises:
-        StoreUnavailable: the child did not start.
-    """
-
-    def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
-        self._socket, child_socket = socket.socketpair()
-        self.is_usable, self._stall_s = False, stall_s
-        arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
-        command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
-        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ} | _SINGLE_THREADED
-        try:
-            with child_socket:
-                self._process = subprocess.Popen(  # noqa: S603 - this program itself
-                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.DEVNULL, env=environment
-                )
-        except OSError as error:
-            self._socket.close()
-            raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
-        try:
-            self._receive(MAX_RESPONSE_BYTES, _Watch(self._process.pid, stall_s, time.monotonic() + START_TIMEOUT_S))
-        except (OSError, _ChildDied):
-            self.close()
-            raise StoreUnavailable(
-                f"a local parser failed to start and exited with status {self._process.returncode}"
-            ) from None
-
-    @property
-    def is_alive(self) -> bool:
-        return self._process.poll() is None
-
-    def request(
-        self,
-        task: dict[str, Any],
-        descriptor: int,
-        deadline: float = math.inf,
-        on_wait: Callable[[], None] = lambda: None,
-    ) -> dict[str, Any]:
-        """Send a task and return the response.
-
-        Args:
-            deadline: a `time.monotonic` value.
-
-        Raises:
-            DocumentRefused: the response is too large.
-            _ChildDied: the child exited, was stuck or missed the deadline.
-        """
-        self.is_usable = False
-        body, watch = json.dumps(task).encode(), _Watch(self._process.pid, self._stall_s, deadline, on_wait)
-        step: list[int] = []
-        announced: set[int] = set()
-        pages: list[list[Any]] = []
-        try:
-            self._socket.settimeout(self._stall_s)
-            socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
-            self._socket.sendall(body)
-            while True:
-                response = self._receive(_max_response_bytes(len(announced)) - watch.received_bytes, watch)
-                if "page" in response:
-                    pages.append(response["page"])
-                elif "step" in response:
-                    announced.update(step := response["step"])
-                else:
-                    break
-        except (OSError, _ChildDied) as error:
-            self.kill()
-            timed_out = time.monotonic() >= deadline or self._process.returncode == -signal.SIGPROF
-            raise _ChildDied(step, timed_out=timed_out) from error
-        self.is_usable = not response.get("retires")
-        return {"pages": pages, **response}
-
-    def kill(self) -> None:
-        self._process.kill()
-        self._process.wait()
-
-    def close(self) -> None:
-        self.kill()
-        self._socket.close()
-
-    def _receive(self, max_bytes: int, watch: _Watch) -> dict[str, Any]:
-        (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, watch))
-        if length > max_bytes:
-            raise resource_limit_error()
-        watch.received_bytes += length
-        response: dict[str, Any] = json.loads(self._read(length, watch).decode("utf-8", "surrogatepass"))
-        return response
-
-    def _read(self, size: int, watch: _Watch) -> bytearray:
-        buffer = bytearray()
-        while len(buffer) < size:
-            self._socket.settimeout(watch.check())
-            with suppress(TimeoutError):
-                chunk = self._socket.recv(min(size - len(buffer), _CHUNK_BYTES))
-                if not chunk:
-                    raise _ChildDied
-                buffer += chunk
-        return buffer
-
-
-class _Watch:
-    """Watches a working child for a missed deadline, and for a hang that its own CPU timer would never end."""
-
-    def __init__(self, pid: int, stall_s: float, deadline: float, on_wait: Callable[[], None] = lambda: None) -> None:
-        self._status, self._stall_s, self._deadline, self._on_wait = (
-            Path(f"/proc/{pid}/stat"),
-            stall_s,
-            deadline,
-            on_wait,
-        )
-        self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
-        self._cpu_ticks: list[str] = []
-        self.received_bytes = 0
-
-    def check(self) -> float:
-        """Return the seconds until the next check. Raise `TimeoutError` if the child should be stopped."""
-        now = time.monotonic()
-        if now >= self._look_at:
-            # Idle time is counted in looks, so a pause of the whole machine is not held against the child.
-            ticks = self._status.read_text().rpartition(")")[2].split()[11:13]
-            self._idle_s = self._idle_s + _POLL_S if ticks == self._cpu_ticks else 0.0
-            self._cpu_ticks, self._look_at = ticks, now + _POLL_S
-            self._on_wait()
-        if now >= self._deadline or self._idle_s >= self._stall_s:
-            raise TimeoutError
-        return min(self._look_at, self._deadline) - now
 
 
 @contextmanager
@@ -479,19 +340,7 @@ def _holding(permits: threading.BoundedSemaphore, wait_s: float) -> Iterator[Non
         permits.release()
 
 
-def _max_response_bytes(pages: int) -> int:
-    return min(MAX_RESPONSE_BYTES + pages * RESPONSE_BYTES_PER_PAGE, MAX_PAGED_RESPONSE_BYTES)
-
-
-def resource_limit_error() -> DocumentRefused:
-    """Return the error for a document that exceeded the memory or time limit."""
-    return DocumentRefused(
-        "Reading the document exceeded the memory or time limit. Split it into smaller files.",
-        reason="DOCUMENT_TOO_LARGE",
-    )
-
-
-def _close_all(children: set[_Child]) -> None:
+def _close_all(children: set[Child]) -> None:
     for child in tuple(children):
         child.close()
     children.clear()

@@ -1,14 +1,38 @@
-"""Divides the reading of a long document into steps, each with its own time limit."""
+"""Divides the reading of a long document into steps, each with its own time limit, which two children can share.
+
+The result never depends on how many children take part. The batches follow from the pages alone, a batch is drafted
+without regard to any other, and it is written with the findings of itself and of all earlier batches.
+"""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
+from itertools import pairwise
+from math import ceil
+from typing import Any, Final, Protocol
 
 from domain.job.documents import ParsedPage
 
 BATCH_PAGES: Final = 25
+
+
+class BatchReader(Protocol):
+    """Reads one batch of pages at a time. Findings and results must survive being sent as JSON."""
+
+    def draft(self, numbers: Sequence[int]) -> Any:
+        """Do the work that needs no other batch. Return the findings that help to write this one and later ones."""
+
+    def learn(self, findings: Any) -> None:
+        """Take in the findings of one batch. They come in the order of the batches."""
+
+    def write(self) -> Any:
+        """Return the result of the batch that was drafted last."""
+
+
+class HelperFinished(Exception):
+    """A helper has delivered its last batch. The lead child returns the document."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,21 +43,30 @@ class Steps:
         begin: call it with the pages that are read next. It restarts the time limit.
         suspects: pages of a step during which an earlier child died. Each is read alone.
         skipped: pages that exceeded a limit even when read alone.
+        ask: calls a method of the parent's `SharedDocument`. None outside a child process.
+        is_helper: this child only reads batches for another one.
     """
 
     begin: Callable[[Sequence[int]], None] = lambda numbers: None
     suspects: Collection[int] = ()
     skipped: Collection[int] = ()
+    ask: Callable[..., Any] | None = None
+    is_helper: bool = False
 
-    def batches(self, numbers: Sequence[int]) -> Iterator[list[int]]:
-        """Begin and yield one batch after another. Together they have every page that is not skipped."""
-        wanted = [number for number in numbers if number not in self.skipped]
-        trusted = [number for number in wanted if number not in self.suspects]
-        batches = [[number] for number in wanted if number in self.suspects]
-        batches += (trusted[start : start + BATCH_PAGES] for start in range(0, len(trusted), BATCH_PAGES))
+    def read(self, numbers: Sequence[int], reader: BatchReader) -> Iterator[Any]:
+        """Yield the result of each batch, in any order. Together they have every page that is not skipped.
+
+        Raises:
+            HelperFinished: in a helper, instead of yielding anything.
+        """
+        batches = self._batches(numbers)
+        if self.ask is not None and len(batches) > 1:
+            yield from self._read_shared(batches, reader, self.ask)
+            return
         for batch in batches:
             self.begin(batch)
-            yield batch
+            reader.learn(reader.draft(batch))
+            yield reader.write()
 
     def skipped_pages(self) -> list[ParsedPage]:
         """Return a failed page for each skipped one."""
@@ -41,3 +74,38 @@ class Steps:
             ParsedPage(number, success=False, error=f"Page {number} exceeded the memory or time limit.")
             for number in self.skipped
         ]
+
+    def _read_shared(self, batches: list[list[int]], reader: BatchReader, ask: Callable[..., Any]) -> Iterator[Any]:
+        learned = 0
+        while (index := ask("claim", len(batches))) is not None:
+            self.begin(batches[index])
+            findings = reader.draft(batches[index])
+            for earlier in ask("exchange", index, json.dumps(findings, ensure_ascii=False), learned):
+                self.begin(())
+                reader.learn(json.loads(earlier))
+            reader.learn(findings)
+            learned = index + 1
+            if self.is_helper:
+                ask("deliver", index, reader.write())
+            else:
+                yield reader.write()
+        if self.is_helper:
+            raise HelperFinished
+        while (delivered := ask("collect")) is not None:
+            index, result = delivered
+            self.begin(batches[index])
+            yield result
+
+    def _batches(self, numbers: Sequence[int]) -> list[list[int]]:
+        wanted = [number for number in numbers if number not in self.skipped]
+        trusted = [number for number in wanted if number not in self.suspects]
+        return [[number] for number in wanted if number in self.suspects] + _divide(trusted)
+
+
+def _divide(numbers: list[int]) -> list[list[int]]:
+    """Several batches are of equal size and even in number, so that two children finish together."""
+    if len(numbers) <= BATCH_PAGES:
+        return [numbers] if numbers else []
+    count = 2 * ceil(len(numbers) / (2 * BATCH_PAGES))
+    bounds = [len(numbers) * index // count for index in range(count + 1)]
+    return [numbers[start:end] for start, end in pairwise(bounds)]

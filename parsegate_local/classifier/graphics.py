@@ -60,6 +60,14 @@ class LogoCounter:
         """Count the logos of one page."""
         self._pages.update(set(map(_identity, logos)))
 
+    def export(self) -> list[_Logo]:
+        """Return each logo once for every page that has it."""
+        return list(self._pages.elements())
+
+    def merge(self, exported: list[list[int]]) -> None:
+        """Add the logos that another counter has seen."""
+        self._pages.update((top, width, height) for top, width, height in exported)
+
     def are_running(self, logos: list[Mark]) -> bool:
         """Whether each of these is on another page too."""
         return all(self._pages[_identity(logo)] > 1 for logo in logos)

@@ -6,7 +6,9 @@ A page is easy only if its result passed verification, and it has nothing else t
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import BinaryIO, Final
+from dataclasses import astuple
+from itertools import starmap
+from typing import Any, BinaryIO, Final
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
@@ -54,56 +56,71 @@ def classify_pdf(
         return ClassifiedPages()
     existing = range(1, check_page_count(count_pdf_pages(content)) + 1)
     numbers = existing if pages is None else sorted({number for number in pages if number in existing})
-    classifier = _Classifier(steps or Steps(), with_text=with_text)
-    for batch in classifier.steps.batches(numbers):
-        classifier.classify(content, batch)
-    reasons = classifier.reasons
+    steps = steps or Steps()
+    reasons: dict[int, PageReason] = {}
+    parsed: list[ParsedPage] = []
+    for result in steps.read(numbers, _Classifier(content, steps, with_text=with_text)):
+        reasons |= {number: PageReason(reason) for number, reason in result["reasons"]}
+        parsed += starmap(ParsedPage, result["pages"])
     if sum(reason is PageReason.BLANK for reason in reasons.values()) == len(existing):
         # Nobody submits an empty document on purpose, so its content is more likely beyond this reader.
         return ClassifiedPages(tuple(PageClass(number, PageReason.UNREADABLE) for number in numbers))
     classes = tuple(PageClass(number, reasons.get(number, PageReason.UNREADABLE)) for number in numbers)
-    return ClassifiedPages(classes, tuple(page for _, page in sorted(classifier.parsed.items())))
+    return ClassifiedPages(classes, tuple(sorted(parsed, key=lambda page: page.page_number)))
 
 
 class _Classifier:
-    """Collects the verdicts on one document, and what its pages have in common."""
+    """Classifies the batches of one PDF; see `BatchReader`. A damaged page gets no verdict."""
 
-    def __init__(self, steps: Steps, *, with_text: bool) -> None:
-        self.steps = steps
-        self.reasons: dict[int, PageReason] = {}
-        self.parsed: dict[int, ParsedPage] = {}
+    def __init__(self, content: BinaryIO, steps: Steps, *, with_text: bool) -> None:
+        self._content = content
+        self._steps = steps
         self._with_text = with_text
-        self._fonts = FontChecker()
         self._vocabulary = Vocabulary()
         self._logos = LogoCounter()
+        self._reasons: dict[int, PageReason] = {}
+        self._candidates: dict[int, tuple[Draft, Graphics]] = {}
 
-    def classify(self, content: BinaryIO, batch: list[int]) -> None:
-        """Add the verdicts on a batch of pages. A damaged page gets none."""
-        candidates: dict[int, tuple[Draft, Graphics]] = {}
+    def draft(self, numbers: Sequence[int]) -> dict[str, Any]:
+        fonts = FontChecker()
+        words = Vocabulary()
+        logos = LogoCounter()
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
-        with open_pdf(content) as document:
-            for number in batch:
-                self.steps.begin([number])
+        with open_pdf(self._content) as document:
+            for number in numbers:
+                self._steps.begin([number])
                 try:
-                    evidence = examine_page(document, number, self._fonts)
+                    evidence = examine_page(document, number, fonts)
                     draft = draft_page(evidence)
                     graphics = judge_graphics(evidence, draft)
                 except PAGE_ERRORS:
                     continue
-                self._vocabulary.learn(draft.lines)
-                self._logos.add(graphics.logos)
-                self.reasons[number] = _reason(evidence, draft, graphics)
-                if PageClass(number, self.reasons[number]).is_easy:
-                    candidates[number] = draft, graphics
-        for number, (draft, graphics) in candidates.items():
-            self.steps.begin([number])
+                words.learn(draft.lines)
+                logos.add(graphics.logos)
+                self._reasons[number] = _reason(evidence, draft, graphics)
+                if PageClass(number, self._reasons[number]).is_easy:
+                    self._candidates[number] = draft, graphics
+        return {"words": words.export(), "logos": logos.export()}
+
+    def learn(self, findings: dict[str, Any]) -> None:
+        self._vocabulary.merge(findings["words"])
+        self._logos.merge(findings["logos"])
+
+    def write(self) -> dict[str, Any]:
+        reasons = self._reasons
+        pages = []
+        for number, (draft, graphics) in self._candidates.items():
+            self._steps.begin([number])
             page = draft.write(number, self._vocabulary)
             if not self._logos.are_running(graphics.logos):
-                self.reasons[number] = PageReason.PICTURE
+                reasons[number] = PageReason.PICTURE
             elif draft.doubts:
-                self.reasons[number] = PageReason.LAYOUT
+                reasons[number] = PageReason.LAYOUT
             elif self._with_text:
-                self.parsed[number] = page
+                pages.append(astuple(page))
+        self._reasons = {}
+        self._candidates = {}
+        return {"reasons": [(number, reason.value) for number, reason in reasons.items()], "pages": pages}
 
 
 def _reason(evidence: Evidence, draft: Draft, graphics: Graphics) -> PageReason:

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
-from typing import BinaryIO, Final
+from dataclasses import astuple, dataclass, field
+from itertools import starmap
+from typing import Any, BinaryIO, Final
 
 import pypdfium2 as pdfium
 
@@ -53,10 +54,9 @@ def read_pdf(
     numbers = select_pages(check_page_count(count_pdf_pages(content)))
     reader = PageReader(languages, steps)
     pages = {page.page_number: page for page in steps.skipped_pages()}
-    for batch in steps.batches(numbers):
-        # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
-        with open_source(content) as source:
-            pages |= reader.read(source, batch)
+    for result in steps.read(numbers, _Batches(content, reader)):
+        pages |= {page.page_number: page for page in starmap(ParsedPage, result["pages"])}
+        reader.note(result["doubts"], result["incomplete"])
     return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
 
 
@@ -93,31 +93,16 @@ class PageReader:
 
     language_codes: Sequence[str]
     steps: Steps
-    _fonts: FontChecker = field(default_factory=FontChecker)
     _vocabulary: Vocabulary = field(default_factory=Vocabulary)
     _doubted: defaultdict[Doubt, list[int]] = field(default_factory=lambda: defaultdict(list))
-    _incomplete: list[int] = field(default_factory=list)
+    incomplete: set[int] = field(default_factory=set)
     """Pages that needed a language that is not installed."""
 
-    def read(self, source: Source, numbers: Sequence[int]) -> dict[int, ParsedPage]:
-        """Read each page from its text layer, or with OCR if that is missing or unusable."""
-        pages: dict[int, ParsedPage] = {}
-        drafts: dict[int, Draft] = {}
-        for number in numbers:
-            self.steps.begin([number])
-            try:
-                drafts[number] = self._draft(source, number)
-                self._vocabulary.learn(drafts[number].lines)
-            except _Unreadable as error:
-                pages[number] = _failed(number, str(error))
-            except PAGE_ERRORS:
-                pages[number] = damaged_page(number)
-        for number, draft in drafts.items():
-            self.steps.begin([number])
-            pages[number] = draft.write(number, self._vocabulary)
-            for doubt in draft.doubts - {Doubt.LINE_END}:  # too slight for a warning
-                self._doubted[doubt].append(number)
-        return pages
+    def note(self, doubts: Sequence[tuple[int, str]], incomplete: Sequence[int]) -> None:
+        """Keep a batch's reasons for warnings. Each doubt is a page's number and the name of a `Doubt`."""
+        self.incomplete.update(incomplete)
+        for number, name in doubts:
+            self._doubted[Doubt[name]].append(number)
 
     def read_picture(self, content: BinaryIO, number: int) -> ParsedPage:
         """Read a PDF of one scanned page, and give it `number`."""
@@ -134,9 +119,9 @@ class PageReader:
     def warnings(self) -> tuple[str, ...]:
         """Name the pages that may lack text, with what to install, and those that failed verification."""
         warnings = []
-        if self._incomplete:
+        if self.incomplete:
             advice = choose_languages(self.language_codes).advice
-            pages = _listed(self._incomplete)
+            pages = _listed(self.incomplete)
             warnings.append(
                 f"Scanned text may be missing on page {pages}, because an OCR language is missing. {advice}"
             )
@@ -145,8 +130,9 @@ class PageReader:
                 warnings.append(f"Page {_listed(self._doubted[doubt])} may be wrong: {doubt.value}.")
         return tuple(warnings)
 
-    def _draft(self, source: Source, number: int) -> Draft:
-        evidence = examine_page(source.document, number, self._fonts)
+    def draft(self, source: Source, number: int, fonts: FontChecker) -> Draft:
+        """Arrange a page from its text layer, or with OCR if that is missing or unusable."""
+        evidence = examine_page(source.document, number, fonts)
         if evidence.wrong_share > _MAX_WRONG_SHARE:
             return self._read_garbled(source, number)
         if _is_stamped_scan(evidence) and (scanned := self._read_stamped_scan(source, number)):
@@ -184,20 +170,62 @@ class PageReader:
         """The picture may also be a mere background, so this is None unless OCR finds real words."""
         languages = choose_languages(self.language_codes)
         if languages.missing:
-            self._incomplete.append(number)
+            self.incomplete.add(number)
         layout = source.engine.recognize(number, languages)
         return _draft_of(layout) if layout is not None and is_legible(layout) else None
 
     def _recognize(self, source: Source, position: int, number: int, problem: str) -> Draft:
         languages = choose_languages(self.language_codes)
         if languages.missing:
-            self._incomplete.append(number)
+            self.incomplete.add(number)
         if not languages.available:
             raise _Unreadable(f"{problem}, and OCR is not available. {languages.advice}")
         layout = source.engine.recognize(position, languages)
         if layout is None:
             raise _Unreadable(f"{problem}, and OCR failed. Check the language data in {languages.folder}.")
         return _draft_of(layout)
+
+
+class _Batches:
+    """Reads the batches of one PDF; see `BatchReader`."""
+
+    def __init__(self, content: BinaryIO, reader: PageReader) -> None:
+        self._content = content
+        self._reader = reader
+        self._vocabulary = Vocabulary()
+        self._drafts: dict[int, Draft] = {}
+        self._failed: list[ParsedPage] = []
+
+    def draft(self, numbers: Sequence[int]) -> dict[str, Any]:
+        fonts = FontChecker()
+        words = Vocabulary()
+        # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
+        with open_source(self._content) as source:
+            for number in numbers:
+                self._reader.steps.begin([number])
+                try:
+                    self._drafts[number] = self._reader.draft(source, number, fonts)
+                    words.learn(self._drafts[number].lines)
+                except _Unreadable as error:
+                    self._failed.append(_failed(number, str(error)))
+                except PAGE_ERRORS:
+                    self._failed.append(damaged_page(number))
+        return words.export()
+
+    def learn(self, findings: dict[str, Any]) -> None:
+        self._vocabulary.merge(findings)
+
+    def write(self) -> dict[str, Any]:
+        pages = self._failed
+        doubts = []
+        for number, draft in self._drafts.items():
+            self._reader.steps.begin([number])
+            pages.append(draft.write(number, self._vocabulary))
+            doubts += [(number, doubt.name) for doubt in draft.doubts - {Doubt.LINE_END}]  # too slight for a warning
+        self._drafts = {}
+        self._failed = []
+        incomplete = [page.page_number for page in pages if page.page_number in self._reader.incomplete]
+        return {"pages": list(map(astuple, pages)), "doubts": doubts, "incomplete": incomplete}
 
 
 def _consult(layout: Layout, draft: Draft, hidden_annotations: Collection[int] = ()) -> None:
@@ -227,7 +255,7 @@ def _is_stamped_scan(evidence: Evidence) -> bool:
     return image_share(evidence.page, evidence.marks) >= _MIN_SCAN_COVERAGE
 
 
-def _listed(numbers: list[int]) -> str:
+def _listed(numbers: Collection[int]) -> str:
     listed = ", ".join(map(str, sorted(numbers)[:_MAX_LISTED_PAGES]))
     return f"{listed} and others" if len(numbers) > _MAX_LISTED_PAGES else listed
 

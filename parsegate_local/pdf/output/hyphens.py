@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable
 from enum import Enum, auto
 from itertools import pairwise
-from typing import Final
+from typing import Any, Final
 
 from parsegate_local.pdf.dictionary import guess_language, has_word_list, is_word
 from parsegate_local.pdf.layout.lines import Line
@@ -69,6 +69,24 @@ class Vocabulary:
         self._counts.update(words)
         for compound in (word for word in words if "-" in word):
             self._joints.update(pairwise(compound.split("-")))
+
+    def export(self) -> dict[str, Any]:
+        """Return what was learned, in a form that can be sent as JSON."""
+        return {
+            "counts": self._counts,
+            "joints": list(self._joints),
+            "splits": list(self._splits),
+            "line_count": self._line_count,
+        }
+
+    def merge(self, exported: dict[str, Any]) -> None:
+        """Add what another vocabulary has learned."""
+        if len(self._counts) > _MAX_WORDS:
+            return
+        self._counts.update(exported["counts"])
+        self._joints.update(map(tuple, exported["joints"]))
+        self._splits.update(map(tuple, exported["splits"]))
+        self._line_count += exported["line_count"]
 
     def judge(self, before: str, after: str) -> Hyphen:
         """Judge the hyphen between the last word of a line, given without it, and the first word of the next."""

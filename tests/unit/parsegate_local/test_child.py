@@ -20,7 +20,7 @@ from domain.job.documents import ParsedDocument
 from parsegate.demo.documents import SAMPLES, sample_path
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.parser import parse_locally
-from parsegate_local.pool import MAX_CHILDREN, MAX_RESIDENT_BYTES, MEMORY_BYTES, ParserPool
+from parsegate_local.pool import MAX_CHILDREN, MAX_CORES, MAX_RESIDENT_BYTES, MEMORY_BYTES, ParserPool
 from tests.support.samples.expensive_pdfs import nested_forms, packed_catalog
 from tests.support.samples.local_parsing import pdf_of
 from tests.support.samples.parsers import shared_parsers
@@ -107,7 +107,7 @@ def test_child_results_match_in_process_parsing(pool: ParserPool) -> None:
         with sample_path(sample).open("rb") as opened:
             actual = outcome(partial(pool.parse, opened, sample.filename))
             assert actual == outcome(partial(parse_locally, io.BytesIO(content), sample.filename))
-    assert len(children()) == 1
+    assert len(children()) <= MAX_CORES, "children are reused"
 
 
 def test_pages_asked_for_reach_the_child(pool: ParserPool) -> None:

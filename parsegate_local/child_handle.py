@@ -1,0 +1,216 @@
+"""The parent's side of one child process: starts it, sends it tasks and watches it.
+
+Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
+Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
+its pages, and sends each parsed page. A child exits as soon as the socket closes, however its parent ended.
+A child that shares a long PDF also asks questions, each of which the parent answers; see `parsegate_local.sharing`.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+from domain.errors import DocumentRefused, StoreUnavailable
+
+LENGTH_PREFIX: Final = struct.Struct(">I")
+START_TIMEOUT_S: Final = 60.0
+MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
+"""Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
+RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
+"""What each page of a PDF or an image adds to that limit, up to `MAX_PAGED_RESPONSE_BYTES`."""
+MAX_PAGED_RESPONSE_BYTES: Final = 256 * 1024 * 1024
+
+_POLL_S: Final = 1.0
+_CHUNK_BYTES: Final = 1024 * 1024
+_INHERITED_VARIABLES: Final = (
+    "PATH",
+    "HOME",
+    "LANG",
+    "LC_ALL",
+    "LC_CTYPE",
+    "TMPDIR",
+    "LD_LIBRARY_PATH",
+    "PYTHONPATH",
+    "TESSDATA_PREFIX",
+)
+"""A child reads untrusted files, so it must not inherit keys or passwords."""
+_SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
+"""With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
+
+
+class ChildDied(Exception):
+    """A child exited without responding, or was stuck.
+
+    Args:
+        pages: those of the step that it had begun.
+        timed_out: it exceeded its time limit, so another child would too.
+    """
+
+    def __init__(self, pages: Sequence[int] = (), *, timed_out: bool = False) -> None:
+        self.pages, self.timed_out = set(pages), timed_out
+
+
+class Child:
+    """The parent's handle on a child process.
+
+    Raises:
+        StoreUnavailable: the child did not start.
+    """
+
+    def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
+        self._socket, child_socket = socket.socketpair()
+        self.is_usable, self._stall_s = False, stall_s
+        arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
+        command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
+        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ} | _SINGLE_THREADED
+        try:
+            with child_socket:
+                self._process = subprocess.Popen(  # noqa: S603 - this program itself
+                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.DEVNULL, env=environment
+                )
+        except OSError as error:
+            self._socket.close()
+            raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
+        try:
+            self._receive(MAX_RESPONSE_BYTES, _Watch(self._process.pid, stall_s, time.monotonic() + START_TIMEOUT_S))
+        except (OSError, ChildDied):
+            self.close()
+            raise StoreUnavailable(
+                f"a local parser failed to start and exited with status {self._process.returncode}"
+            ) from None
+
+    @property
+    def is_alive(self) -> bool:
+        return self._process.poll() is None
+
+    def request(
+        self,
+        task: dict[str, Any],
+        descriptor: int,
+        deadline: float = math.inf,
+        on_wait: Callable[[], None] = lambda: None,
+        answer: Callable[[list[Any]], Any] = lambda question: None,
+    ) -> dict[str, Any]:
+        """Send a task and return the response.
+
+        Args:
+            deadline: a `time.monotonic` value.
+            answer: returns the answer to a question of the child.
+
+        Raises:
+            DocumentRefused: the response is too large.
+            ChildDied: the child exited, was stuck or missed the deadline.
+        """
+        self.is_usable = False
+        body, watch = json.dumps(task).encode(), _Watch(self._process.pid, self._stall_s, deadline, on_wait)
+        step: list[int] = []
+        announced: set[int] = set()
+        pages: list[list[Any]] = []
+        try:
+            self._socket.settimeout(self._stall_s)
+            socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
+            self._socket.sendall(body)
+            while True:
+                response = self._receive(_max_response_bytes(len(announced)) - watch.received_bytes, watch)
+                if "page" in response:
+                    pages.append(response["page"])
+                elif "step" in response:
+                    announced.update(step := response["step"])
+                elif "question" in response:
+                    reply = answer(response["question"])
+                    self._socket.settimeout(self._stall_s)
+                    send_message(self._socket, reply)
+                else:
+                    break
+        except (OSError, ChildDied) as error:
+            self.kill()
+            timed_out = time.monotonic() >= deadline or self._process.returncode == -signal.SIGPROF
+            raise ChildDied(step, timed_out=timed_out) from error
+        self.is_usable = not response.get("retires")
+        return {"pages": pages, **response}
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def close(self) -> None:
+        self.kill()
+        self._socket.close()
+
+    def _receive(self, max_bytes: int, watch: _Watch) -> dict[str, Any]:
+        (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, watch))
+        if length > max_bytes:
+            raise resource_limit_error()
+        watch.received_bytes += length
+        response: dict[str, Any] = json.loads(self._read(length, watch).decode("utf-8", "surrogatepass"))
+        return response
+
+    def _read(self, size: int, watch: _Watch) -> bytearray:
+        buffer = bytearray()
+        while len(buffer) < size:
+            self._socket.settimeout(watch.check())
+            with suppress(TimeoutError):
+                chunk = self._socket.recv(min(size - len(buffer), _CHUNK_BYTES))
+                if not chunk:
+                    raise ChildDied
+                buffer += chunk
+        return buffer
+
+
+class _Watch:
+    """Watches a working child for a missed deadline, and for a hang that its own CPU timer would never end."""
+
+    def __init__(self, pid: int, stall_s: float, deadline: float, on_wait: Callable[[], None] = lambda: None) -> None:
+        self._status, self._stall_s, self._deadline, self._on_wait = (
+            Path(f"/proc/{pid}/stat"),
+            stall_s,
+            deadline,
+            on_wait,
+        )
+        self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
+        self._cpu_ticks: list[str] = []
+        self.received_bytes = 0
+
+    def check(self) -> float:
+        """Return the seconds until the next check. Raise `TimeoutError` if the child should be stopped."""
+        now = time.monotonic()
+        if now >= self._look_at:
+            # Idle time is counted in looks, so a pause of the whole machine is not held against the child.
+            ticks = self._status.read_text().rpartition(")")[2].split()[11:13]
+            self._idle_s = self._idle_s + _POLL_S if ticks == self._cpu_ticks else 0.0
+            self._cpu_ticks, self._look_at = ticks, now + _POLL_S
+            self._on_wait()
+        if now >= self._deadline or self._idle_s >= self._stall_s:
+            raise TimeoutError
+        return min(self._look_at, self._deadline) - now
+
+
+def _max_response_bytes(pages: int) -> int:
+    return min(MAX_RESPONSE_BYTES + pages * RESPONSE_BYTES_PER_PAGE, MAX_PAGED_RESPONSE_BYTES)
+
+
+def resource_limit_error() -> DocumentRefused:
+    """Return the error for a document that exceeded the memory or time limit."""
+    return DocumentRefused(
+        "Reading the document exceeded the memory or time limit. Split it into smaller files.",
+        reason="DOCUMENT_TOO_LARGE",
+    )
+
+
+def send_message(peer: socket.socket, message: Any) -> None:
+    """Send a JSON value with its length."""
+    body = json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
+    peer.sendall(LENGTH_PREFIX.pack(len(body)))
+    peer.sendall(body)
