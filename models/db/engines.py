@@ -54,14 +54,16 @@ class EmbeddedDatabase(SqliteDatabase):
         return self.execute_sql(sql, parameters)  # type: ignore[no-untyped-call]
 
 
-class _CachedCursor(threading.local):
-    connection: Any = None
-    cursor: Any = None
-    raw_cursor: Any = None
+class _CachedCursors(threading.local):
+    def __init__(self) -> None:
+        self.connection: Any = None
+        self.cursors: dict[str, Any] = {}
 
 
 class ServerDatabase(PostgresqlDatabase):
-    """PostgreSQL with one cached cursor per connection: creating a cursor takes a third of a short statement's time.
+    """PostgreSQL with a cursor for each recurring statement.
+
+    A cursor keeps the converters of its statement's parameters and columns only until it runs another statement.
 
     Attributes:
         settings: what every statement runs with. They are not sent as start-up options, which poolers reject or drop.
@@ -69,7 +71,7 @@ class ServerDatabase(PostgresqlDatabase):
     """
 
     def __init__(self, url: str) -> None:
-        self._cached = _CachedCursor()
+        self._cached = _CachedCursors()
         self.pooler: Pooler | None = None
         url, self.settings, options = parse_server_url(url)
         defaults = {name: value for name, value in _CONNECTION_DEFAULTS.items() if not re.search(f"[?&]{name}=", url)}
@@ -85,30 +87,32 @@ class ServerDatabase(PostgresqlDatabase):
             self.pooler = Pooler(connect, self.settings, connection)
         return PooledSession(self.pooler)
 
-    def cursor(self, named_cursor: str | None = None, *, fresh: bool = False, raw: bool = False) -> Any:
-        """Return the connection's cached cursor, or a new one if `fresh`. A `raw` one takes `$1` for placeholders."""
+    def cursor(self, named_cursor: str | None = None, *, for_sql: str | None = "", raw: bool = False) -> Any:
+        """Return the connection's cursor for a statement, or a new one if `for_sql` is None.
+
+        A `raw` one takes `$1` for placeholders.
+        """
         connection, cached = self.connection(), self._cached  # type: ignore[no-untyped-call]
-        if fresh:
+        if for_sql is None:
             return connection.cursor()
-        if cached.connection is not connection:
-            cached.connection, cached.cursor, cached.raw_cursor = connection, connection.cursor(), None
-        if raw and cached.raw_cursor is None:
-            cached.raw_cursor = RawCursor(connection)
-        return cached.raw_cursor if raw else cached.cursor
+        if cached.connection is not connection or len(cached.cursors) > COMPILED_STATEMENTS:
+            cached.connection, cached.cursors = connection, {}
+        if for_sql not in cached.cursors:
+            cached.cursors[for_sql] = RawCursor(connection) if raw else connection.cursor()
+        return cached.cursors[for_sql]
 
     def execute_sql(self, sql: str, params: Any = None) -> Any:
         """Execute on a new cursor: Peewee reads rows lazily and may run other statements in between."""
-        return self._execute_cursor(sql, params, fresh=True)  # type: ignore[attr-defined]
+        return self._execute_cursor(sql, params, for_sql=None)  # type: ignore[attr-defined]
 
-    def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
-        """Execute on the cached cursor and return it. Fetch the rows before running the next statement."""
-        return self._execute_cursor(sql, parameters)  # type: ignore[attr-defined]
-
-    def run_long_sql(self, sql: str, parameters: Sequence[Any]) -> Any:
-        """Like `run_sql`, for SQL that is too long for psycopg's cache of placeholders and has no `%` but `%s`."""
+    def run_sql(self, sql: str, parameters: Sequence[Any] | Mapping[str, Any] = ()) -> Any:
+        """Execute SQL that is used again and again, and return its cursor. Fetch the rows before running it again."""
         if isinstance(self.connection(), PooledSession):  # type: ignore[no-untyped-call]
-            return self.run_sql(sql, parameters)
-        return self._execute_cursor(_numbered(sql), parameters, raw=True)  # type: ignore[attr-defined]
+            return self._execute_cursor(sql, parameters)  # type: ignore[attr-defined]
+        # psycopg would look for the placeholders of a long statement on every run.
+        raw = not isinstance(parameters, Mapping) and "%%" not in sql
+        sql = _numbered(sql) if raw else sql
+        return self._execute_cursor(sql, parameters, for_sql=sql, raw=raw)  # type: ignore[attr-defined]
 
 
 @lru_cache(maxsize=COMPILED_STATEMENTS)

@@ -33,6 +33,12 @@ def insert(model: type[Base], *rows: Mapping[str, Any]) -> Write:
     return Write(sql, [parameter for row in rows for parameter in _parameters(model, row)])
 
 
+def insert_once(model: type[Base], row: Mapping[str, Any]) -> Write:
+    """Insert a row unless it conflicts with another. Only the first write of a batch can be of this kind."""
+    sql, parameters = insert(model, row)
+    return Write(f"{sql} ON CONFLICT DO NOTHING", parameters)
+
+
 def write_batch(writes: Sequence[Write]) -> bool:
     """Run writes atomically and in order. If the first one matches no row, run none of the others and return False.
 
@@ -43,7 +49,7 @@ def write_batch(writes: Sequence[Write]) -> bool:
             return all(database.run_sql(*write).rowcount for write in writes)
     parameters = [parameter for write in writes for parameter in write.parameters]
     sql = _chained(tuple(write.sql for write in writes))
-    return retry_on_reconnect(lambda: database.run_long_sql(sql, parameters).fetchone() is not None)
+    return retry_on_reconnect(lambda: database.run_sql(sql, parameters).fetchone() is not None)
 
 
 @cache

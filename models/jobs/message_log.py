@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,9 +11,8 @@ from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import EXCLUDED, fn
-
-from models.db.database import is_postgres, reading, writing
+from domain.clock import format_utc
+from models.db.database import database, is_postgres, reading, writing
 from models.service_tables import PastMessage
 from models.tables import Delivery, Job
 
@@ -72,15 +72,33 @@ def _jobs_of(handled: Sequence[HandledMessage]) -> dict[tuple[str, UUID], UUID]:
 
 
 def _upsert(rows: Sequence[tuple[UUID, str, MessageOutcome, int, datetime, datetime]]) -> None:
-    least, greatest = (fn.LEAST, fn.GREATEST) if is_postgres() else (fn.MIN, fn.MAX)
-    key = [PastMessage.job_id, PastMessage.actor, PastMessage.fate]
-    merged = {
-        PastMessage.times: PastMessage.times + EXCLUDED.times,
-        PastMessage.first_at: least(PastMessage.first_at, EXCLUDED.first_at),
-        PastMessage.last_at: greatest(PastMessage.last_at, EXCLUDED.last_at),
-    }
+    # Peewee would take longer to build one statement for all rows than the messages' own statements take.
+    encoded = [
+        [job_id.hex, actor, outcome, times, format_utc(first_at), format_utc(last_at)]
+        for job_id, actor, outcome, times, first_at, last_at in rows
+    ]
     with writing():
-        PastMessage.insert_many(rows, [*key, *merged]).on_conflict(conflict_target=key, update=merged).execute()
+        database.run_sql(_UPSERT_POSTGRES if is_postgres() else _UPSERT_SQLITE, (json.dumps(encoded),))
+
+
+_UPSERT: Final = """
+INSERT INTO past_message (job_id, actor, fate, times, first_at, last_at) SELECT {rows} WHERE TRUE
+ON CONFLICT (job_id, actor, fate) DO UPDATE SET
+    times = past_message.times + excluded.times,
+    first_at = {least}(past_message.first_at, excluded.first_at),
+    last_at = {greatest}(past_message.last_at, excluded.last_at)
+"""
+_UPSERT_POSTGRES: Final = _UPSERT.format(
+    rows="(value->>0)::uuid, value->>1, value->>2, (value->>3)::bigint, (value->>4)::timestamptz, "
+    "(value->>5)::timestamptz FROM json_array_elements(%s::json)",
+    least="least",
+    greatest="greatest",
+)
+_UPSERT_SQLITE: Final = _UPSERT.format(
+    rows=", ".join(f"json_extract(value, '$[{column}]')" for column in range(6)) + " FROM json_each(?)",
+    least="min",
+    greatest="max",
+)
 
 
 def messages_of(job_id: UUID) -> Sequence[PastMessage]:
