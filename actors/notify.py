@@ -47,21 +47,21 @@ def notify(context: Context, delivery_id: UUID) -> None:
         _deliver(context, delivery)
 
 
-def notify_after_commit(context: Context, delivery_id: UUID) -> None:
+def notify_after_commit(context: Context, delivery: Delivery) -> None:
     """Deliver an event after the current transaction commits. If that fails, the scheduler retries.
 
     The events exchange is published to directly, since a message would go through the same broker. Callbacks may be
     slow, so they are enqueued.
     """
-    after_commit(lambda: _deliver_or_enqueue(context, delivery_id))
+    after_commit(lambda: _deliver_or_enqueue(context, delivery))
 
 
-def _deliver_or_enqueue(context: Context, delivery_id: UUID) -> None:
+def _deliver_or_enqueue(context: Context, delivery: Delivery) -> None:
+    delivery_id = delivery.delivery_id
     try:
-        delivery = deliveries.find_open(delivery_id)
-        if delivery is not None and delivery.target == deliveries.EVENTS:
+        if delivery.target == deliveries.EVENTS:
             _deliver(context, delivery)
-        elif delivery is not None:
+        else:
             context.enqueue("notify", delivery_id=delivery_id)
     except StoreUnavailable as error:
         log.warning("could not publish event, the scheduler will retry", delivery_id=str(delivery_id), error=str(error))

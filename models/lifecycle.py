@@ -25,13 +25,13 @@ from domain.money.budgets import applicable_budgets
 from domain.settings import Settings
 from models.db.database import Base, database, savepoint, transaction
 from models.db.rows import build_row, columns_of, fields_of
-from models.db.write_batch import Write, insert, update, write_batch
+from models.db.write_batch import Write, insert, insert_once, update, write_batch
 from models.jobs import follow_ups, queue
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.money import ledger
 from models.outbox import job_events, job_webhooks
 from models.outbox.service_events import ServiceEvents
-from models.tables import Attempt, Document, History, Job, Result
+from models.tables import Attempt, Delivery, Document, History, Job, Result
 
 MAX_WHY_LENGTH: Final = 1000
 
@@ -41,7 +41,7 @@ class Environment:
     """What a transition needs besides the job.
 
     Events that publish need the installation's id, `instance`; `exchange` says whether there is an events exchange.
-    Events that reserve need `settings`. `deliver` gets the id of each new outbox delivery, which then is due only at
+    Events that reserve need `settings`. `deliver` gets each new outbox delivery, which then is due only at
     `deliveries_due_at`; without it, the scheduler sends them.
     """
 
@@ -49,7 +49,7 @@ class Environment:
     instance: str | None = None
     exchange: bool = False
     settings: Settings | None = None
-    deliver: Callable[[UUID], None] | None = None
+    deliver: Callable[[Delivery], None] | None = None
     deliveries_due_at: datetime | None = None
 
 
@@ -77,11 +77,27 @@ def create_job(
     document: Document, columns: Mapping[str, Any], *, who: str, why: str, now: datetime, due_at: datetime
 ) -> Job:
     """Add a job in the state `received`. `columns` are those that its submission determines."""
+    job, writes = _new_job(document, columns, who=who, why=why, now=now, due_at=due_at)
+    write_batch(writes)
+    return job
+
+
+def create_first_job(
+    document_columns: Mapping[str, Any], columns: Mapping[str, Any], *, who: str, now: datetime, due_at: datetime
+) -> Job | None:
+    """Add a document together with its job, atomically. Returns None if a document with this id exists."""
+    document = build_row(Document, _with_defaults(Document, document_columns))
+    job, writes = _new_job(document, columns, who=who, why="submitted", now=now, due_at=due_at)
+    return job if write_batch([insert_once(Document, columns_of(document)), *writes]) else None
+
+
+def _new_job(
+    document: Document, columns: Mapping[str, Any], *, who: str, why: str, now: datetime, due_at: datetime
+) -> tuple[Job, list[Write]]:
     row = {"job_id": uuid4(), "document": document.document_id, "created_at": now, "updated_at": now, **columns}
     row = _with_defaults(Job, row | {"state": JobState.RECEIVED, "due_at": due_at})
     entry = HistoryEntry(None, None, JobState.RECEIVED, who, why)
-    write_batch([insert(Job, row), _insert_history(row["job_id"], [entry], now)])
-    return build_row(Job, row, document=document)
+    return build_row(Job, row, document=document), [insert(Job, row), _insert_history(row["job_id"], [entry], now)]
 
 
 def apply(target: Snapshot | UUID, event: events.Event, environment: Environment, *, abort: bool = False) -> Outcome:
@@ -193,7 +209,7 @@ def _publish(after: Snapshot, change: Change, environment: Environment) -> None:
     exchange = environment.exchange
     now = environment.now
     due_at = environment.deliveries_due_at
-    deliveries: list[UUID] = []
+    deliveries: list[Delivery] = []
     for drift in change.drifts:
         assert instance is not None
         attempt = after.get(drift.attempt_id)

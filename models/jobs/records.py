@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -13,11 +14,11 @@ from domain.errors import NotFound, RequestConflict
 from domain.ids import external_id
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
-from models.db.compiled_queries import Prepared, PreparedUpdate, create_once
+from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import is_postgres, reading, transaction, writing
 from models.jobs.corrections import Corrects, find_replaced_job, replace_submission, why_not_correctable
 from models.jobs.snapshot import Snapshot, get_snapshot
-from models.lifecycle import create_job
+from models.lifecycle import create_first_job, create_job
 from models.storage.usage import check_not_full, enforce_quota
 from models.tables import Document, History, Job
 
@@ -75,23 +76,25 @@ def accept_submission(
         "batch_id": batch_id,
         "token": token,
     }
+    new_document = document_columns | {
+        "document_id": document_id,
+        "user_id": submission.user_uuid,
+        "external_id": external_id(submission.document_id),
+        "external_user_id": external_id(submission.user_id),
+        "tenant": submission.tenant,
+        "raw_sha256": content_sha256,
+        "raw_bytes": content.size if content else None,
+        "created_at": now,
+    }
+    create = partial(create_first_job, new_document, job_columns, who=who, now=now, due_at=due_at)
+    # Without a quota to check, a new document is a single statement and needs no transaction.
+    has_quota = quotas.of(submission.tenant) is not None
+    if not has_quota and (job := create()) is not None:
+        return Accepted(Snapshot(job), created=True)
     with transaction():
-        document = create_once(
-            Document,
-            document_id=document_id,
-            user_id=submission.user_uuid,
-            external_id=external_id(submission.document_id),
-            external_user_id=external_id(submission.user_id),
-            tenant=submission.tenant,
-            raw_sha256=content_sha256,
-            raw_bytes=content.size if content else None,
-            created_at=now,
-            **document_columns,
-        )
-        if document is not None:
-            counted_bytes = 0
-            job = create_job(document, job_columns, who=who, why="submitted", now=now, due_at=due_at)
-        else:
+        job = create() if has_quota else None
+        counted_bytes = 0
+        if job is None:
             last = _lock_latest_job(document_id, submission)
             if (repeated := _repeated_job(last, submission, content_sha256, corrects)) is not None:
                 return Accepted(get_snapshot(repeated.job_id), created=False)

@@ -60,13 +60,19 @@ def add_deliveries(
     Returns:
         The new deliveries' ids; none if the event already exists.
     """
-    created_ids = []
+    return [added.delivery_id for added in create_deliveries(subject, event_type, bodies, now, due_at=due_at)]
+
+
+def create_deliveries(
+    subject: EventSubject, event_type: str, bodies: dict[str, str], now: datetime, *, due_at: datetime | None = None
+) -> list[Delivery]:
+    """Like `add_deliveries`, but returns the rows, for a caller that delivers them without reading them again."""
+    created = []
     with transaction():
         for target, body in bodies.items():
-            delivery_id = uuid4()
             added = create_once(
                 Delivery,
-                delivery_id=delivery_id,
+                delivery_id=uuid4(),
                 job=subject.job_id,
                 batch_id=subject.batch_id,
                 tenant=subject.tenant,
@@ -77,8 +83,8 @@ def add_deliveries(
                 due_at=due_at or now,
             )
             if added is not None:
-                created_ids.append(delivery_id)
-    return created_ids
+                created.append(added)
+    return created
 
 
 def find_open(delivery_id: UUID) -> Delivery | None:

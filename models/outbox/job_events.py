@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from uuid import UUID
 
 from domain.job.coverage import shows_result
 from domain.job.states import STATUS_003, JobState
@@ -13,12 +12,13 @@ from domain.wire.events import DocumentData, EventType, cloud_event, encode_even
 from models.jobs.snapshot import Snapshot
 from models.outbox import deliveries
 from models.storage.completeness import completeness_of
+from models.tables import Delivery
 from models.trial.open_data import is_simulated
 
 
 def add_event(
     snapshot: Snapshot, event_type: EventType, *, instance: str, exchange: bool, now: datetime, due_at: datetime | None
-) -> Sequence[UUID]:
+) -> Sequence[Delivery]:
     """Add an event about a job to the outbox, once per receiver, and return the new deliveries."""
     job = snapshot.job
     targets = deliveries.targets_of(job.callback_url, exchange=exchange)
@@ -26,7 +26,7 @@ def add_event(
         return ()
     body = encode_event(cloud_event(event_type, job.job_id, _event_data(snapshot), instance=instance, now=now))
     subject = deliveries.EventSubject(job.tenant, job.job_id)
-    return deliveries.add_deliveries(subject, event_type, dict.fromkeys(targets, body), now, due_at=due_at)
+    return deliveries.create_deliveries(subject, event_type, dict.fromkeys(targets, body), now, due_at=due_at)
 
 
 def _event_data(snapshot: Snapshot) -> DocumentData:

@@ -13,8 +13,8 @@ from domain.errors import NotFound
 from domain.job.states import JobState
 from domain.wire.sealing import seal, unseal
 from models.db.database import reading, transaction
-from models.outbox.deliveries import EventSubject, add_deliveries
-from models.tables import Job, JobWebhook
+from models.outbox.deliveries import EventSubject, create_deliveries
+from models.tables import Delivery, Job, JobWebhook
 
 TARGET: Final = "webhook:"
 """The prefix of a delivery target; the webhook's id follows."""
@@ -70,8 +70,8 @@ def webhooks_of(job_id: UUID) -> Sequence[Webhook]:
     ]
 
 
-def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) -> Sequence[UUID]:
-    """Add the event for a job's current state to the outbox, once per subscribed webhook, and return the delivery ids.
+def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) -> Sequence[Delivery]:
+    """Add the event for a job's current state to the outbox, once per subscribed webhook, and return the deliveries.
 
     Call it in the transaction that changes the state.
     """
@@ -83,14 +83,14 @@ def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) 
     return _add_event(job, event, now, due_at)
 
 
-def _add_event(job: Job, event: str, now: datetime, due_at: datetime | None = None) -> list[UUID]:
-    delivery_ids: list[UUID] = []
+def _add_event(job: Job, event: str, now: datetime, due_at: datetime | None = None) -> list[Delivery]:
+    added: list[Delivery] = []
     about = EventSubject(job.tenant, job.job_id)
     for webhook in JobWebhook.select().where(JobWebhook.job == job.job_id):
         if webhook.events is None or event in webhook.events:
             body = _body(webhook, event, now)
-            delivery_ids += add_deliveries(about, event, {f"{TARGET}{webhook.webhook_id}": body}, now, due_at=due_at)
-    return delivery_ids
+            added += create_deliveries(about, event, {f"{TARGET}{webhook.webhook_id}": body}, now, due_at=due_at)
+    return added
 
 
 def _body(webhook: JobWebhook, event: str, now: datetime) -> str:

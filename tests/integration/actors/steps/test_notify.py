@@ -14,7 +14,7 @@ from actors.scheduler.loop import sweep
 from domain.errors import StoreUnavailable
 from models.db.database import transaction
 from models.jobs.cancel import cancel_job
-from models.outbox.deliveries import EVENTS, mark_delivered
+from models.outbox.deliveries import EVENTS
 from models.tables import Delivery, Job
 from tests.support.world import World
 
@@ -40,12 +40,13 @@ def test_duplicate_message_publishes_the_event_once(world: World) -> None:
     assert published(world) == {"document.failed": 1}
 
 
-def test_event_delivered_before_the_commit_is_not_published_again(world: World) -> None:
+def test_event_is_published_once_and_only_after_the_commit(world: World) -> None:
     event = pending_event(world)
     with transaction():
-        notify_after_commit(world.services, event.delivery_id)
-        mark_delivered(event.delivery_id, world.now())
-    assert not published(world)
+        notify_after_commit(world.services, event)
+        assert not published(world)
+    notify(world.services, event.delivery_id)
+    assert published(world) == {"document.failed": 1}
 
 
 @pytest.mark.parametrize("is_gone", [True, False], ids=["without a broker", "the broker is away"])
