@@ -154,6 +154,12 @@ class RabbitBroker(RabbitmqBroker):
             message_id=event_id,
         )
 
+    def dead_letter(self, queue: str, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
+        """Publish a message to a queue's dead letters. Raises `StoreUnavailable` unless RabbitMQ confirms it."""
+        kept = {name: value for name, value in string_headers(headers or {}).items() if not name.startswith("x-death")}
+        headers_with_reason = {**kept, REASON_HEADER: reason[:1000], DATA_HEADER: open_data_set().value}
+        self.publish("", f"{queue}.XQ", body, headers_with_reason, timestamp=int(time.time()))
+
     def publish(
         self, exchange: str, routing_key: str, body: bytes, headers: Mapping[str, Any], **properties: Any
     ) -> None:
@@ -213,6 +219,22 @@ class DeliveredMessage(dramatiq.MessageProxy):
         return f"{self.actor_name} {self.message_id}"
 
     __repr__ = __str__
+
+
+class DirectMessage(DeliveredMessage):
+    """A step that runs straight after the one before it, without having been in a queue."""
+
+    def __init__(self, message: dramatiq.Message[Any], headers: Mapping[str, Any]) -> None:
+        super().__init__(message, consumer=None, tag=0, headers=headers)
+
+
+def delivery_count(message: dramatiq.MessageProxy) -> int:
+    """How often a message was delivered before."""
+    # Quorum queues set these headers from the second delivery on. From RabbitMQ 4.3, x-delivery-count leaves out some
+    # returns, such as consumer timeouts, and the new x-acquired-count has them all.
+    headers = (message.headers if isinstance(message, DeliveredMessage) else None) or {}
+    counts = (headers.get(name) for name in ("x-delivery-count", "x-acquired-count"))
+    return max((count for count in counts if isinstance(count, int)), default=0)
 
 
 def to_dramatiq_message(validated: Message, queue: str) -> dramatiq.Message[Any]:
@@ -315,11 +337,8 @@ class ValidatingConsumer(_RabbitmqConsumer):
             log.info("connection closed before the message was acknowledged", queue=self.queue_name)
 
     def _dead_letter(self, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
-        kept = {name: value for name, value in string_headers(headers or {}).items() if not name.startswith("x-death")}
-        dead_letters = f"{self.queue_name.removesuffix('.DQ')}.XQ"
         try:
-            headers_with_reason = {**kept, REASON_HEADER: reason[:1000], DATA_HEADER: open_data_set().value}
-            self.broker.publish("", dead_letters, body, headers_with_reason, timestamp=int(time.time()))
+            self.broker.dead_letter(self.queue_name.removesuffix(".DQ"), body, headers, reason)
         except StoreUnavailable as error:
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
 

@@ -35,6 +35,10 @@ class NoPermit(ProviderBusy):
     reason = "no_slot"
 
 
+class PermitNotReady(SkipMessage):
+    """A step's permit is due in a moment, and the step may not wait for it. Its message must be sent now."""
+
+
 @dataclass
 class MessagePermits:
     """The permits of the message that this thread is handling.
@@ -44,6 +48,8 @@ class MessagePermits:
 
     Args:
         holder: the id of the message's job or document. Without one, every call waits in the thread.
+        may_wait: False for a step that runs straight after another. If such steps waited for permits, a backlog would
+            stay in the `submit` queue instead of reaching the admission queue, where tenants take turns.
     """
 
     limiter: RateLimiter
@@ -51,6 +57,7 @@ class MessagePermits:
     sleep: Callable[[float], None]
     holder: UUID | None = None
     job_id: UUID | None = None
+    may_wait: bool = True
     _has_taken: bool = False
     _has_listed: bool = False
     _unused: int | None = None
@@ -78,6 +85,8 @@ class MessagePermits:
             wait_s = self.limiter.seconds_until(answer.at)
             if not waits_left or wait_s > SHORT_WAIT_S:
                 raise SkipMessage(f"waiting for a {self.group} permit at {answer.at:%H:%M:%S.%f} UTC: {answer.why}")
+            if not self.may_wait:
+                raise PermitNotReady(answer.why)
             self.sleep(max(wait_s, MIN_PAUSE_S))
 
     def begin_call(self, group: EndpointGroup, is_listing: bool) -> int:

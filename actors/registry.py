@@ -9,16 +9,18 @@ import inspect
 import pkgutil
 from collections.abc import Callable, Mapping
 from typing import Any
+from uuid import UUID
 
 import dramatiq
 from dramatiq import Broker
 
 from actors.aging import AgingActor
 from actors.context import Context, log
+from actors.transitions import current_handoff
 from domain.errors import ParsegateError
 from domain.wire.messages import ACTORS, ActorSpec
 from models.jobs.correlation import remember_labels
-from models.jobs.snapshot import find_snapshot
+from models.jobs.snapshot import Snapshot, find_snapshot
 
 
 def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
@@ -54,10 +56,18 @@ def _handler(spec: ActorSpec, context: Callable[[], Context]) -> Callable[..., N
         values = [payload] if len(fields) > 1 else [getattr(payload, name) for name in fields]
         if not takes_snapshot:
             function(current, *values)
-        elif (snapshot := find_snapshot(payload.job_id)) is None:  # type: ignore[attr-defined]
+        elif (snapshot := _snapshot_of(payload.job_id)) is None:  # type: ignore[attr-defined]
             log.warning("message for an unknown job dropped")
         else:
             remember_labels(snapshot.job)
             function(current, snapshot, *(values if len(fields) > 1 else ()))
 
     return handle
+
+
+def _snapshot_of(job_id: UUID) -> Snapshot | None:
+    """The snapshot that the step before has just written, or else the stored one."""
+    handoff = current_handoff.get()
+    if handoff is not None and handoff.snapshot is not None:
+        return handoff.snapshot
+    return find_snapshot(job_id)

@@ -23,7 +23,7 @@ from actors.admission.reservations import (
 )
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
-from actors.transitions import apply
+from actors.transitions import apply, continue_with
 from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.engines import Engine
@@ -131,7 +131,7 @@ def admit_job(
     else:
         outcome = apply(context, snapshot, event_for(free_reservation(context, job)))
     if outcome:
-        context.enqueue("upload_file", job_id=job.job_id)
+        continue_with(context, "upload_file", outcome.snapshot)
     return outcome
 
 

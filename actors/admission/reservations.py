@@ -9,7 +9,7 @@ from uuid import UUID
 
 from actors.admission.admission_pass import ACCOUNT, Shortage
 from actors.context import Context
-from actors.transitions import apply
+from actors.transitions import apply, continue_with
 from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.coverage import coverage_of, is_spreadsheet, needed_pages, runs_in_ranges
@@ -235,15 +235,16 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     job = snapshot.job
     why = f"pages {needed_pages(job).describe()} remain"
     if job.split:
-        context.enqueue("check_budget", job_id=job.job_id)
-        return apply(context, snapshot, events.Paused(why=why, estimate=min_reservation(context, job)))
+        paused = apply(context, snapshot, events.Paused(why=why, estimate=min_reservation(context, job)))
+        continue_with(context, "check_budget", paused.snapshot)
+        return paused
     if not plan_job(context, job).is_ready_to_parse:
         return plan_again(context, snapshot)
     outcome = reserve_with_headroom(
         context, snapshot, lambda reservation: events.NextRangeReserved(why=why, reservation=reservation)
     )
     if outcome.refusal is None:
-        context.enqueue("upload_file", job_id=job.job_id)
+        continue_with(context, "upload_file", outcome.snapshot)
         return outcome
     if not job.pages_guessed:
         return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))

@@ -8,6 +8,7 @@ from dramatiq import Middleware
 
 from actors.context import Context
 from actors.middleware.correlation import Correlation
+from actors.middleware.direct_steps import DirectSteps
 from actors.middleware.failures import FailureHandler
 from actors.middleware.message_log import MessageLog
 from actors.middleware.rate_limit import RateLimit
@@ -20,6 +21,7 @@ from models.jobs.correlation import labels_of
 def build_middleware(context: Callable[[], Context]) -> list[Middleware]:
     """Return the middleware, outermost first. `context` is called per message: it exists only after start-up."""
     return [
+        DirectSteps(context),
         Correlation(labels_of),
         MessageLog(lambda: context().clock()),
         Tracing(),

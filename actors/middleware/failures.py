@@ -12,7 +12,7 @@ from dramatiq import Broker, MessageProxy, Middleware
 from dramatiq.middleware import SkipMessage
 from dramatiq.worker import Worker
 
-from actors.broker import DeliveredMessage
+from actors.broker import DeliveredMessage, delivery_count
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.wire.messages import DELIVERY_LIMIT
 
@@ -79,7 +79,7 @@ class FailureHandler(Middleware):
         if self._pause_s and self._stopping.is_set():
             self._requeue(message)
             raise SkipMessage("worker is stopping")
-        times = _delivery_count(message)
+        times = delivery_count(message)
         if times >= (MAX_SUBMISSION_DELIVERIES if _is_submission(message) else MAX_DELIVERIES):
             self._fail_permanently(
                 message, NeverFinished(f"The message was delivered {times} times, and no worker finished it.")
@@ -95,7 +95,7 @@ class FailureHandler(Middleware):
         if isinstance(exception, StoreUnavailable):
             min_s = self._back_off()
             # Mark the message first, so that no later failure can acknowledge it.
-            if not _is_submission(message) and _delivery_count(message) + 1 >= MAX_DELIVERIES:
+            if not _is_submission(message) and delivery_count(message) + 1 >= MAX_DELIVERIES:
                 # A disk may have room for the probe but not for this job. The job stays due, and no failure is counted.
                 _dead_letter(message, exception)
             else:
@@ -151,11 +151,3 @@ def _dead_letter(message: MessageProxy, error: BaseException) -> None:
 def _is_submission(message: MessageProxy) -> bool:
     """A submission may exist only as this message, so an outage does not dead-letter it early."""
     return bool(message.actor_name == "submit_document")
-
-
-def _delivery_count(message: MessageProxy) -> int:
-    # Quorum queues set these headers from the second delivery on. From RabbitMQ 4.3, x-delivery-count leaves out some
-    # returns, such as consumer timeouts, and the new x-acquired-count has them all.
-    headers = (message.headers if isinstance(message, DeliveredMessage) else None) or {}
-    counts = (headers.get(name) for name in ("x-delivery-count", "x-acquired-count"))
-    return max((count for count in counts if isinstance(count, int)), default=0)

@@ -11,6 +11,7 @@ from uuid import UUID
 from dramatiq import Broker, MessageProxy, Middleware, Worker
 from peewee import DatabaseError
 
+from actors.broker import DirectMessage
 from actors.context import Context, log
 from actors.permits import MessagePermits, current_permits
 from domain.errors import StoreUnavailable
@@ -50,9 +51,9 @@ class RateLimit(Middleware):
             subject = message.kwargs.get("job_id") or message.kwargs.get("document_id")
             holder = None if subject is None else UUID(str(subject))
             job_id = holder if "job_id" in message.kwargs else None
-            current_permits.set(
-                MessagePermits(self._context().limiter, EndpointGroup(group), self._sleep, holder, job_id)
-            )
+            limiter = self._context().limiter
+            may_wait = not isinstance(message, DirectMessage)
+            current_permits.set(MessagePermits(limiter, EndpointGroup(group), self._sleep, holder, job_id, may_wait))
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None

@@ -92,31 +92,39 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
         work_key=work_key_of(job, context.settings),
     )
     # Most jobs get no free pages, and their count is written together with their admission.
-    if (
-        awaits_earlier_pages(job)
-        or awaits_routing(job)
-        or not plan_job(context, _priced(job, pricing)).is_ready_to_parse
-    ):
-        if (rest := _take_free_pages(context, snapshot, pricing, count, limits)) is None:
-            return
-        snapshot = rest
-    _admit(context, snapshot, pricing)
+    if not awaits_earlier_pages(job) and not awaits_routing(job) and _admit_whole(context, snapshot, pricing):
+        return
+    if (rest := _take_free_pages(context, snapshot, pricing, count, limits)) is not None:
+        _admit_rest(context, rest, pricing)
 
 
-def _priced(job: Job, pricing: events.Pricing) -> Job:
-    """The job as it will be once its pricing is written."""
-    return build_row(Job, columns_of(job) | asdict(pricing), document=job.document)
+def _admit_whole(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
+    """Admit or queue a job. Returns False, and changes nothing, if other jobs provide some of its pages."""
+    snapshot, pricing = _priced(context, snapshot, pricing)
+    backlog = queue.backlog()
+    if not backlog.has_waiting and admit_at_once(context, snapshot, pricing):
+        return True
+    if not plan_job(context, snapshot.job).is_ready_to_parse:
+        return False
+    queue_priced(context, snapshot, pricing, backlog)
+    return True
 
 
-def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
-    job = _priced(snapshot.job, pricing)
-    if runs_in_ranges(job):
-        job.estimate = min_reservation(context, job)
-        pricing = replace(pricing, estimate=Millicredits(job.estimate))
-    snapshot = Snapshot(job, snapshot.attempts)
+def _admit_rest(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
+    """Admit or queue a job that has taken its free pages."""
+    snapshot, pricing = _priced(context, snapshot, pricing)
     backlog = queue.backlog()
     if backlog.has_waiting or not admit_at_once(context, snapshot, pricing):
         queue_priced(context, snapshot, pricing, backlog)
+
+
+def _priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> tuple[Snapshot, events.Pricing]:
+    """The job as it will be once its pricing is written, and that pricing, which for a range covers only the range."""
+    job = build_row(Job, columns_of(snapshot.job) | vars(pricing), document=snapshot.job.document)
+    if runs_in_ranges(job):
+        job.estimate = min_reservation(context, job)
+        pricing = replace(pricing, estimate=Millicredits(job.estimate))
+    return Snapshot(job, snapshot.attempts), pricing
 
 
 def _take_free_pages(

@@ -24,7 +24,7 @@ from actors.recovery.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_
 from actors.recovery.salvage import salvage_paid_result
 from actors.recovery.search import MAX_CREATE_CALL_S
 from actors.results.parse_locally import parse_locally
-from actors.transitions import apply
+from actors.transitions import apply, continue_with
 from domain.clock import boot_seconds
 from domain.errors import (
     BadSetting,
@@ -51,7 +51,6 @@ from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.file_names import has_document_extension, with_extension
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob, Tags
 from models.admin.runtime_settings import read_flags
-from models.db.database import transaction
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
 from models.jobs.duplicates import abandoned_attempts, job_fingerprint
@@ -83,11 +82,11 @@ def upload_file(context: Context, snapshot: Snapshot) -> None:
     if not _is_uploaded(attempt, provider):
         take_permit(attempt.attempt_id, job.job_id)
         try:
-            _upload(context, provider, snapshot, attempt.attempt_id)
+            snapshot = _upload(context, provider, snapshot, attempt.attempt_id)
         except ParsegateError as error:
             _handle_send_error(context, snapshot, attempt, error)
             return
-    context.enqueue("start_parse", job_id=job.job_id)
+    continue_with(context, "start_parse", snapshot)
 
 
 def start_parse(context: Context, snapshot: Snapshot) -> None:
@@ -150,7 +149,7 @@ def _is_uploaded(attempt: Attempt, provider: Provider) -> bool:
     return attempt.file_id is not None and attempt.base_url == provider.base_url
 
 
-def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id: UUID) -> None:
+def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id: UUID) -> Snapshot:
     document = snapshot.job.document
     filename = _upload_name(context, snapshot.job)
     # Outlast the upload, so that the scheduler does not start a second one.
@@ -160,7 +159,7 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
         events.UploadStarted(attempt_id=attempt_id, base_url=provider.base_url, due_at=context.after(UPLOAD_LEASE_S)),
     )
     if not started:
-        return
+        return started.snapshot
     with context.store.open(document.raw_path) as content:
         file = provider.upload(content, filename, attempt_id)
     event = events.Uploaded(
@@ -170,10 +169,11 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
         project_id=file.project_id,
         provider_date=file.server_date or context.clock(),
     )
-    with transaction():
-        if apply(context, started.snapshot, event).snapshot.get(attempt_id).state != AttemptState.OPEN:
-            # If the document was deleted during the upload, this file must be deleted too.
-            erasures.reopen_erasure(document.document_id, context.clock())
+    uploaded = apply(context, started.snapshot, event).snapshot
+    if uploaded.get(attempt_id).state != AttemptState.OPEN:
+        # If the document was deleted during the upload, this file must be deleted too.
+        erasures.reopen_erasure(document.document_id, context.clock())
+    return uploaded
 
 
 def _upload_name(context: Context, job: Job) -> str:

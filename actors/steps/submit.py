@@ -10,7 +10,7 @@ from typing import Final
 from structlog.contextvars import bind_contextvars
 
 from actors.context import LEASE, Context, log
-from actors.transitions import apply
+from actors.transitions import apply, continue_with
 from domain.errors import NotFound, RequestRejected, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
 from domain.job import events
 from domain.job.states import WAITING, JobState
@@ -86,13 +86,16 @@ def _is_source_corrected(context: Context, job: Job) -> bool:
 
 
 def fetch_source(context: Context, snapshot: Snapshot) -> None:
-    """Fetch a received job's document into the store, and enqueue its budget check."""
+    """Fetch a received job's document into the store, and continue with its budget check."""
     job = snapshot.job
-    if job.state in WAITING and (job.document.raw_sha256 is not None or _fetch_within_limit(context, snapshot)):
-        context.enqueue("check_budget", job_id=job.job_id)
+    if job.state not in WAITING:
+        return
+    fetched = snapshot if job.document.raw_sha256 is not None else _fetch_within_limit(context, snapshot)
+    if fetched is not None:
+        continue_with(context, "check_budget", fetched)
 
 
-def _fetch_within_limit(context: Context, snapshot: Snapshot) -> bool:
+def _fetch_within_limit(context: Context, snapshot: Snapshot) -> Snapshot | None:
     """Fetch the document. Remote fetches are limited in number, so that slow sources cannot occupy every thread."""
     job = snapshot.job
     if not is_remote(job.document.source or ""):
@@ -100,7 +103,7 @@ def _fetch_within_limit(context: Context, snapshot: Snapshot) -> bool:
     bulkhead = context.bulkheads.sources
     if not bulkhead.try_acquire(job.job_id, job.tenant):
         records.postpone(job, context.after(bulkhead.retry_after_s()), message=SOURCES_BUSY, counts=False)
-        return False
+        return None
     try:
         return _fetch(context, snapshot)
     finally:
@@ -109,7 +112,8 @@ def _fetch_within_limit(context: Context, snapshot: Snapshot) -> bool:
             context.enqueue("fetch_source", job_id=next_job_id)
 
 
-def _fetch(context: Context, snapshot: Snapshot) -> bool:
+def _fetch(context: Context, snapshot: Snapshot) -> Snapshot | None:
+    """Return the job's new snapshot, or None if the fetch has failed or will be retried."""
     job = snapshot.job
     if job.due_at is None or job.due_at < context.after(DEADLINE_S):
         records.postpone(job, context.clock() + FETCH_LEASE, counts=False)
@@ -124,20 +128,20 @@ def _fetch(context: Context, snapshot: Snapshot) -> bool:
             apply(context, snapshot, events.SourceFailed(error=error))
         else:
             records.postpone(job, context.retry_at(job.tries), message=f"Source not fetched yet, will retry: {error}")
-        return False
+        return None
     except Waiting as error:
         records.postpone(job, context.after(OUTAGE_RETRY_S), message=str(error), counts=False)
-        return False
+        return None
     try:
-        _store(context, snapshot, staged, content)
+        stored = _store(context, snapshot, staged, content)
     except StorageQuotaExceeded as error:
         apply(context, snapshot, events.SourceFailed(error=error))
-        return False
+        return None
     finally:
         context.store.discard(staged)
     if job.redoes is not None:
         _delete_superseded_files(context, job)
-    return True
+    return stored
 
 
 def _read(context: Context, document: Document) -> Iterator[bytes]:
@@ -159,7 +163,7 @@ def _read_corrected_upload(context: Context, document: Document) -> Iterator[byt
         raise RequestRejected("The upload is missing from the file store. Submit it with a new document_id.") from None
 
 
-def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> None:
+def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> Snapshot:
     """Move a fetched document into place, unless another worker was first or it was deleted. Enforces the quota."""
     job, path = snapshot.job, snapshot.job.document.raw_path
 
@@ -170,12 +174,16 @@ def _store(context: Context, snapshot: Snapshot, staged: str, content: records.S
     with placing(context.store, job.document_id, {staged: path}, is_wanted), transaction():
         # Lock the document before the job, in the same order as deletion.
         document = records.lock_document(job.document_id)
-        is_missing = document.raw_sha256 is None and _lacks_file(records.get_job(job.job_id))
-        if is_missing and apply(context, snapshot, events.FileStored(sha256=content.sha256, size=content.size)):
+        current = get_snapshot(job.job_id)
+        if document.raw_sha256 is not None or not _lacks_file(current.job):
+            return current
+        outcome = apply(context, current, events.FileStored(sha256=content.sha256, size=content.size))
+        if outcome:
             clear_pending_bytes(document)
             if content.size > document.pending_bytes:
                 enforce_quota(context.settings.storage_quotas, job.tenant, content.size - document.pending_bytes)
             context.store.move(staged, path)
+    return outcome.snapshot
 
 
 def _lacks_file(job: Job) -> bool:

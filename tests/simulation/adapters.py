@@ -233,6 +233,7 @@ class QueuedMessage:
     message: Message
     comes_at: datetime
     sender_waits: bool = False
+    was_delivered: bool = False
 
 
 @dataclass

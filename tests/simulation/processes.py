@@ -12,13 +12,15 @@ from threading import Event
 from typing import Any, Final, cast
 
 import httpx
+from dramatiq import Broker, MessageProxy, Middleware
 from dramatiq.brokers.stub import StubBroker
 from dramatiq.middleware import SkipMessage
 from peewee import OperationalError
 
 from actors.backlog import Backlog
-from actors.broker import DeliveredMessage, to_dramatiq_message
+from actors.broker import DeliveredMessage, DirectMessage, to_dramatiq_message
 from actors.context import Context
+from actors.middleware.direct_steps import DirectSteps
 from actors.middleware.failures import FailureHandler
 from actors.middleware.rate_limit import RateLimit
 from actors.permits import limited_call
@@ -158,6 +160,24 @@ class Running:
     handled: dict[str, QueuedMessage] = field(default_factory=dict)
 
 
+class _Observer(Middleware):
+    """Reports the actors' errors, and lets a process be killed or frozen between two steps of one message."""
+
+    def __init__(self, fibers: Fibers, on_failure: Callable[[Message, BaseException], None]) -> None:
+        self._fibers = fibers
+        self._on_failure = on_failure
+
+    def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
+        if isinstance(message, DirectMessage):
+            self._fibers.pause(f"going straight on to {message.actor_name}")
+
+    def after_process_message(
+        self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
+    ) -> None:
+        if exception is not None:
+            self._on_failure(Message(message.actor_name, message.kwargs, message.message_id, 0), exception)
+
+
 class Host:
     """Runs one process, which can be killed and restarted.
 
@@ -173,13 +193,15 @@ class Host:
         has_clock: bool,
         on_failure: Callable[[Message, BaseException], None],
     ) -> None:
-        self.name, self.has_clock, self._around, self._on_failure = name, has_clock, around, on_failure
+        self.name, self.has_clock, self._around = name, has_clock, around
         fibers = around.fibers
         self._threads = [fibers.spawn(f"{name}.{number}") for number in range(THREADS)] if has_worker else []
         self._clock = fibers.spawn(f"{name}.clock") if has_clock else None
         middleware = [
+            DirectSteps(lambda: self._now_running().services, fibers.monotonic),
             FailureHandler(self._probe, self._count, monotonic=fibers.monotonic, pause=self._pause),
             RateLimit(lambda: self._now_running().services, sleep=fibers.sleep),
+            _Observer(fibers, on_failure),
         ]
         self._broker = StubBroker(middleware=middleware)
         declare_actors(self._broker, lambda: self._now_running().services)
@@ -262,7 +284,8 @@ class Host:
         """Process and acknowledge a message as Dramatiq's worker and consumer do."""
         sent = letter.message
         message = to_dramatiq_message(validate_message(sent.encode(), sent.queue_name), sent.queue_name)
-        delivered = DeliveredMessage(message, self, 0)
+        delivered = DeliveredMessage(message, self, 0, {"x-delivery-count": int(letter.was_delivered)})
+        letter.was_delivered = True
         delivered.received_at = self._around.fibers.monotonic()
         try:
             self._broker.emit_before("process_message", delivered)
@@ -271,7 +294,6 @@ class Host:
         except SkipMessage:
             self._broker.emit_after("skip_message", delivered)
         except Exception as raised:  # noqa: BLE001 - as Dramatiq's worker, which hands it to the middleware
-            self._on_failure(sent, raised)
             self._broker.emit_after("process_message", delivered, exception=raised)
         self._around.fibers.pause("acknowledging")
         self._now_running().handled.pop(fiber.name, None)

@@ -9,7 +9,9 @@ from tests.support.samples.fifty_documents import submit_message
 from tests.support.system.installation import installation
 from tests.support.system.sql_proxy import sql_proxy
 
-MAX_STATEMENTS = 75
+MAX_STATEMENTS = 50
+ONCE_A_SECOND = re.compile(r'FROM "setting" AS "t1" WHERE \("t1"."name" = |INSERT INTO past_message')
+"""Each process looks for a switch of its data set, and writes its message log."""
 SIMULATOR = ("simulator", "--port", "0", "--latency", "0.2")
 
 
@@ -17,7 +19,7 @@ def test_an_ordinary_document_stays_within_the_statement_budget(start_program, f
     """From the submit message to the event, with a budget and a webhook; BEGIN and COMMIT count."""
 
     def start(*command, environment=None):
-        # The scheduler's sweeps depend on time, not on documents. `scripts/bench path` includes them.
+        # The scheduler's sweeps depend on time, not on documents. `scripts/bench database` includes them.
         if command[0] in ("worker", "gateway"):
             environment = {**environment, "PARSEGATE_DATABASE_URL": proxy.database_url}
         return start_program(*command, environment=environment)
@@ -34,7 +36,7 @@ def test_an_ordinary_document_stays_within_the_statement_budget(start_program, f
         while seen < len(proxy.statements):  # The event's delivery is recorded after it is published.
             seen = len(proxy.statements)
             time.sleep(0.2)
-        return list(proxy.statements)
+        return [text for text in proxy.statements if not ONCE_A_SECOND.search(text)]
 
     options = {
         "workers": [("worker", "--processes", "1", "--threads", "2")],
