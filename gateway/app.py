@@ -14,6 +14,7 @@ from gateway.dashboard.session import Sessions
 from gateway.dependencies import Dependencies
 from gateway.http.auth import Authentication
 from gateway.http.bodies import ByteQuota
+from gateway.http.connection import RECEIVE
 from gateway.http.middleware import RequestLog
 from gateway.http.problems import add_error_handlers
 from gateway.http.responses import JSON_HANDLER
@@ -24,6 +25,7 @@ from gateway.llamacloud.links import ArtifactDownloads, Downloads, LinkSigner
 from gateway.llamacloud.parse import ParseCancel, ParseJob, ParseJobs, ParseUpload
 from gateway.llamacloud.reader import reader_routes
 from gateway.llamacloud.versions import ParseVersions
+from gateway.ocr.routes import ocr_routes
 from gateway.openapi.pages import ApiReference, Root
 from gateway.openapi.resource import OpenApi
 from gateway.resource import Resource
@@ -73,6 +75,7 @@ class EarlyRouting:
         self._app = app
 
     async def __call__(self, scope: Event, receive: Receive, send: Send) -> None:
+        scope[RECEIVE] = receive
         await self._app(scope, _with_empty_first_chunk(receive) if scope["type"] == "http" else receive, send)
 
 
@@ -175,6 +178,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/limits": LimitsResource(dependencies),
         "/v1/mode": ModeResource(dependencies),
         **_llamacloud_routes(dependencies, counting),
+        **ocr_routes(dependencies, counting),
         **dashboard_routes(dependencies, sessions, rejections),
         "/healthz": Healthz(dependencies),
         "/readyz": Readyz(dependencies),

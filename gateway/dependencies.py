@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -59,6 +60,7 @@ class Dependencies:
         reading: limits concurrent parsing of large requests.
         renderers: processes that render the dashboard's previews and results. The caller closes them.
         idle_queues: the queues that a worker in this process should consume but does not. It must not block.
+        stopping: set before the server stops, so that requests that wait for a job are answered at once.
     """
 
     settings: Settings
@@ -75,6 +77,7 @@ class Dependencies:
     reading: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_READING_BUSY))
     renderers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_RENDERERS))
     idle_queues: Callable[[], list[str]] = list
+    stopping: threading.Event = field(default_factory=threading.Event)
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

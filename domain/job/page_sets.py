@@ -23,12 +23,12 @@ class PageSet:
     @classmethod
     def parse(cls, text: str | None) -> PageSet:
         """The pages of ``1,3,5-8``. No text means no pages."""
-        return cls._joined(parse_target_pages(text)) if text else cls()
+        return cls.joining(parse_target_pages(text)) if text else cls()
 
     @classmethod
     def of(cls, numbers: Iterable[int]) -> PageSet:
         """The given pages."""
-        return cls._joined((number, number) for number in numbers if 1 <= number <= LAST_PAGE)
+        return cls.joining((number, number) for number in numbers if 1 <= number <= LAST_PAGE)
 
     @classmethod
     def selected_by(cls, options: Mapping[str, Any]) -> PageSet:
@@ -39,7 +39,8 @@ class PageSet:
         )
 
     @classmethod
-    def _joined(cls, spans: Iterable[tuple[int, int]]) -> PageSet:
+    def joining(cls, spans: Iterable[tuple[int, int]]) -> PageSet:
+        """The pages of (first, last) ranges, which may overlap."""
         joined: list[tuple[int, int]] = []
         for first, last in sorted(spans):
             if joined and first <= joined[-1][1] + 1:
@@ -76,7 +77,7 @@ class PageSet:
         return ", ".join(names) + (" and more" if len(self.spans) > max_spans else "")
 
     def __or__(self, other: PageSet) -> PageSet:
-        return self._joined(self.spans + other.spans)
+        return self.joining(self.spans + other.spans)
 
     def __sub__(self, other: PageSet) -> PageSet:
         return (self._complement() | other)._complement()

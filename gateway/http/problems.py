@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
-from typing import Annotated, Any, Final, NotRequired
+from typing import Annotated, Any, Final, Literal, NotRequired
 from urllib.parse import quote
 from uuid import UUID
 
@@ -65,6 +65,17 @@ class LlamaCloudProblem(TypedDict):
 
     detail: str | list[InvalidPart]
     correlation_id: NotRequired[IdText]
+
+
+class OcrProblem(TypedDict):
+    """An error in the format of Mistral's API."""
+
+    object: Literal["error"]
+    message: Annotated[str, Field(description="What happened and what to do, for people. The wording may change.")]
+    type: Literal["invalid_request_error", "server_error"]
+    param: Annotated[str | None, Field(description="The request field that caused the error, if it is known.")]
+    code: Annotated[str, Field(description="A stable reason code.")]
+    correlation_id: IdText
 
 
 FIELD_NAMES: Final = frozenset({*Submission.model_fields, "documents", "pages"})
@@ -201,6 +212,19 @@ def _render(
         _set_body(req, resp, status, reason, {"detail": content, **extra})
         resp.content_type = falcon.MEDIA_JSON
         return
+    if is_ocr(route_of(req)):
+        # It has no `detail`: Mistral's SDK requires a list there, and LibreChat would print that as an object.
+        error = OcrProblem(
+            object="error",
+            message=capitalize_detail(detail),
+            type="server_error" if status >= 500 else "invalid_request_error",
+            param=members.get("param"),
+            code=reason,
+            correlation_id=correlation_id(req),
+        )
+        _set_body(req, resp, status, reason, error)
+        resp.content_type = falcon.MEDIA_JSON
+        return
     body = {
         "type": f"/problems/{reason}",
         "title": reason.replace("_", " ").capitalize(),
@@ -217,6 +241,11 @@ def _render(
 def is_llamacloud(path: str) -> bool:
     """Whether a path belongs to the LlamaCloud-compatible API, whose errors are ``{"detail": ...}``."""
     return path.startswith(("/api/v2/", "/api/v1/beta/", "/api/parsing/", "/api/v1/parsing/"))
+
+
+def is_ocr(path: str) -> bool:
+    """Whether a path belongs to the OCR API, whose errors have the format of Mistral's."""
+    return f"{path}/".startswith(("/v1/ocr/", "/v1/files/", "/v1/models/", "/process/"))
 
 
 def _set_body(

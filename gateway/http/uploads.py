@@ -155,6 +155,25 @@ class UploadReceiver:
                     await run_in(self._pool, self._discard, staged.writer, staged.path)
 
     @asynccontextmanager
+    async def receive_stream(
+        self, req: falcon.asgi.Request, content: AsyncIterable[bytes]
+    ) -> AsyncIterator[Upload | None]:
+        """Like `receive`, for a file without a name that is not in a form. Yields None if `content` is empty."""
+        bearer = bearer_of(req)
+        upload = None
+        staged = _StagedFile(self._store, self._pool, self._max_bytes)
+        try:
+            async with self._bulkhead.permit(bearer.tenant, bearer.token_id):
+                await staged.write(content, None)
+            if staged.writer is not None and staged.writer.content.size:
+                upload = Upload({}, None, staged.path, await run_in(self._pool, staged.writer.commit))
+            await recheck_token(req)
+            yield upload
+        finally:
+            if staged.writer is not None and not (upload and upload.is_moved):
+                await run_in(self._pool, self._discard, staged.writer, staged.path)
+
+    @asynccontextmanager
     async def receive_many(
         self, req: falcon.asgi.Request, max_files: int
     ) -> AsyncIterator[tuple[Fields, list[Upload | RefusedFile]]]:

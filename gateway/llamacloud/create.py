@@ -30,16 +30,16 @@ from gateway.llamacloud.parameters import UNSUPPORTED_FIELDS, Metadata, parse_cr
 from gateway.llamacloud.views import parse_id
 from gateway.llamacloud.webhooks import MAX_WEBHOOKS, WebhookParser, WebhookRequest
 from gateway.resource import Service
+from gateway.uploaded_files import UploadedFiles
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload
 from gateway.v1.documents.submission import HttpUrl, SubmissionValidator
 from gateway.v1.money.page_counts import PageCounter
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.reader_jobs import set_format
-from models.jobs.records import Accepted, StoredFile, accept_submission, get_job
+from models.jobs.records import Accepted, accept_submission, get_job
 from models.jobs.redo import WITHOUT_RESULT
 from models.outbox.job_webhooks import Webhook, add_webhooks
 from models.storage.files import get_file
-from models.storage.store import STAGING
 from models.tables import Job
 
 RETRY_COUNT_HEADER: Final = "x-stainless-retry-count"
@@ -88,6 +88,7 @@ class JobCreator(Service):
         self._submissions = SubmissionValidator(dependencies.settings)
         self._webhooks = WebhookParser(dependencies)
         self._budget = BudgetPrecheck(dependencies, counting)
+        self._files = UploadedFiles(dependencies)
 
     async def from_reference(self, req: falcon.asgi.Request, body: bytes) -> Job:
         """Create a job for a previously uploaded file or a URL.
@@ -110,14 +111,9 @@ class JobCreator(Service):
             raise RequestRejected("file_id must be a string.")
         file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
         submission = self._submissions.validate(req, fields | {"filename": file.name, "document_id": str(uuid4())})
-        staged = f"{STAGING}/{uuid4()}"
-        await run_in(self._pool, self._store.link, file.path, staged)
-        upload = Upload({}, file.name, staged, StoredFile(file.sha256, file.bytes))
-        try:
+        async with self._files.staged(file) as upload:
             await self._check_budget(req, call, submission, upload)
             return await self._create_with_file(call, submission, upload, extras)
-        finally:
-            await run_in(self._pool, self._store.discard, staged)
 
     async def from_upload(self, req: falcon.asgi.Request, upload: Upload, request: object) -> Job:
         """Create a job for a file sent with the request. Raises as `from_reference` does."""

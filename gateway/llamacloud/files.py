@@ -7,7 +7,7 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Mapping
 from datetime import timedelta
 from typing import Annotated, Any, Final, Literal
-from uuid import UUID, uuid4
+from uuid import UUID
 
 import falcon.asgi
 from pydantic import BaseModel, Field
@@ -15,7 +15,6 @@ from pydantic import BaseModel, Field
 from domain.clock import parse_utc
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.authorization import check_user
 from gateway.http.bodies import parse_json, validate_object
 from gateway.http.parameters import ChoiceParameter, IntParameter, ListParameter, TextParameter
 from gateway.http.responses import (
@@ -29,11 +28,10 @@ from gateway.llamacloud.parameters import INVALID, MAX_DIGITS, MAX_PAGE_SIZE, PA
 from gateway.llamacloud.views import FileResponse, parse_id
 from gateway.openapi.description import FORM, JSON, NO_CONTENT, json_response
 from gateway.resource import Resource, operation, requires
+from gateway.uploaded_files import UploadedFiles
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import Bearer, TokenScope
-from models.storage.files import SORT_KEYS, FileFilter, add_file, delete_file, get_file, list_files
-from models.storage.placement import placing
-from models.storage.usage import has_room
+from models.storage.files import SORT_KEYS, FileFilter, get_file, list_files
 from models.tables import UploadFile
 
 PURPOSES: Final = ("user_data", "parse", "extract", "split", "classify", "sheet", "agent_app")
@@ -111,6 +109,7 @@ class Files(Resource):
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._uploads = UploadReceiver(self._store, self._pool, dependencies.settings.max_file_bytes, FIELDS)
+        self._files = UploadedFiles(dependencies)
 
     @requires(TokenScope.SUBMIT)
     @operation("uploadFile", {200: json_response(FileResponse)}, errors=(413, 415, 422), body={FORM: FileForm})
@@ -131,26 +130,7 @@ class Files(Resource):
     def _save(self, upload: Upload, bearer: Bearer) -> FileResponse:
         given = {name: values[0] for name, values in upload.fields.items() if values[0]}
         fields = validate_object(FileFields, given)
-        file_id = uuid4()
-        file = UploadFile(
-            file_id=file_id,
-            tenant=bearer.tenant,
-            user_id=bearer.user_id,
-            name=upload.filename or "document",
-            purpose=fields.purpose,
-            external_file_id=fields.external_file_id or None,
-            sha256=upload.content.sha256,
-            bytes=upload.content.size,
-            path=f"files/uploads/{file_id}",
-            created_at=self._clock(),
-        )
-        with placing(
-            self._store,
-            file_id,
-            {upload.path: file.path},
-            lambda: has_room(self._settings.storage_quotas, file.tenant, file.bytes),
-        ):
-            add_file(file, lambda: upload.move(self._store, file.path), self._settings.storage_quotas)
+        file = self._files.save(upload, bearer, fields.purpose, fields.external_file_id or None)
         return FileResponse.from_file(file)
 
     @requires(TokenScope.READ)
@@ -211,6 +191,10 @@ class FilesQuery(Resource):
 class FileItem(Resource):
     """``GET``, ``DELETE /api/v1/beta/files/{file_id}``."""
 
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._files = UploadedFiles(dependencies)
+
     @requires(TokenScope.READ)
     @operation("getFile", {200: json_response(FileResponse)}, errors=(404,))
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
@@ -234,14 +218,8 @@ class FileItem(Resource):
             NotFound: 404.
             Problem: 403, the token is bound to a user, and the file is not that user's.
         """
-        await run_in(self._pool, self._delete, parse_id(file_id), bearer_of(req))
+        await run_in(self._pool, self._files.delete, parse_id(file_id), bearer_of(req))
         resp.status = falcon.HTTP_204
-
-    def _delete(self, file_id: UUID | None, bearer: Bearer) -> None:
-        file = get_file(file_id, bearer.tenant)
-        check_user(file.user_id, bearer)
-        self._store.delete(file.path)
-        delete_file(file)
 
 
 class FileContent(Resource):

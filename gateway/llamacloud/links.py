@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Annotated, Any, Final, Literal
-from urllib.parse import quote
+from urllib.parse import parse_qsl, quote
 from uuid import UUID
 
 import falcon.asgi
@@ -81,7 +81,25 @@ class LinkSigner:
         self, req: falcon.asgi.Request, kind: str, resource_id: str, now: datetime, name: str | None = None
     ) -> UUID:
         """Return the id in a valid, unexpired link. Otherwise raise the same 403 `Problem`, whatever the cause."""
-        expires, signature = req.get_param("ends") or "", req.get_param("signature") or ""
+        query = {parameter.name: req.get_param(parameter.name) or "" for parameter in _SIGNATURE_PARAMETERS}
+        return self._verify(query, kind, resource_id, now, name)
+
+    def own_file(self, req: falcon.asgi.Request, link: str, now: datetime) -> UUID | None:
+        """Return the file id in a link that `sign` made, or None for any other URL. Raises as `verify` does."""
+        address, _, query = link.partition("?")
+        base, marker, file_id = address.rpartition(f"/downloads/{FILE}/")
+        if not marker:
+            return None
+        try:
+            return self._verify(dict(parse_qsl(query)), FILE, file_id, now, None)
+        except Problem:
+            if base in (self._public_url, req.prefix):
+                raise
+            return None  # It may be another installation's.
+
+    def _verify(self, query: Mapping[str, str], kind: str, resource_id: str, now: datetime, name: str | None) -> UUID:
+        expires = query.get("ends", "")
+        signature = query.get("signature", "")
         is_unexpired = expires.isascii() and expires.isdigit() and len(expires) < 12 and int(expires) > now.timestamp()
         parsed, is_valid = parse_id(resource_id), False
         for key in self._keys:

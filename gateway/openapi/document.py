@@ -14,7 +14,7 @@ from uuid import UUID
 from pydantic import Field
 
 from gateway.http.middleware import is_dashboard
-from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, ProblemDetails, is_llamacloud
+from gateway.http.problems import MEDIA_TYPE, LlamaCloudProblem, OcrProblem, ProblemDetails, is_llamacloud, is_ocr
 from gateway.http.urls import path_prefix
 from gateway.openapi.description import JSON, Operation, Parameter, ResponseSpec
 from gateway.openapi.schemas import REQUEST_MODE, RESPONSE_MODE, Schemas
@@ -31,6 +31,7 @@ BODY_ERRORS: Final = (400, 413)
 PROBLEMS: Final[Mapping[str, Mapping[str, Any]]] = {
     "Problem": {MEDIA_TYPE: ProblemDetails},
     "LlamaCloudProblem": {JSON: LlamaCloudProblem},
+    "OcrProblem": {JSON: OcrProblem},
 }
 _TEMPLATE_FIELD: Final = re.compile(r"{(\w+)(?::(\w+)(?:\(min=(\d+),max=(\d+)\))?)?}")
 _HEADERS: Final[Mapping[int, Mapping[str, str]]] = {
@@ -76,6 +77,8 @@ class RouteOperation:
     @property
     def problem_type(self) -> str:
         """The error format: a key of `PROBLEMS`."""
+        if is_ocr(self.path):
+            return "OcrProblem"
         return "LlamaCloudProblem" if is_llamacloud(self.path) else "Problem"
 
 
@@ -166,6 +169,8 @@ def _tag(path: str) -> str:
     parts = path.strip("/").split("/")
     if is_llamacloud(path) or parts[0] == "downloads":
         return "llamacloud"
+    if is_ocr(path):
+        return "ocr"
     return "webhooks" if "llamaparse" in parts else parts[1] if parts[0] == "v1" else "operation"
 
 

@@ -26,6 +26,7 @@ AUTHENTICATED_PATHS: Final = (
     "/api/parsing/",
     "/api/v1/parsing/",
     "/dashboard/jobs",
+    "/process",
 )
 """Under these paths a body is read only after authentication."""
 

@@ -77,6 +77,7 @@ def serving(
         try:
             yield RunningServer(gateway.url, (Component("the gateway", lambda: gateway.is_running), ticking))
         finally:
+            dependencies.stopping.set()
             gateway.stop()
             dependencies.parsers.close()
             dependencies.renderers.close()

@@ -85,6 +85,7 @@ class Gateway:
     folder: Path
     store: Store
     http: httpx.Client
+    dependencies: Dependencies | None = None
 
     @property
     def address(self) -> tuple[str, int]:
@@ -182,8 +183,9 @@ def running_gateway(
         server.start()
         try:
             with httpx.Client(base_url=server.url, timeout=60) as http:
-                yield Gateway(server.url, folder, store, http)
+                yield Gateway(server.url, folder, store, http, dependencies)
         finally:
+            dependencies.stopping.set()
             server.stop()
 
 

@@ -212,6 +212,16 @@ class PageCounter:
         async with self._permit(counts) as limit_s:
             return Counted(filename, await run_in(self._pool, self._count_in, store, path, filename, limit_s))
 
+    async def detect_extension(self, store: Store, path: str, tenant: str, wait_s: float) -> str | None:
+        """Return the extension that a stored document's content calls for. Raises as `count_stored` does."""
+
+        def detect() -> str | None:
+            with store.open(path) as content:
+                return self._parsers.detect_extension(content)
+
+        async with self._counts.permit(tenant, wait_s=wait_s):
+            return await run_in(self._pool, detect)
+
     def _count_in(self, store: Store, path: str, filename: str, limit_s: float) -> PageCount:
         with store.open(path) as content:
             return self._parsers.count(content, filename, limit_s=limit_s)

@@ -1,0 +1,186 @@
+"""Finds the job of an earlier, equal request, or creates one. The clients retry, and send no idempotency key."""
+
+from __future__ import annotations
+
+import json
+from contextlib import nullcontext
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from hashlib import sha256
+from typing import Any, Final
+from uuid import UUID, uuid4
+
+import falcon.asgi
+
+from domain.job.duplicates import work_key_for
+from domain.job.page_sets import PageSet
+from domain.job.states import FINAL, JobState, Provenance
+from domain.job.submission import Submission, extension
+from domain.money.pricing import DEFAULT_TIER, TIERS
+from domain.settings import Mode, Routing
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.threads import run_in
+from gateway.http.uploads import Upload
+from gateway.ocr.model_names import Model
+from gateway.ocr.users import named_user
+from gateway.resource import Service
+from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload, first_step
+from gateway.v1.documents.submission import SubmissionValidator
+from models.admin.runtime_settings import effective_mode
+from models.admin.tokens import Bearer
+from models.jobs.idempotency import create_once, find_call_job
+from models.jobs.records import accept_submission, get_job, latest_job
+from models.jobs.redo import create_retry
+from models.jobs.snapshot import get_snapshot
+from models.jobs.waiting_callers import NO_BUDGET, has_whole_result
+from models.tables import Job
+
+WITH_FIGURES: Final = {"output_options": {"images_to_save": ["layout"]}}
+"""Requested whether or not the caller wants images, so that a later request that does is not paid for again."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Work:
+    """What a request asks to have parsed: an `upload` or a `url`.
+
+    Attributes:
+        model: a tier or a `Model`.
+        needs_images: the caller asked for the content of images.
+    """
+
+    model: str
+    upload: Upload | None = None
+    url: str | None = None
+    filename: str | None = None
+    pages: PageSet | None = None
+    needs_images: bool = False
+
+
+@dataclass(frozen=True)
+class Submitted:
+    """A request's job. Unless `expects_local`, a page from the local parser is a fallback."""
+
+    job: Job
+    expects_local: bool
+
+
+class OcrJobs(Service):
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._validator = SubmissionValidator(dependencies.settings)
+
+    async def submit(self, req: falcon.asgi.Request, work: Work) -> Submitted:
+        """Return the job that answers a request. Raises the same errors as any submission."""
+        submitted, is_new = await run_in(self._pool, self._submit, req, work)
+        if is_new:
+            await self._dependencies.enqueue_job(first_step(submitted.job), submitted.job)
+        return submitted
+
+    def _submit(self, req: falcon.asgi.Request, work: Work) -> tuple[Submitted, bool]:
+        bearer = bearer_of(req)
+        now = self._clock()
+        submission = self._submission(req, work, now)
+        expects_local = self._expects_local(work.model)
+        call = _call_hash(bearer, submission, work, expects_local)
+        first_id = find_call_job(call, now)
+        earlier = None if first_id is None else latest_job(get_job(first_id).document_id)
+        if earlier is not None and earlier.document.deleted_at is None:
+            if self._answers_repeat(earlier, work, expects_local, now):
+                return Submitted(earlier, expects_local), False
+            if work.upload is not None and earlier.state != JobState.COMPLETED:
+                # A retry stores no second file, and keeps the pages that were paid for.
+                retry = create_retry(
+                    earlier, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY
+                )
+                return Submitted(get_job(retry.job_id), expects_local), True
+        job_id, is_new = self._create(call, submission, work.upload, bearer.name, first_id)
+        return Submitted(get_job(job_id), expects_local), is_new
+
+    def _expects_local(self, model: str) -> bool:
+        if model == Model.DEFAULT:
+            return effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
+        return model == Model.LOCAL
+
+    def _submission(self, req: falcon.asgi.Request, work: Work, now: datetime) -> Submission:
+        tier = work.model if work.model in TIERS else DEFAULT_TIER
+        options = self._output_options(work, tier, bearer_of(req).tenant, now)
+        if work.pages is not None:
+            options["page_ranges"] = {"target_pages": str(work.pages)}
+        fields = {
+            "document_id": str(uuid4()),
+            "user_id": named_user(req),
+            "source_url": work.url,
+            "filename": work.filename,
+            "tier": tier,
+            "options": options,
+        }
+        submission = self._validator.validate(req, fields)
+        if work.model == Model.LOCAL:
+            # Choosing a mode takes an admin token elsewhere, but this one can only save money.
+            return submission.model_copy(update={"mode": Mode.MOCK, "routing": Routing.PROVIDER})
+        return submission
+
+    def _output_options(self, work: Work, tier: str, tenant: str, now: datetime) -> dict[str, Any]:
+        # The option would turn routing off. Without it, the provider still saves the figures that it links to.
+        if work.model == Model.LOCAL or self._settings.routing is Routing.AUTO:
+            return {}
+        if work.upload is not None and not work.needs_images:
+            # The file may have been paid for through another API, which does not ask for figures.
+            key = work_key_for(self._settings, work.upload.content.sha256, work.filename or "", tier, {}, tenant)
+            if key is not None and has_whole_result(key, self._reuse_start(now)):
+                return {}
+        return dict(WITH_FIGURES)
+
+    def _answers_repeat(self, job: Job, work: Work, expects_local: bool, now: datetime) -> bool:
+        """Whether a repeated request gets this job's outcome, and not a new job."""
+        if job.state not in FINAL:
+            return True
+        if job.finished_at is None or job.finished_at < self._reuse_start(now):
+            return False
+        if job.state == JobState.COMPLETED:
+            is_fallback = not expects_local and (job.provenance == Provenance.MOCK or bool(job.fallback_pages))
+            # A URL is fetched again. If its content is the same, the pages are copied.
+            return work.upload is not None and not job.truncated and not is_fallback
+        return job.state == JobState.FAILED and job.reason != NO_BUDGET and _may_have_paid_in_vain(job)
+
+    def _reuse_start(self, now: datetime) -> datetime:
+        return now - timedelta(seconds=self._settings.reuse_seconds)
+
+    def _create(
+        self, call: str, submission: Submission, upload: Upload | None, who: str, stale_id: UUID | None
+    ) -> tuple[UUID, bool]:
+        now = self._clock()
+        quotas = self._settings.storage_quotas
+
+        def accept() -> UUID:
+            if upload is not None:
+                return accept_upload(submission, upload, self._store, quotas, who=who, now=now).job.job_id
+            due_at = now + FIRST_CHECK_DELAY
+            return accept_submission(submission, who=who, now=now, due_at=due_at, token=who, quotas=quotas).job.job_id
+
+        with nullcontext() if upload is None else upload.placing(self._store, submission, quotas):
+            return create_once(call, accept, is_repeat=True, arrived_at=now, now=now, stale=stale_id)
+
+
+def _may_have_paid_in_vain(job: Job) -> bool:
+    """Whether an attempt was billed for pages that it did not deliver, or its bill is still to come."""
+    attempts = get_snapshot(job.job_id).attempts
+    return any(attempt.settled_at is None or (attempt.billed and not attempt.parsed_pages) for attempt in attempts)
+
+
+def _call_hash(bearer: Bearer, submission: Submission, work: Work, expects_local: bool) -> str:
+    """Equal for requests that may share a job. The route, the file's name and the presentation do not count."""
+    source = work.url if work.upload is None else work.upload.content.sha256
+    identity = [
+        "ocr",
+        str(bearer.token_id),
+        str(submission.user_uuid),
+        source,
+        extension(submission.display_name),
+        submission.tier,
+        submission.options,
+        submission.mode,
+        expects_local,
+    ]
+    return sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()

@@ -1,0 +1,97 @@
+"""``PUT /process``: Open WebUI's external document loader."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+from urllib.parse import unquote
+
+import falcon.asgi
+from pydantic import Field
+
+from domain.errors import RequestRejected
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import media_type
+from gateway.http.middleware import header_text
+from gateway.http.responses import JobId, ResponseModel, ResultProvenance
+from gateway.ocr.calls import ERRORS, HEADERS, Calls
+from gateway.ocr.images import relink
+from gateway.ocr.jobs import Work
+from gateway.ocr.model_names import Model, parse_model
+from gateway.ocr.result import OcrResult, encode, paragraphs
+from gateway.ocr.users import USER_ID, USER_JWT
+from gateway.openapi.description import JSON, Parameter, ResponseSpec
+from gateway.resource import Resource, operation, requires
+from gateway.v1.documents.submission import FILE
+from gateway.v1.results import completeness
+from models.admin.tokens import TokenScope
+
+FILENAME: Final = Parameter("X-Filename", str, "The file's name, percent-encoded.", "header")
+MODEL: Final = Parameter("Parsegate-Model", str, "A tier or `local`, like `model` in `POST /v1/ocr`.", "header")
+
+
+class LoadedPageMetadata(ResponseModel):
+    """Where a page's text is from. Every value is a scalar, as vector stores require."""
+
+    page: int = Field(description="The page's position in the document, from 0. Open WebUI's citations show it.")
+    page_label: str = Field(description="The page's number, from 1.")
+    parsegate_job_id: JobId
+    parsegate_provenance: ResultProvenance
+
+
+class LoadedPage(ResponseModel):
+    """A page as Markdown. Plain text and source code are not escaped."""
+
+    page_content: str
+    metadata: LoadedPageMetadata
+
+
+class Process(Resource):
+    def __init__(self, dependencies: Dependencies, calls: Calls) -> None:
+        super().__init__(dependencies)
+        self._calls = calls
+
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "process",
+        {200: ResponseSpec({JSON: list[LoadedPage]}, HEADERS, completeness.HEADERS)},
+        errors=ERRORS,
+        parameters=[FILENAME, MODEL, USER_ID, USER_JWT],
+        body={"application/octet-stream": FILE},
+    )
+    async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Parse a document and wait for it, for Open WebUI (billable).
+
+        The body is the file, of any media type. Text files go to the local parser and cost nothing. Repeats,
+        disconnects and budgets are handled as in `POST /v1/ocr`.
+        """
+        calls = self._calls
+        model = parse_model(header_text(req, MODEL.name))
+        name = unquote(header_text(req, FILENAME.name) or "")
+        async with calls.permit(req):
+            async with calls.uploads.receive_stream(req, calls.body(req, self._settings.max_file_bytes)) as upload:
+                if upload is None:
+                    raise RequestRejected("The file is empty.", reason="file_empty")
+                file = await calls.file_types.identify(upload, name, media_type(req), bearer_of(req).tenant)
+                work = Work(model=Model.LOCAL if file.is_text else model, upload=upload, filename=file.name)
+                submitted = await calls.jobs.submit(req, work)
+            await calls.respond(req, resp, submitted, partial(_pieces, is_plain_text=file.kind == "text"))
+
+
+def _pieces(result: OcrResult, *, is_plain_text: bool) -> Iterator[bytes]:
+    yield b"["
+    for position, page in enumerate(result.pages(with_layout=False)):
+        without_images = dict.fromkeys(image.name for image in page.images)
+        content = page.text if is_plain_text else relink(page.markdown, without_images)
+        metadata = LoadedPageMetadata(
+            page=page.number - 1,
+            page_label=str(page.number),
+            parsegate_job_id=result.job.job_id,
+            parsegate_provenance=page.provenance,
+        )
+        if position:
+            yield b","
+        yield encode(LoadedPage(page_content=paragraphs(content, *page.notices), metadata=metadata).to_json())
+    yield b"]"

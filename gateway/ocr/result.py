@@ -1,0 +1,171 @@
+"""A job's stored result, page by page, with the notices that say what it is not.
+
+The clients store whatever text they get and ignore unknown fields, so a notice has to be in the text.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from domain.job.documents import ParsedPage
+from domain.job.page_sets import PageSet
+from domain.job.states import Provenance
+from domain.result.artifacts import IMAGE, Artifact
+from domain.result.image_pages import linking_pages, possible_pages
+from domain.result.stored import pages_of
+from gateway.http.problems import Problem
+from gateway.ocr.model_names import Model
+from models.storage.completeness import completeness_of
+from models.storage.result_archive import ResultArchive, open_archive
+from models.storage.results import read_pages
+from models.storage.store import Store
+from models.tables import Job
+from models.trial.open_data import is_simulated
+
+Json = dict[str, Any]
+
+SIMULATED: Final = "this is a simulated result, not LlamaParse's."
+FALLBACK: Final = "this page was read by the local parser instead of LlamaParse."
+TRUNCATED: Final = "the result ends here, but the document may have more pages."
+
+
+@dataclass(frozen=True, kw_only=True)
+class Page:
+    """A page with everything that is stored about it.
+
+    Attributes:
+        markdown: its text, if the tier makes no Markdown.
+        layout: its entry in the part ``items``; empty if there is none.
+    """
+
+    number: int
+    markdown: str
+    text: str
+    provenance: Provenance
+    header: str | None
+    footer: str | None
+    layout: Json
+    images: list[Artifact]
+    notices: list[str]
+
+
+class _Part(msgspec.Struct):
+    pages: list[msgspec.Raw] = []
+
+
+class _Numbered(msgspec.Struct):
+    page_number: int
+
+
+class OcrResult:
+    """Reading raises `ResultLost` or `StoreUnavailable`."""
+
+    def __init__(self, store: Store, job: Job, archive: ResultArchive | None, expects_local: bool) -> None:
+        self.job = job
+        self.archive = archive
+        self.completeness = completeness_of(job)
+        self.is_simulated = is_simulated(job) and job.provenance not in {Provenance.MOCK, Provenance.LOCAL}
+        self._expects_local = expects_local
+        self._pages = pages_of(read_pages(store, job)).pages
+        if not any(page.success for page in self._pages):
+            raise Problem(422, "no_result", f"None of the requested pages could be parsed. (Job {job.job_id})")
+
+    @property
+    def page_count(self) -> int:
+        return len(self._pages)
+
+    @property
+    def model(self) -> str:
+        """What parsed the document, which is not always what the request named."""
+        return Model.LOCAL if self.job.provenance in {Provenance.MOCK, Provenance.LOCAL} else str(self.job.tier)
+
+    def pages(self, *, with_layout: bool) -> Iterator[Page]:
+        margins = self._encoded_pages("markdown")
+        layouts = self._encoded_pages("items") if with_layout else {}
+        images = self._images_by_page()
+        for page in self._pages:
+            margin = _decode(margins.get(page.page_number))
+            provenance = page.provenance or Provenance(str(self.job.provenance))
+            yield Page(
+                number=page.page_number,
+                markdown=page.markdown or page.text,
+                text=page.text,
+                provenance=provenance,
+                header=margin.get("header") or None,
+                footer=margin.get("footer") or None,
+                layout=_decode(layouts.get(page.page_number)),
+                images=images.get(page.page_number, []),
+                notices=[notice(text) for text in self._notices(page, provenance)],
+            )
+
+    def _notices(self, page: ParsedPage, provenance: Provenance) -> Iterator[str]:
+        if not page.success:
+            yield f"page {page.page_number} could not be parsed, so its content is missing."
+        elif provenance is Provenance.MOCK and not self._expects_local:
+            yield FALLBACK
+        if page is self._pages[0]:
+            if self.is_simulated:
+                yield SIMULATED
+            # The local parser's warnings are about the text. The provider's are about other parts.
+            if self.job.provenance == Provenance.MOCK or self.job.fallback_pages:
+                yield from self.job.warnings or ()
+        if page is self._pages[-1] and self.job.truncated:
+            yield TRUNCATED
+
+    def _encoded_pages(self, name: str) -> Mapping[int, msgspec.Raw]:
+        """A part's pages by number. Decoding all at once would stall the event loop, and take ten times the memory."""
+        encoded = None if self.archive is None else self.archive.read_part(name)
+        if encoded is None:
+            return {}
+        try:
+            pages = msgspec.json.decode(encoded, type=_Part).pages
+            return {msgspec.json.decode(page, type=_Numbered).page_number: page for page in pages}
+        except msgspec.DecodeError:
+            return {}  # The pages' text is stored apart from it.
+
+    def _images_by_page(self) -> Mapping[int, list[Artifact]]:
+        artifacts = () if self.archive is None else self.archive.artifacts.values()
+        images = [file for file in artifacts if file.kind == IMAGE and file.attributes.get("category") != "screenshot"]
+        if not images:
+            return {}
+        numbers = PageSet.of(page.page_number for page in self._pages)
+        texts = ((page.page_number, page.markdown) for page in self._pages)
+        links = linking_pages({image.name for image in images}, texts)
+        possible = possible_pages(images, numbers, links)
+        by_page: dict[int, list[Artifact]] = {}
+        for image in images:
+            for number in links.get(image.name) or ((possible[image.name] & numbers) or numbers).first(1):
+                by_page.setdefault(number, []).append(image)
+        return by_page
+
+
+@contextmanager
+def open_result(store: Store, job: Job, expects_local: bool) -> Iterator[OcrResult]:
+    """Open a completed job's result. Raises a 422 `Problem` if every page failed."""
+    with open_archive(store, job) as archive:
+        yield OcrResult(store, job, archive, expects_local)
+
+
+def notice(text: str) -> str:
+    return f"[Parsegate: {text}]"
+
+
+def paragraphs(*texts: str | None) -> str:
+    """Join the texts that are not empty with blank lines."""
+    return "\n\n".join(filter(None, texts))
+
+
+def encode(value: object) -> bytes:
+    # A lone surrogate from the provider becomes its JSON escape.
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "backslashreplace")
+
+
+def _decode(page: msgspec.Raw | None) -> Json:
+    decoded: Json = {} if page is None else json.loads(bytes(page))
+    return decoded

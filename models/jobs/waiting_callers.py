@@ -1,0 +1,63 @@
+"""Jobs whose caller waits for the result on an open connection, and so cannot wait for budget."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from datetime import datetime
+from typing import Any, Final
+from uuid import UUID
+
+from domain.errors import RequestRejected
+from domain.job.events import Failed
+from domain.job.states import JobState, Provenance
+from models.db.database import reading
+from models.jobs.snapshot import locked
+from models.lifecycle import Environment, apply
+from models.tables import Document, Job
+
+NO_BUDGET: Final = "budget_exhausted"
+
+
+def ended_or_deferred(job_ids: Collection[UUID]) -> list[UUID]:
+    """Those of the jobs that have ended or wait for budget, in one query."""
+    is_over_budget = (Job.state == JobState.DEFERRED) & Job.turn.is_null(False) & Job.waits_for.is_null(False)
+    query: Any = Job.select(Job.job_id).where(
+        Job.job_id.in_(list(job_ids)), Job.finished_at.is_null(False) | is_over_budget
+    )
+    with reading():
+        return [job_id for (job_id,) in query.tuples()]
+
+
+def waits_for_budget(job: Job) -> bool:
+    """False for a job that is `deferred` only because it waits for a duplicate's pages."""
+    return job.state == JobState.DEFERRED and job.turn is not None and job.waits_for is not None
+
+
+def give_up_if_deferred(job_id: UUID, *, who: str, environment: Environment) -> None:
+    """Fail a job that still waits for budget, so that it spends nothing after its caller got an error.
+
+    It keeps the pages that it has paid for.
+    """
+    with locked(job_id) as snapshot:
+        if waits_for_budget(snapshot.job):
+            message = (
+                f"There is not enough budget left for this document ({snapshot.job.waits_for}). It will not be parsed "
+                "later on its own. Send it again once there is budget."
+            )
+            apply(job_id, Failed(error=RequestRejected(message, reason=NO_BUDGET), who=who), environment)
+
+
+def has_whole_result(work_key: str, since: datetime) -> bool:
+    """Whether a job that ended after `since` has paid for every page of this work, and still offers them."""
+    query = Job.select(Job.options).join(Document)
+    query = query.where(
+        Job.work_key == work_key,
+        Job.finished_at >= since,
+        Job.state == JobState.COMPLETED,
+        Job.provenance == Provenance.REAL,
+        Job.copied_pages == 0,
+        ~Job.truncated,
+        Document.deleted_at.is_null(),
+    )
+    with reading():
+        return any(not job.options.get("page_ranges") for job in query)

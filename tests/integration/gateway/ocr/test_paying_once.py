@@ -1,0 +1,152 @@
+"""The OCR routes pay for a page once, whichever client asks and however often."""
+
+from datetime import timedelta
+from io import BytesIO
+
+import pytest
+from PIL import Image
+
+from domain.money.budgets import GLOBAL_DAY
+from models.tables import Document, Job
+from tests.support.money import limit
+from tests.support.ocr import error_of, inline, ocr_site, pages_of
+from tests.support.waiting import until
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+def test_one_pdf_is_paid_once_through_every_client(simulator, tmp_path, kind):
+    with ocr_site(simulator, tmp_path, kind=kind) as site:
+        pdf = site.pdf()
+        first = pages_of(site.ocr(inline(pdf), include_blocks=False, image_limit=0))
+        file_id = site.upload(pdf, "Report v1.2")
+        linked = pages_of(site.ocr(site.link(file_id), include_image_base64=True))
+        pages_of(site.ocr({"type": "file", "file_id": file_id}, table_format="html"))
+        assert site.http.delete(f"/v1/files/{file_id}").json() == {"id": file_id, "object": "file", "deleted": True}
+        pages_of(site.ocr(inline(pdf, "application/octet-stream"), model="cost_effective"))
+        assert len(site.process(pdf, "7f3a_letter.PDF").json()) == 3
+        assert Job.select().count() == 1
+
+        some = pages_of(site.ocr(inline(pdf), pages=[2, 0, 2], include_image_base64=True))
+
+        assert [page["index"] for page in first] == [0, 1, 2]
+        assert [page["index"] for page in some] == [0, 2]
+        assert "Page number 3" in some[1]["markdown"]
+        assert some[1]["images"][0]["image_base64"] == linked[2]["images"][0]["image_base64"] is not None
+        assert site.paid_pages() == 3
+        assert site.staged_files() == set()
+
+
+def test_overlapping_page_lists_pay_only_for_new_pages(site):
+    pdf = site.pdf(5)
+    assert [page["index"] for page in pages_of(site.ocr(inline(pdf), pages="0-1"))] == [0, 1]
+    assert [page["index"] for page in pages_of(site.ocr(inline(pdf), pages="1,2-3, 3"))] == [1, 2, 3]
+    assert site.paid_pages() == 4
+
+
+def test_an_image_is_the_same_work_under_any_name(site):
+    picture = BytesIO()
+    Image.new("RGB", (60, 80), "grey").save(picture, "JPEG")
+    url = inline(picture.getvalue(), "image/png")["document_url"]
+    # The simulator reads no pictures, so each request retries the same document.
+    site.ocr({"type": "image_url", "image_url": url})
+    site.ocr({"image_url": {"url": url, "detail": "high"}, "type": "image_url"})
+    site.process(picture.getvalue(), "scan.jpeg")
+    assert [document.filename for document in Document.select()] == ["document.jpg"]
+    assert Job.select().count() == 3
+
+
+def test_a_pdf_that_another_api_paid_for_is_free(site):
+    pdf = site.pdf()
+    site.site.wait(site.http.post("/v1/documents", files={"file": ("a.pdf", pdf)}).json()["job_id"])
+    assert len(pages_of(site.ocr(inline(pdf), pages=[0, 1]))) == 2
+    assert site.process(pdf).status_code == 200
+    assert site.paid_pages() == 3
+
+
+def test_concurrent_repeats_share_one_job(site):
+    pdf = site.pdf()
+    calls = [site.start("POST", "/v1/ocr", json={"document": inline(pdf)}) for _ in range(4)]
+    responses = [site.finish(call) for call in calls]
+    assert {response.status_code for response in responses} == {200}
+    assert {response.headers["Parsegate-Job-Id"] for response in responses} == {str(Job.get().job_id)}
+    assert site.paid_pages() == 3
+
+
+def test_deleting_the_upload_while_the_job_runs_keeps_the_result(site):
+    pdf = site.pdf()
+    file_id = site.upload(pdf)
+    call = site.start("POST", "/v1/ocr", json={"document": site.link(file_id)})
+    until(Job.select().exists)
+    site.http.delete(f"/v1/files/{file_id}").raise_for_status()
+    pages_of(site.finish(call))
+    pages_of(site.ocr(site.link(site.upload(pdf))))
+    assert (Job.select().count(), site.paid_pages()) == (1, 3)
+
+
+def test_deleting_the_document_removes_the_result(site):
+    pdf = site.pdf()
+    first = site.ocr(inline(pdf)).headers["Parsegate-Job-Id"]
+    site.http.delete(f"/v1/documents/{first}").raise_for_status()
+    assert site.gateway.files() == set()
+    again = site.ocr(inline(pdf))
+    assert len(pages_of(again)) == 3
+    assert again.headers["Parsegate-Job-Id"] != first
+
+
+def test_a_repeat_is_a_new_job_after_the_reuse_period(simulator, tmp_path):
+    with ocr_site(simulator, tmp_path, PARSEGATE_REUSE_SECONDS="600") as site:
+        pdf = site.pdf(1)
+        first = site.ocr(inline(pdf)).headers["Parsegate-Job-Id"]
+        site.world.ahead += timedelta(seconds=601)
+        assert site.ocr(inline(pdf)).headers["Parsegate-Job-Id"] != first
+
+
+@pytest.mark.parametrize("policy", ["defer", "reject"])
+def test_a_job_whose_caller_got_a_budget_error_never_pays_later(simulator, tmp_path, policy):
+    with ocr_site(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED=policy) as site:
+        limit(GLOBAL_DAY, 10)
+        pages_of(site.ocr(inline(site.pdf(2, "Earlier"))))
+        pdf = site.pdf(3)
+        assert error_of(site.ocr(inline(pdf))) == (402, "budget_exhausted")
+        assert error_of(site.process(pdf)) == (402, "budget_exhausted")
+        assert not Job.select().where(Job.finished_at.is_null()).exists()
+        assert Document.select().count() == 2
+
+        limit(GLOBAL_DAY, 100)
+        site.step()
+        assert site.paid_pages() == 2
+        assert len(pages_of(site.ocr(inline(pdf)))) == 3
+        assert site.paid_pages() == 5
+
+
+def test_a_document_that_exceeds_the_whole_budget_is_402(site):
+    limit(GLOBAL_DAY, 5)
+    assert error_of(site.ocr(inline(site.pdf()))) == (402, "over_a_whole_window")
+
+
+def test_an_account_without_credits_is_402(site):
+    site.world.faults(payment_required=1)
+    assert error_of(site.ocr(inline(site.pdf()))) == (402, "budget_exhausted")
+    assert not Job.select().where(Job.finished_at.is_null()).exists()
+
+
+def test_a_billed_failure_is_not_paid_again_by_a_repeat(site):
+    pdf = site.pdf(1)
+    site.world.faults(job_fails=1, failure_billed=1)
+    first = error_of(site.ocr(inline(pdf)))
+    paid = site.paid_pages()
+    site.world.faults(job_fails=0)
+    assert error_of(site.ocr(inline(pdf))) == first == (424, "UNKNOWN")
+    assert site.paid_pages() == paid > 0
+
+    site.http.post(f"/v1/documents/{Job.get().job_id}/retry").raise_for_status()
+    assert len(pages_of(site.ocr(inline(pdf)))) == 1
+
+
+def test_a_free_failure_is_retried_on_the_same_document(site):
+    pdf = site.pdf(1)
+    site.world.faults(job_fails=1)
+    assert error_of(site.ocr(inline(pdf))) == (502, "UNKNOWN")
+    site.world.faults(job_fails=0)
+    assert len(pages_of(site.ocr(inline(pdf)))) == 1
+    assert (Document.select().count(), site.paid_pages()) == (1, 1)
