@@ -56,6 +56,8 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     **dict.fromkeys(("malformed_limit", "unknown_limit"), "Fix the request."),
     "storage_quota_exceeded": "Delete documents or raise the quota. Then submit again, or retry the failed job.",
     "field_ignored": "Send the field where the message says, or leave it out.",
+    "product_not_served": "Follow the advice in the message. See [Compatibility](../compatibility.md).",
+    "token_name_taken": "Choose another name.",
     "attempt_open": "Try again later.",
     "no_slot": "Nothing. The job resumes automatically.",
     "nothing_to_retry": "Nothing.",
