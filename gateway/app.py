@@ -22,7 +22,9 @@ from gateway.http.urls import PublicAddress
 from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
 from gateway.llamacloud.links import ArtifactDownloads, Downloads, LinkSigner
+from gateway.llamacloud.other_products import API_PATH, refuse_other_product
 from gateway.llamacloud.parse import ParseCancel, ParseJob, ParseJobs, ParseUpload
+from gateway.llamacloud.projects import Projects
 from gateway.llamacloud.reader import reader_routes
 from gateway.llamacloud.versions import ParseVersions
 from gateway.ocr.routes import ocr_routes
@@ -35,6 +37,7 @@ from gateway.v1.admin.deliveries import Deliveries, EndpointEnable, Endpoints, R
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.metrics import Metrics
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
+from gateway.v1.admin.tokens import TokenItem, Tokens
 from gateway.v1.documents.actions import JobCancel, JobRetry
 from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
 from gateway.v1.documents.erasure import JobErasure
@@ -112,6 +115,7 @@ def create_app(dependencies: Dependencies) -> Asgi:
     add_error_handlers(app, lambda job_id: dependencies.enqueue("refetch_result", job_id=job_id))
     for template, resource in routes(dependencies).items():
         app.add_route(template, resource)
+    app.add_sink(refuse_other_product, API_PATH)
     if settings.public_url is None:
         return EarlyRouting(app)
     return PublicAddress(EarlyRouting(app), settings.public_url, lambda path: router.find(path) is not None)
@@ -125,6 +129,7 @@ def _llamacloud_routes(dependencies: Dependencies, counting: PageCounter) -> dic
         "/api/v1/beta/files/query": FilesQuery(dependencies),
         "/api/v1/beta/files/{file_id}": FileItem(dependencies),
         "/api/v1/beta/files/{file_id}/content": FileContent(dependencies, links),
+        "/api/v1/projects": Projects(dependencies),
         "/api/v2/parse": ParseJobs(dependencies, creation),
         "/api/v2/parse/upload": ParseUpload(dependencies, creation),
         "/api/v2/parse/versions": ParseVersions(dependencies),
@@ -167,6 +172,8 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/dead-letters": DeadLetterList(dependencies),
         "/v1/dead-letters/{letter_id}": DeadLetterItem(dependencies),
         "/v1/dead-letters/{letter_id}/replay": DeadLetterReplay(dependencies),
+        "/v1/tokens": Tokens(dependencies),
+        "/v1/tokens/{token_id:uuid}": TokenItem(dependencies),
         "/v1/audit": Audit(dependencies),
         "/v1/quote": Quotes(dependencies, counting),
         "/v1/redo": Redo(dependencies),

@@ -240,7 +240,7 @@ def _render(
 
 def is_llamacloud(path: str) -> bool:
     """Whether a path belongs to the LlamaCloud-compatible API, whose errors are ``{"detail": ...}``."""
-    return path.startswith(("/api/v2/", "/api/v1/beta/", "/api/parsing/", "/api/v1/parsing/"))
+    return path.startswith("/api/") and not path.startswith("/api/v1/webhooks/")
 
 
 def is_ocr(path: str) -> bool:

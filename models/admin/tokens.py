@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 from peewee import IntegrityError
 
 from domain.clock import format_utc
-from domain.errors import NotFound, RequestRejected
+from domain.errors import NotFound, RequestConflict, RequestRejected
 from domain.ids import CallerId, external_id, internal_id
 from domain.job.submission import DEFAULT_TENANT
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
@@ -106,10 +106,23 @@ def create_token(
             }
             record_change(ChangeKind.TOKEN_CREATED, name, who=who, now=now, after=details)
     except IntegrityError:
-        raise RequestRejected(
-            f"The token name {name!r} is taken. Choose another; names of revoked tokens cannot be reused."
+        raise RequestConflict(
+            f"The token name {name!r} is taken. Choose another; names of revoked tokens cannot be reused.",
+            reason="token_name_taken",
         ) from None
     return token
+
+
+def check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:
+    """Keep a token from escaping its own expiry or user through a token that it creates. Raises `RequestRejected`."""
+    own = get_token(bearer.token_id)
+    if own.expires_at is not None and (expires_at is None or expires_at > own.expires_at):
+        raise RequestRejected(
+            f"Your token expires at {own.expires_at:%Y-%m-%d %H:%M} UTC and cannot grant access beyond that. "
+            "Give an earlier expiry, or use 'parsegate token create'."
+        )
+    if own.user_id not in {None, user_id}:
+        raise RequestRejected(f"Your token is bound to user {own.given_user_id}, so this one must be bound to it too.")
 
 
 def find_bearer(token: str, now: datetime) -> Bearer | None:
@@ -145,6 +158,15 @@ def get_token(token_id: UUID) -> Token:
         row: Token | None = Token.get_or_none(Token.token_id == token_id)
     if row is None:
         raise NotFound(f"Token {token_id} not found.")
+    return row
+
+
+def get_token_by_name(name: str) -> Token:
+    """Return a token's record, or raise `NotFound`."""
+    with reading():
+        row: Token | None = Token.get_or_none(Token.name == name)
+    if row is None:
+        raise NotFound(f"No token is named {name!r}.")
     return row
 
 

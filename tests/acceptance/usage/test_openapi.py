@@ -120,6 +120,10 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
         "endpoints": failing(),
         "files": files[1:],
         "drifts": drifted(),
+        "tokens": [
+            http.post("/v1/tokens", json={"name": f"spare-{number}", "scope": "read"}).json()["token_id"]
+            for number in range(3)
+        ],
         "dead_letters": letters[5:],
         "kept_letters": letters[:5],
         **{name: [link.params[name]] for name in ("ends", "signature")},

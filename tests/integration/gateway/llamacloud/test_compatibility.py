@@ -50,7 +50,6 @@ def test_every_sdk_method_is_listed_as_the_gateway_serves_it(gateway):
             paths = {without_parameters(path) for path in re.findall(r'"(/api/[^"]+)"', inspect.getsource(method))}
             assert paths & served == (paths if page[row][0] == "supported" else set()), name
     assert used == set(page)
-    assert gateway.http.get("/api/v1/projects").status_code == 404
 
 
 def test_every_sdk_parse_option_is_listed():
