@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from math import ceil
 from typing import Final
 from urllib.parse import unquote
@@ -57,6 +57,10 @@ class BudgetKey:
     tenant: str = ""
 
     def __str__(self) -> str:
+        return self._text
+
+    @cached_property
+    def _text(self) -> str:
         scope = self.scope.value
         if self._names_tenant:
             scope += "@" + self.tenant.replace("%", "%25").replace(":", "%3A")
@@ -91,6 +95,7 @@ class BudgetKey:
 GLOBAL_DAY: Final = BudgetKey(BudgetScope.GLOBAL, Period.DAY)
 
 
+@lru_cache(maxsize=1024)
 def parse_budget_key(text: str) -> BudgetKey:
     """Parse a budget key. The period defaults to a day.
 
@@ -143,6 +148,11 @@ def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Seq
         user_id: as given by the caller.
         token: the name of the submitting token; None for a submission by message.
     """
+    return list(_applicable_budgets(tenant, user_id, token))
+
+
+@lru_cache(maxsize=1024)
+def _applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Sequence[BudgetKey]:
     owners = [(BudgetScope.GLOBAL, ""), (BudgetScope.TENANT, tenant)]
     if token is not None:
         owners.append((BudgetScope.TOKEN, token))

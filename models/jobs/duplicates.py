@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
+from functools import cache
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
@@ -15,7 +16,7 @@ from domain.job.plan import KnownPages
 from domain.job.sharing import known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Routing, Settings
-from models.db.compiled_queries import Prepared
+from models.db.compiled_queries import Prepared, padded
 from models.db.database import advisory_lock, is_postgres, reading, writing
 from models.db.rows import build_row, fields_of
 from models.tables import Attempt, Document, Job
@@ -156,28 +157,41 @@ def keys_with_pages(jobs: Sequence[Job], settings: Settings, now: datetime) -> s
     if not keys or not settings.reuse_seconds:
         return set()
     since = now - timedelta(seconds=settings.reuse_seconds)
-    query: Any = Job.select(Job.work_key, Job.job_id).where(
-        Job.work_key.in_(keys), Job.finished_at.is_null() | (Job.finished_at >= since), _has_pages()
-    )
+    wanted = padded(keys)
     with reading():
-        holders = list(query.tuples())
+        holders = _holders(len(wanted)).rows(since, *wanted)
     waiting = {(job.work_key, job.job_id) for job in jobs}
     return {key for key, job_id in holders if (key, job_id) not in waiting or keys.count(key) > 1}
+
+
+@cache
+def _holders(key_count: int) -> Prepared[tuple[str, UUID]]:
+    def build(since: Any, *keys: Any) -> Any:
+        is_reusable = Job.finished_at.is_null() | (Job.finished_at >= since)
+        return Job.select(Job.work_key, Job.job_id).where(Job.work_key.in_(keys), is_reusable, _has_pages()).tuples()
+
+    return Prepared(build, Job.finished_at, *[Job.work_key] * key_count)
+
+
+def _deferred(work_key: Any, job_id: Any) -> Any:
+    return Job.select().where(
+        Job.work_key == work_key,
+        Job.finished_at.is_null(),
+        Job.state == JobState.DEFERRED,
+        Job.turn.is_null(False),
+        Job.job_id != job_id,
+    )
+
+
+_DEFERRED: Final[Prepared[Job]] = Prepared(_deferred, Job.work_key, Job.job_id)
 
 
 def deferred_jobs_helped_by(job: Job) -> list[UUID]:
     """The jobs that wait for budget, and can copy some of their pages from what `job` has stored by now."""
     if job.work_key is None:
         return []
-    query = Job.select().where(
-        Job.work_key == job.work_key,
-        Job.finished_at.is_null(),
-        Job.state == JobState.DEFERRED,
-        Job.turn.is_null(False),
-        Job.job_id != job.job_id,
-    )
     with reading():
-        deferred = list(query)
+        deferred = _DEFERRED.rows(job.work_key, job.job_id)
         source = Job.get_or_none(Job.job_id == job.job_id, _has_pages()) if deferred else None
     if source is None:
         return []

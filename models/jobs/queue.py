@@ -19,7 +19,7 @@ from peewee import SQL, Select, Value, fn
 from domain.job.states import WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, BudgetScope, Period
-from models.db.compiled_queries import Prepared, PreparedUpdate
+from models.db.compiled_queries import Prepared, PreparedUpdate, padded
 from models.db.database import advisory_lock, database, is_postgres, reading, transaction, writing
 from models.tables import ALL_TENANTS, Attempt, Document, Job, TenantQueuePosition
 
@@ -187,9 +187,21 @@ def _first_of_each(query: Any, blocked: Blocked) -> Sequence[Job]:
         if max(groups for _, groups in found) > MAX_HEADS:
             return list(query)
         first = {job_id for job_id, _ in found if job_id is not None}
-        jobs = list(query.where(Job.job_id.in_(first)).limit(None)) if first else []
+        jobs = _waiting_among(list(first))
         if len(jobs) == len(first):  # Otherwise a job was cancelled in between, and the one behind it is missing.
             return jobs
+
+
+def _waiting_among(job_ids: Sequence[Any]) -> list[Job]:
+    if not job_ids:
+        return []
+    ids = padded(job_ids)
+    return _waiting_by_id(len(ids)).rows(*ids)
+
+
+@cache
+def _waiting_by_id(count: int) -> Prepared[Job]:
+    return Prepared(lambda *ids: waiting_jobs().where(Job.job_id.in_(ids)), *[Job.job_id] * count)
 
 
 MAX_HEADS: Final = 500
@@ -282,6 +294,7 @@ def _backlog() -> Any:
 
 
 _FIRST_WAITING: Final[Prepared[Any]] = Prepared(lambda: _first_waiting().tuples())
+_FIRST_TWO: Final[Prepared[tuple[UUID]]] = Prepared(lambda: _first_waiting().limit(2).tuples())
 _BACKLOG: Final[Prepared[tuple[Any, int]]] = Prepared(_backlog)
 
 
@@ -307,7 +320,7 @@ def has_waiting() -> bool:
 def has_waiting_besides(job: Job) -> bool:
     """True if another job is in the queue."""
     with reading():
-        return _first_waiting().where(Job.job_id != job.job_id).first() is not None
+        return any(job_id != job.job_id for (job_id,) in _FIRST_TWO.rows())
 
 
 def clear_waits_for(job: Job) -> None:

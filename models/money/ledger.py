@@ -225,7 +225,7 @@ def open_window(budget: str, window_name: str, usd_per_credit: Decimal | None = 
     The budget's row is locked, or a concurrent change of the limit would miss the new window. If `usd_per_credit` is
     given, a limit that was entered in dollars is converted at that price.
     """
-    if BudgetWindow.select().where(_is_window(budget, window_name)).exists():
+    if _WINDOW_EXISTS.first(budget, window_name) is not None:
         return
     with transaction():
         query = Budget.select().where(Budget.budget == budget)
@@ -265,18 +265,26 @@ def _reserve_in(
         return None
     # This may be the first reservation of a new day or month.
     open_window(str(key), window.name, usd_per_credit)
-    limit = limit_at(now)
     while _post(posting, now=now, why=why) is None:
-        row: Any = (
-            BudgetWindow.select(BudgetWindow.reserved, BudgetWindow.spent, limit.alias("limit_then"))
-            .where(_is_window(str(key), window.name))
-            .dicts()
-            .get()
-        )
-        if row["limit_then"] is not None:  # Otherwise the limit was removed a moment ago.
-            free = row["limit_then"] - row["reserved"] - row["spent"]
-            return Refusal(key, Millicredits(row["limit_then"]), Millicredits(max(0, free)), window)
+        [(reserved, spent, limit)] = _WINDOW_AMOUNTS.rows(str(key), window.name, now)
+        if limit is not None:  # Otherwise the limit was removed a moment ago.
+            return Refusal(key, Millicredits(limit), Millicredits(max(0, limit - reserved - spent)), window)
     return None
+
+
+def _window_amounts(budget: Any, window_name: Any, now: Any) -> Any:
+    query = BudgetWindow.select(BudgetWindow.reserved, BudgetWindow.spent, limit_at(now))
+    return query.where(_is_window(budget, window_name)).tuples()
+
+
+_WINDOW_KEY: Final = (BudgetWindow.budget, BudgetWindow.window_name)
+_WINDOW_EXISTS: Final[Prepared[Any]] = Prepared(
+    lambda budget, window_name: BudgetWindow.select(BudgetWindow.spent).where(_is_window(budget, window_name)).tuples(),
+    *_WINDOW_KEY,
+)
+_WINDOW_AMOUNTS: Final[Prepared[tuple[int, int, int | None]]] = Prepared(
+    _window_amounts, *_WINDOW_KEY, BudgetWindow.extra_until
+)
 
 
 def _closing(

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
-from typing import Any
+from typing import Any, Final
 
 from peewee import Case
 
@@ -54,18 +54,26 @@ def claim_crossed(thresholds: Sequence[int], window_names: Sequence[str], now: d
 def is_unreported(refusal: Refusal) -> bool:
     """True if the window's exhaustion has not been reported since its limit last changed."""
     with reading():
-        return bool(BudgetWindow.select().where(_unreported(refusal)).exists())
+        return _UNREPORTED.first(str(refusal.key), refusal.window.name) is not None
 
 
 def claim_exhausted(refusal: Refusal, now: datetime) -> bool:
     """Claim the report of a window's exhaustion. Returns False if another process has claimed it."""
     with transaction():
-        return bool(BudgetWindow.update(exhausted_at=now).where(_unreported(refusal)).execute())
+        is_unclaimed = _unreported(str(refusal.key), refusal.window.name)
+        return bool(BudgetWindow.update(exhausted_at=now).where(is_unclaimed).execute())
 
 
-def _unreported(refusal: Refusal) -> Any:
-    is_window = (BudgetWindow.budget == str(refusal.key)) & (BudgetWindow.window_name == refusal.window.name)
+def _unreported(budget: Any, window_name: Any) -> Any:
+    is_window = (BudgetWindow.budget == budget) & (BudgetWindow.window_name == window_name)
     return is_window & BudgetWindow.exhausted_at.is_null()
+
+
+_UNREPORTED: Final[Prepared[Any]] = Prepared(
+    lambda budget, name: BudgetWindow.select(BudgetWindow.fired).where(_unreported(budget, name)).tuples(),
+    BudgetWindow.budget,
+    BudgetWindow.window_name,
+)
 
 
 def _crossed(thresholds: Sequence[int], window_names: Sequence[str], now: datetime) -> list[dict[str, Any]]:
