@@ -168,26 +168,36 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
 def _changed(before: Snapshot, change: Change) -> Snapshot:
     document = build_row(Document, columns_of(before.job.document) | change.document)
     job = build_row(Job, columns_of(before.job) | change.job, document=document)
-    attempts = {attempt.attempt_id: columns_of(attempt) for attempt in before.attempts}
+    attempts = {attempt.attempt_id: columns_of(attempt) for attempt in before.recent}
     for attempt_id, columns in change.attempts.items():
-        row = attempts.get(attempt_id) or _with_defaults(Attempt, {"attempt_id": attempt_id, "job": job.job_id})
+        if _is_new(columns):
+            row = _with_defaults(Attempt, {"attempt_id": attempt_id, "job": job.job_id})
+        else:
+            row = columns_of(before.get(attempt_id))
         attempts[attempt_id] = row | columns
-    return Snapshot(job, tuple(build_row(Attempt, row, job=job) for row in attempts.values()))
+    rows = sorted(attempts.values(), key=lambda row: row["number"])
+    return Snapshot(job, tuple(build_row(Attempt, row, job=job) for row in rows))
+
+
+def _is_new(attempt_columns: Mapping[str, Any]) -> bool:
+    """Only a new attempt is given a number."""
+    return "number" in attempt_columns
 
 
 def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write]:
     """One write per row. The job comes first: it is the compare-and-set, and its lock guards the other rows."""
     job = before.job
-    known = {attempt.attempt_id for attempt in before.attempts}
     # The state is compared too, in case it was changed by hand without a new version.
     writes = [update(Job, change.job, job_id=job.job_id, version=job.version, state=job.state)]
     if change.document:
         writes.append(update(Document, change.document, document_id=job.document_id))
-    for attempt in after.attempts:
-        if attempt.attempt_id not in known:
+    for attempt in after.recent:
+        if (columns := change.attempts.get(attempt.attempt_id)) is None:
+            continue
+        if _is_new(columns):
             writes.append(insert(Attempt, columns_of(attempt)))
-        elif attempt.attempt_id in change.attempts:
-            writes.append(update(Attempt, change.attempts[attempt.attempt_id], attempt_id=attempt.attempt_id))
+        else:
+            writes.append(update(Attempt, columns, attempt_id=attempt.attempt_id))
     if change.result:
         writes.append(insert(Result, {"job": job.job_id, **change.result}))
     if change.history:

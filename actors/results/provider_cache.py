@@ -32,7 +32,7 @@ def is_possible_hit(attempt: Attempt) -> bool:
 
 def _earlier_attempts(snapshot: Snapshot, attempt: Attempt) -> Sequence[Attempt]:
     job = snapshot.job
-    has_borrowed = any(other.borrowed for other in snapshot.attempts[: attempt.number - 1])
+    has_borrowed = any(other.borrowed and other.number < attempt.number for other in snapshot.recent)
     if has_borrowed or to_provider_options(job.options).get("disable_cache"):
         return []  # The request bypassed the cache.
     return sent_with_same_bytes(attempt, job.document.raw_sha256, timedelta(hours=CACHE_HOURS))

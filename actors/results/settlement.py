@@ -124,7 +124,7 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
 
 def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
     """Fetch the cost of attempts that were settled at their estimate, and correct those that now have one."""
-    if all(attempt.state not in ATTEMPT_FINAL for attempt in snapshot.attempts):
+    if snapshot.attempt_count < 2 and all(attempt.state not in ATTEMPT_FINAL for attempt in snapshot.recent):
         return
     for drift in drifts.find_pending_rechecks(snapshot.job.job_id):
         attempt, now, provider_job = attempts.get_attempt(drift.attempt_id), context.clock(), None

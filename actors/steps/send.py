@@ -111,7 +111,7 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
         _handle_send_error(context, snapshot, attempt, error)
         return
     # If an earlier attempt got an unusable job from the provider's cache, this one would get it again.
-    request = build_request(context, job, attempt, bypass_cache=any(other.borrowed for other in snapshot.attempts))
+    request = build_request(context, job, attempt, bypass_cache=any(other.borrowed for other in snapshot.recent))
     if (claimed := _claim(context, snapshot, attempt, provider.key_id, abandoned)) is not None:
         _create_job(context, provider, claimed, claimed.get(attempt.attempt_id), request)
         admit_after(context, job)

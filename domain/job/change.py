@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal, NamedTuple, Protocol, Unpack
@@ -35,6 +35,15 @@ class Snapshot(Protocol):
 
     @property
     def attempts(self) -> Sequence[AttemptRow]: ...
+
+    @property
+    def recent(self) -> Sequence[AttemptRow]:
+        """`attempts` without earlier ranges that are stored and settled, and much cheaper. It has the last attempt."""
+
+
+def find_attempt(snapshot: Snapshot, matches: Callable[[AttemptRow], bool]) -> AttemptRow | None:
+    """An attempt that matches. Earlier ranges are read only if no recent attempt does."""
+    return next(filter(matches, snapshot.recent), None) or next(filter(matches, snapshot.attempts), None)
 
 
 class Stale(Exception):
@@ -109,7 +118,7 @@ class Change:
     @property
     def active(self) -> AttemptRow | None:
         """The snapshot's attempt that has not ended."""
-        return next((attempt for attempt in self.snapshot.attempts if attempt.state not in ATTEMPT_FINAL), None)
+        return next((attempt for attempt in self.snapshot.recent if attempt.state not in ATTEMPT_FINAL), None)
 
     @property
     def wakes_duplicates(self) -> bool:
@@ -119,10 +128,10 @@ class Change:
 
     def attempt(self, attempt_id: UUID, *states: AttemptState) -> AttemptRow:
         """The snapshot's attempt. Raises `Stale` unless it exists and is in one of `states`, if any are given."""
-        for attempt in self.snapshot.attempts:
-            if attempt.attempt_id == attempt_id and (not states or attempt.state in states):
-                return attempt
-        raise Stale
+        attempt = find_attempt(self.snapshot, lambda attempt: attempt.attempt_id == attempt_id)
+        if attempt is None or (states and attempt.state not in states):
+            raise Stale
+        return attempt
 
     def move_job(self, after: JobState, who: str, why: str, due_at: datetime | None) -> None:
         """Move the job to another state. It has a `due_at` exactly if that state is not final."""
@@ -139,7 +148,7 @@ class Change:
 
     def add_attempt(self, attempt_id: UUID, state: AttemptState, why: str, columns: AttemptColumns) -> None:
         """Add the job's next attempt."""
-        number = len(self.snapshot.attempts) + 1
+        number = self.snapshot.recent[-1].number + 1 if self.snapshot.recent else 1
         self.attempts[attempt_id] = {"number": number, "state": state, "created_at": self.now, **columns}
         self.history.append(HistoryEntry(attempt_id, None, state, "parsegate", why))
 

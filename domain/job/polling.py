@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from domain.job.change import Snapshot
+from domain.job.change import Snapshot, find_attempt
 from domain.job.rows import AttemptRow
 from domain.settings import Settings
 
@@ -33,10 +33,15 @@ def next_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, tries: 
 
 def was_sent(snapshot: Snapshot, provider_job_id: str | None) -> bool:
     """True if one of the job's attempts has this provider job."""
-    return provider_job_id is not None and any(other.provider_job_id == provider_job_id for other in snapshot.attempts)
+    if provider_job_id is None:
+        return False
+    return find_attempt(snapshot, lambda attempt: attempt.provider_job_id == provider_job_id) is not None
 
 
 def was_stored(snapshot: Snapshot, provider_job_id: str | None) -> bool:
     """True if this provider job's pages are in the job's result."""
-    stored = (other.provider_job_id for other in snapshot.attempts if other.parsed_pages is not None)
-    return provider_job_id is not None and provider_job_id in stored
+
+    def has_its_pages(attempt: AttemptRow) -> bool:
+        return attempt.provider_job_id == provider_job_id and attempt.parsed_pages is not None
+
+    return provider_job_id is not None and find_attempt(snapshot, has_its_pages) is not None

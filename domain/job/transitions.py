@@ -563,9 +563,9 @@ def _reserve(
 
 def _open_attempt(change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation) -> None:
     change.add_attempt(attempt_id, AttemptState.OPEN, "opened", {"provenance": provenance, "estimate": ZERO})
-    if change.snapshot.attempts:
+    if change.snapshot.recent:
         # The file that the previous attempt uploaded is used again.
-        previous = change.snapshot.attempts[-1]
+        previous = change.snapshot.recent[-1]
         change.set_attempt(
             attempt_id,
             file_id=previous.file_id,

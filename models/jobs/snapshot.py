@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import lru_cache
-from typing import Any, Final
+from typing import Any, Final, cast
 from uuid import UUID
 
 from peewee import JOIN, fn
 
 from domain.errors import NotFound
-from domain.job.states import ATTEMPT_FINAL
+from domain.job.change import find_attempt
+from domain.job.states import ATTEMPT_FINAL, AttemptState
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
 from models.db.rows import build_row, fields_of
@@ -21,27 +21,48 @@ from models.tables import Attempt, Document, Job
 
 @dataclass(frozen=True)
 class Snapshot:
-    """A job with its document, and all of its attempts, oldest first."""
+    """A job with its document and its attempts.
+
+    Attributes:
+        recent: the attempts, oldest first, without earlier ranges that are stored and settled. A job may have hundreds
+            of those, and no ordinary step needs them. The last attempt and all borrowed ones are always included.
+    """
 
     job: Job
-    attempts: tuple[Attempt, ...] = ()
+    recent: tuple[Attempt, ...] = ()
+
+    @property
+    def attempts(self) -> tuple[Attempt, ...]:
+        """All attempts, oldest first. For a job with earlier ranges, each use takes a query."""
+        if len(self.recent) == self.attempt_count:
+            return self.recent
+        with reading():
+            rows = _EARLIER.raw_rows(self.job.job_id, self.attempt_count)
+        earlier = (build_row(Attempt, _converted(_ATTEMPT, row), job=self.job) for row in rows)
+        by_number = {attempt.number: attempt for attempt in (*earlier, *self.recent)}
+        return tuple(by_number[number] for number in sorted(by_number))
+
+    @property
+    def attempt_count(self) -> int:
+        """The number of `attempts`."""
+        return self.recent[-1].number if self.recent else 0
 
     @property
     def attempt(self) -> Attempt | None:
         """The attempt that has not ended. A job has at most one."""
-        return next((attempt for attempt in self.attempts if attempt.state not in ATTEMPT_FINAL), None)
+        return next((attempt for attempt in self.recent if attempt.state not in ATTEMPT_FINAL), None)
 
     @property
     def unsettled(self) -> list[Attempt]:
         """The attempts that have ended and are waiting for the provider to report their cost."""
-        return [attempt for attempt in self.attempts if attempt.state in ATTEMPT_FINAL and attempt.due_at is not None]
+        return [attempt for attempt in self.recent if attempt.state in ATTEMPT_FINAL and attempt.due_at is not None]
 
     def get(self, attempt_id: UUID) -> Attempt:
         """One of the job's attempts. Raises `NotFound`."""
-        for attempt in self.attempts:
-            if attempt.attempt_id == attempt_id:
-                return attempt
-        raise NotFound(f"Attempt {attempt_id} not found.")
+        attempt = find_attempt(self, lambda attempt: attempt.attempt_id == attempt_id)
+        if attempt is None:
+            raise NotFound(f"Attempt {attempt_id} not found.")
+        return cast(Attempt, attempt)
 
     def is_active(self, attempt_id: UUID) -> bool:
         """True if this is the attempt that has not ended."""
@@ -54,21 +75,15 @@ def find_snapshot(job_id: UUID) -> Snapshot | None:
         rows = _LOAD.raw_rows(job_id)
     if not rows:
         return None
-    first = rows[0][len(_ATTEMPT) :]
-    document = build_row(Document, _converted(_DOCUMENT, first))
-    job = build_row(Job, _converted(_JOB, first[len(_DOCUMENT) :]), document=document)
-    attempts = (_attempt_columns(row[: len(_ATTEMPT)]) for row in rows)
+    last = rows[-1][len(_ATTEMPT) :]
+    document = build_row(Document, _converted(_DOCUMENT, last))
+    job = build_row(Job, _converted(_JOB, last[len(_DOCUMENT) :]), document=document)
+    attempts = (_converted(_ATTEMPT, row) for row in rows)
     return Snapshot(job, tuple(build_row(Attempt, columns, job=job) for columns in attempts if columns["attempt_id"]))
 
 
 def _converted(fields: Mapping[str, Any], row: Sequence[Any]) -> dict[str, Any]:
     return {name: field.python_value(value) for (name, field), value in zip(fields.items(), row, strict=False)}
-
-
-@lru_cache(maxsize=2048)
-def _attempt_columns(row: tuple[Any, ...]) -> Mapping[str, Any]:
-    """A job in many ranges loads the same finished attempts at every step, and converting them is most of the work."""
-    return _converted(_ATTEMPT, row)
 
 
 def get_snapshot(job_id: UUID) -> Snapshot:
@@ -96,20 +111,30 @@ def locked(target: Snapshot | UUID) -> Iterator[Snapshot]:
 
 
 def _load(job_id: Any) -> Any:
-    """A row for each attempt. Only the first has the job and its document, which are far wider."""
+    """A row for each recent attempt. Only the last has the job and its document, which are far wider."""
     wanted: Any = Job.alias()
-    earlier: Any = Attempt.alias()
-    first_number = earlier.select(fn.min(earlier.number)).where(earlier.job == job_id)
-    is_first = Attempt.number.is_null() | (Attempt.number == first_number)
+    other: Any = Attempt.alias()
+    is_last = Attempt.number == other.select(fn.max(other.number)).where(other.job == job_id)
+    is_done = (
+        (Attempt.state == AttemptState.COMPLETED)
+        & Attempt.parsed_pages.is_null(False)
+        & Attempt.settled_at.is_null(False)
+        & Attempt.due_at.is_null()
+        & ~Attempt.borrowed
+    )
     return (
         wanted.select(Attempt, Document, Job)
-        .join(Attempt, JOIN.LEFT_OUTER, on=Attempt.job == wanted.job_id)
-        .join(Job, JOIN.LEFT_OUTER, on=is_first & (Job.job_id == wanted.job_id))
+        .join(Attempt, JOIN.LEFT_OUTER, on=(Attempt.job == wanted.job_id) & (is_last | ~is_done))
+        .join(Job, JOIN.LEFT_OUTER, on=(Attempt.number.is_null() | is_last) & (Job.job_id == wanted.job_id))
         .join(Document, JOIN.LEFT_OUTER, on=Document.document_id == Job.document)
         .where(wanted.job_id == job_id)
         .order_by(Attempt.number)
         .tuples()
     )
+
+
+def _earlier(job_id: Any, number: Any) -> Any:
+    return Attempt.select().where(Attempt.job == job_id, Attempt.number < number).tuples()
 
 
 def _lock(job_id: Any) -> Any:
@@ -120,4 +145,5 @@ def _lock(job_id: Any) -> Any:
 _DOCUMENT, _JOB, _ATTEMPT = (fields_of(model) for model in (Document, Job, Attempt))
 _COMPARED: Final = (Job.version, Job.state, Job.due_at, Job.tries, Job.erased_at)
 _LOAD: Final[Prepared[tuple[Any, ...]]] = Prepared(_load, Job.job_id)
+_EARLIER: Final[Prepared[tuple[Any, ...]]] = Prepared(_earlier, Job.job_id, Attempt.number)
 _LOCK: Final[Prepared[tuple[Any, ...]]] = Prepared(_lock, Job.job_id)

@@ -48,7 +48,7 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
         "simulated": is_simulated(job),
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
-        "settled": all(attempt.settled_at is not None for attempt in snapshot.attempts),
+        "settled": all(attempt.settled_at is not None for attempt in snapshot.recent),
         # A partial result's files are replaced as it grows, so their path is not published.
         "parsed_path": job.parsed_path if job.state == JobState.COMPLETED else None,
         "parsed_sha256": job.parsed_sha256 if job.state == JobState.COMPLETED else None,

@@ -2,8 +2,11 @@
 
 import pytest
 
+from actors.transitions import apply
+from domain.job import events
 from domain.result import parts
 from models.jobs.records import get_job
+from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.usage import used_bytes
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
@@ -86,3 +89,20 @@ def test_a_damaged_part_costs_no_more_than_its_own_pages(site, asked, suffix):
     assert (job["state"], job["truncated"], page_numbers(site, job_id, "items")) == ("completed", False, [1, 2, 3, 4])
     assert asked in (["1", "2", "3", "4"], ["1", "2", "3", "4", "2"])
     assert partial_files(site) == []
+
+
+def test_a_range_does_not_load_the_attempts_of_earlier_ranges(site, monkeypatch):
+    job_id = after_ranges(site, 5, 3)
+    assert [attempt.number for attempt in get_snapshot(uuid_of(job_id)).recent] == [3]
+    monkeypatch.delattr(Snapshot, "attempts")
+    next_day(site)
+    assert run(site, job_id)["parsed_pages"] == 4
+
+
+def test_the_cost_of_an_earlier_range_can_still_be_corrected(site):
+    job_id = uuid_of(after_ranges(site, 4, 3))
+    first = get_snapshot(job_id).attempts[0]
+    event = events.CostCorrected(attempt_id=first.attempt_id, billed=1000, why="corrected", again=True)
+    corrected = apply(site.world.services, get_snapshot(job_id), event).snapshot
+    for snapshot in (corrected, get_snapshot(job_id)):
+        assert ([attempt.billed for attempt in snapshot.attempts], snapshot.job.cost) == ([1000, 3000, 3000], 7000)

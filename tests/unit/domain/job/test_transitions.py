@@ -51,6 +51,7 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
     )
     attempt = {
         "attempt_id": A,
+        "number": 1,
         "state": attempt_state,
         "provenance": "real",
         "estimate": 3000,
@@ -63,7 +64,8 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         **dict.fromkeys(("assumed", "borrowed"), False),
         "target_pages": None,
     }
-    return SimpleNamespace(job=job, attempts=[] if attempt_state is None else [SimpleNamespace(**attempt | columns)])
+    attempts = [] if attempt_state is None else [SimpleNamespace(**attempt | columns)]
+    return SimpleNamespace(job=job, attempts=attempts, recent=attempts)
 
 
 SITUATIONS = {
