@@ -19,6 +19,8 @@ DURATIONS: Final = (
     "slow_s",
     "webhook_late_s",
 )
+LIMIT_ALGORITHMS: Final = ("sliding", "sliding-strict", "fixed", "bucket", "bucket-strict")
+"""A sliding window, a fixed window or a token bucket. The strict ones count refused calls too."""
 
 
 @dataclass(frozen=True)
@@ -45,9 +47,9 @@ class Limit:
 class SimulatorSettings:
     """A simulator's configuration. The defaults are the provider's published numbers where they exist.
 
-    Published: both rate limits, 512 MB per file, the 48-hour cache, three webhook attempts of 30 s after waits of 1 s
-    and 2 s, and 64 KB of text per page. Guessed: the `user_metadata` limits, list page sizes and the maximum page
-    count.
+    Published: the create and upload limits, 512 MB per file, the 48-hour cache, three webhook attempts of 30 s after
+    waits of 1 s and 2 s, and 64 KB of text per page. Guessed: the `user_metadata` limits, list page sizes and the
+    maximum page count.
     """
 
     seed: int = 0
@@ -95,10 +97,22 @@ class SimulatorSettings:
     """How long a presigned URL works."""
     image_bytes: int = 0
     """Fill every image up to this size. The bytes are generated while they are sent."""
+    read_limit: str | None = None
+    """GET calls, such as the published ``80/1``. None: no limit, so that a test may poll freely."""
+    total_limit: str | None = None
+    """All API calls together, such as the free plan's ``20/60``. None: no limit."""
+    limit_algorithm: str = "sliding"
+    """How every rate limit is counted: one of `LIMIT_ALGORITHMS`."""
 
     def __post_init__(self) -> None:
         Limit.parse(self.parse_limit)
         Limit.parse(self.upload_limit)
+        for limit in (self.read_limit, self.total_limit):
+            if limit is not None:
+                Limit.parse(limit)
+        if self.limit_algorithm not in LIMIT_ALGORITHMS:
+            names = ", ".join(LIMIT_ALGORITHMS)
+            raise ValueError(f"Unknown limit algorithm {self.limit_algorithm!r}. Use one of: {names}.")
         validate_rates(self.faults)
         if self.max_running_jobs is not None and self.max_running_jobs < 1:
             raise ValueError(f"Invalid max_running_jobs {self.max_running_jobs!r}. Use 1 or more, or leave it unset.")

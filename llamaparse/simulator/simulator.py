@@ -18,7 +18,7 @@ from llamaparse.simulator.provider.files import FileStore, StoredFile
 from llamaparse.simulator.provider.job import Job, JobStatus
 from llamaparse.simulator.provider.jobs import JobStore
 from llamaparse.simulator.provider.links import Links
-from llamaparse.simulator.provider.rate_limit import SlidingWindow, WindowPeak
+from llamaparse.simulator.provider.rate_limit import LIMITERS, Limiter, WindowPeak
 from llamaparse.simulator.provider.webhooks import WebhookSender
 from llamaparse.simulator.results.outputs import Outputs
 from llamaparse.simulator.settings import Limit, SimulatorSettings
@@ -71,10 +71,20 @@ class Simulator:
         self.jobs = JobStore(self.settings, self.clock, self.files, self.faults, self.webhooks, self.background)
         parse_limit = Limit.parse(self.settings.parse_limit)
         # The provider counts parse creations for the organization and uploads for the project.
-        self._creates = SlidingWindow(parse_limit, self.clock)
-        self._uploads: dict[str, SlidingWindow] = {}
+        self._creates = self._new_limiter(self.settings.parse_limit)
+        self._uploads: dict[str, Limiter] = {}
+        self._reads = None if self.settings.read_limit is None else self._new_limiter(self.settings.read_limit)
+        self._all_calls = None if self.settings.total_limit is None else self._new_limiter(self.settings.total_limit)
         self._granted_peak = WindowPeak(parse_limit.seconds, self.clock)
         self._requested_peak = WindowPeak(parse_limit.seconds, self.clock)
+
+    def _new_limiter(self, limit: str) -> Limiter:
+        return LIMITERS[self.settings.limit_algorithm](Limit.parse(limit), self.clock)
+
+    def may_call(self, method: str) -> bool:
+        """Count an API call against the total limit, and a GET against the read limit. Return False if over either."""
+        limiters = (self._all_calls, self._reads if method == "GET" else None)
+        return all(limiter.try_acquire() for limiter in limiters if limiter is not None)
 
     def may_create(self) -> bool:
         """Count a create call against the rate limit. Return False if it exceeds the limit."""
@@ -88,7 +98,7 @@ class Simulator:
         """Count an upload against the project's rate limit. Return False if it exceeds the limit."""
         window = self._uploads.get(project_id)
         if window is None:
-            window = SlidingWindow(Limit.parse(self.settings.upload_limit), self.clock)
+            window = self._new_limiter(self.settings.upload_limit)
             self._uploads[project_id] = window
         return window.try_acquire()
 

@@ -65,7 +65,7 @@ class NetworkFaults:
             await client_connection(scope).disconnect(reset=True)
         elif fires("html-error"):
             await _send_response(send, 502, b"text/html", PROXY_PAGE)
-        elif fires("too-many-requests"):
+        elif fires("too-many-requests") or not self._simulator.may_call(scope["method"]):
             self._simulator.tally.answers_429 += 1
             await _send_error(send, *TOO_MANY_REQUESTS)
         elif fires("unauthorized"):

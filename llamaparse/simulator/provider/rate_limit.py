@@ -1,33 +1,91 @@
-"""The provider's rate limit, as an exact sliding window."""
+"""The provider's rate limits. Its algorithm is not published, so the simulator has the three usual ones."""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from typing import Final, Protocol
 
 from llamaparse.simulator.settings import Limit
+
+
+class Limiter(Protocol):
+    def try_acquire(self) -> bool:
+        """Record a call and return True if the limit has room for it."""
 
 
 class SlidingWindow:
     """Allows at most `limit.count` calls in any window of `limit.seconds`.
 
-    It keeps the times of the last `count` accepted calls. Rejected calls are not recorded, so retrying does not delay
-    acceptance.
+    Args:
+        count_refused: refused calls count too, so retrying delays acceptance.
     """
 
-    def __init__(self, limit: Limit, clock: Callable[[], float]) -> None:
+    def __init__(self, limit: Limit, clock: Callable[[], float], count_refused: bool = False) -> None:
         self.limit = limit
         self._clock = clock
-        self._granted: deque[float] = deque(maxlen=limit.count)
+        self._count_refused = count_refused
+        self._counted: deque[float] = deque(maxlen=limit.count)
 
     def try_acquire(self) -> bool:
-        """Record a call and return True if the window has room for it."""
         now = self._clock()
-        full = len(self._granted) == self.limit.count
-        if full and now - self._granted[0] < self.limit.seconds:
-            return False
-        self._granted.append(now)
-        return True
+        has_room = len(self._counted) < self.limit.count or now - self._counted[0] >= self.limit.seconds
+        if has_room or self._count_refused:
+            self._counted.append(now)
+        return has_room
+
+
+class FixedWindow:
+    """Allows `limit.count` calls in each period of the clock. Counting refused calls would change nothing."""
+
+    def __init__(self, limit: Limit, clock: Callable[[], float]) -> None:
+        self._limit = limit
+        self._clock = clock
+        self._period = -1.0
+        self._calls = 0
+
+    def try_acquire(self) -> bool:
+        period = self._clock() // self._limit.seconds
+        if period != self._period:
+            self._period = period
+            self._calls = 0
+        self._calls += 1
+        return self._calls <= self._limit.count
+
+
+class TokenBucket:
+    """Holds `limit.count` tokens, and refills in `limit.seconds`.
+
+    Args:
+        count_refused: a refused call takes a token too, which leaves the bucket in debt.
+    """
+
+    def __init__(self, limit: Limit, clock: Callable[[], float], count_refused: bool = False) -> None:
+        self._limit = limit
+        self._clock = clock
+        self._count_refused = count_refused
+        self._tokens = float(limit.count)
+        self._filled_at = clock()
+
+    def try_acquire(self) -> bool:
+        now = self._clock()
+        refill = (now - self._filled_at) * self._limit.count / self._limit.seconds
+        self._tokens = min(self._tokens + refill, self._limit.count)
+        self._filled_at = now
+        has_room = self._tokens >= 1
+        if has_room or self._count_refused:
+            self._tokens = max(self._tokens - 1, -self._limit.count)
+        return has_room
+
+
+LIMITERS: Final[dict[str, Callable[[Limit, Callable[[], float]], Limiter]]] = {
+    "sliding": SlidingWindow,
+    "sliding-strict": lambda limit, clock: SlidingWindow(limit, clock, count_refused=True),
+    "fixed": FixedWindow,
+    "bucket": TokenBucket,
+    "bucket-strict": lambda limit, clock: TokenBucket(limit, clock, count_refused=True),
+}
+"""By the names in `llamaparse.simulator.settings.LIMIT_ALGORITHMS`."""
 
 
 class WindowPeak:

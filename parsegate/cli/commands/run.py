@@ -160,6 +160,14 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 @click.option("--seed", default=0, show_default=True, help="The random seed.")
 @click.option("--parse-limit", default="500/10", show_default=True, help="Rate limit for parse jobs, as COUNT/SECONDS.")
 @click.option("--upload-limit", default="50/1", show_default=True, help="Upload limit per project, as COUNT/SECONDS.")
+@click.option("--read-limit", help="Rate limit for GET calls, as COUNT/SECONDS.")
+@click.option("--total-limit", help="Rate limit over all calls, such as the free plan's 20/60.")
+@click.option(
+    "--limit-algorithm",
+    default="sliding",
+    show_default=True,
+    help="sliding, fixed or bucket. sliding-strict and bucket-strict count refused calls too.",
+)
 @click.option("--latency", default=0.2, show_default=True, type=click.FloatRange(0), help="Seconds a parse takes.")
 @click.option(
     "--fault",
@@ -177,6 +185,9 @@ def simulator(
     seed: int,
     parse_limit: str,
     upload_limit: str,
+    read_limit: str | None,
+    total_limit: str | None,
+    limit_algorithm: str,
     latency: float,
     faults: tuple[str, ...],
     max_running_jobs: int | None,
@@ -196,6 +207,9 @@ def simulator(
             seed=seed,
             parse_limit=parse_limit,
             upload_limit=upload_limit,
+            read_limit=read_limit,
+            total_limit=total_limit,
+            limit_algorithm=limit_algorithm,
             latency_s=latency,
             max_running_jobs=max_running_jobs,
             link_lifetime_s=link_lifetime,

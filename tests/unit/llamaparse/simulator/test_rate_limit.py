@@ -9,8 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from llamaparse.simulator.provider.rate_limit import SlidingWindow, WindowPeak
-from llamaparse.simulator.settings import Limit, SimulatorSettings
+from llamaparse.simulator.provider.rate_limit import LIMITERS, SlidingWindow, WindowPeak
+from llamaparse.simulator.settings import LIMIT_ALGORITHMS, Limit, SimulatorSettings
+from llamaparse.simulator.simulator import Simulator
 
 
 class Clock:
@@ -75,3 +76,35 @@ def test_times_are_finite_and_not_negative(field: str, value: float) -> None:
 def test_unknown_faults_are_refused_at_the_start(faults: dict[str, float]) -> None:
     with pytest.raises(ValueError, match=r"fault|rate"):
         SimulatorSettings(faults=faults)
+
+
+@pytest.mark.parametrize(
+    ("algorithm", "accepted"),
+    [
+        ("sliding", [8, 9, 18]),
+        ("sliding-strict", [8, 9]),
+        ("fixed", [8, 9, 11, 14]),
+        ("bucket", [8, 9, 14, 18.5]),
+        ("bucket-strict", [8, 9]),
+    ],
+)
+def test_each_algorithm_accepts_its_own_calls(algorithm, accepted):
+    now = 0
+    limiter = LIMITERS[algorithm](Limit(2, 10), lambda: now)
+    found = []
+    for now in (8, 9, 9.5, 11, 14, 18, 18.5):
+        if limiter.try_acquire():
+            found.append(now)
+    assert found == accepted
+
+
+def test_total_limit_counts_every_call_and_read_limit_only_gets():
+    simulator = Simulator(SimulatorSettings(read_limit="1/60", total_limit="3/60"), lambda: 0.0)
+    assert [simulator.may_call(method) for method in ("GET", "GET", "POST", "POST")] == [True, False, True, False]
+    simulator.files.close()
+
+
+def test_unknown_algorithm_is_rejected():
+    assert set(LIMITERS) == set(LIMIT_ALGORITHMS)
+    with pytest.raises(ValueError, match="leaky"):
+        SimulatorSettings(limit_algorithm="leaky")
