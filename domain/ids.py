@@ -31,12 +31,29 @@ _UUID: Final = TypeAdapter(UUID)
 _DERIVED_MASK: Final = UUID("00000000-0000-f000-c000-0000ffffffff").int
 _DERIVED_BITS: Final = UUID("00000000-0000-8000-8000-00007067a7e1").int
 
+_IDS_PER_BATCH: Final = 64
+_VARIANTS: Final = dict(zip("0123456789abcdef", "89ab" * 4, strict=True))
+_unused_ids: Final[list[str]] = []
+# A forked process must not hand out its parent's ids.
+os.register_at_fork(after_in_child=_unused_ids.clear)
+
 
 def new_id() -> str:
-    """Return a random version 4 UUID (RFC 9562) as a string, three times as fast as `uuid.uuid4`."""
-    digits = os.urandom(16).hex()
-    variant = "89ab"[int(digits[16], 16) & 3]
-    return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
+    """Return a random version 4 UUID (RFC 9562) as a string. They are made in batches, which saves system calls."""
+    while True:
+        try:
+            return _unused_ids.pop()
+        except IndexError:
+            _unused_ids.extend(_make_ids())
+
+
+def _make_ids() -> list[str]:
+    digits = os.urandom(16 * _IDS_PER_BATCH).hex()
+    pieces = [digits[at : at + 32] for at in range(0, len(digits), 32)]
+    return [
+        f"{piece[:8]}-{piece[8:12]}-4{piece[13:16]}-{_VARIANTS[piece[16]]}{piece[17:20]}-{piece[20:]}"
+        for piece in pieces
+    ]
 
 
 def is_plain_text(text: str, max_chars: int) -> bool:

@@ -108,11 +108,13 @@ def _check_format(headers: Sequence[bytes], pattern: re.Pattern[bytes]) -> None:
 
 def _verify(headers: Sequence[bytes], pattern: re.Pattern[bytes], expected: Sequence[str]) -> None:
     """Compare the header with every expected signature, so that timing does not reveal which one matched."""
-    _check_format(headers, pattern)
     is_valid = False
-    for signature in expected:
-        is_valid |= hmac.compare_digest(signature.encode(), headers[0])
+    if len(headers) == 1:
+        for signature in expected:
+            is_valid |= hmac.compare_digest(signature.encode(), headers[0])
     if not is_valid:
+        # A signature that matches is well formed. For any other, name the fault.
+        _check_format(headers, pattern)
         raise BadSignature
 
 

@@ -32,6 +32,7 @@ SECURITY_HEADERS: Final = {
 _TRACE_PARENT: Final = re.compile(r"00-(?!0{32})([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}")
 _UNTRACED: Final = {"/healthz", "/readyz", "/metrics"}
 """Polled constantly, and unrelated to any job."""
+_ID_HEADERS: Final = frozenset({b"correlation-id", b"traceparent"})
 _CORRELATION_ID: Final = "parsegate.correlation_id"
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
@@ -108,6 +109,9 @@ def correlation_id(req: falcon.asgi.Request) -> str:
 
 
 def _client_id(req: falcon.asgi.Request) -> str | None:
+    # Most requests have neither header, and Falcon is slow to find that one is missing.
+    if _ID_HEADERS.isdisjoint(dict(req.scope["headers"])):
+        return None
     # Falcon joins repeated headers with commas, so they match neither pattern.
     given = req.get_header("correlation-id")
     if given is not None and UUID_TEXT.fullmatch(given.lower()):

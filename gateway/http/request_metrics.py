@@ -22,8 +22,8 @@ class RequestTimes(Collector):
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._counts = defaultdict[tuple[str, str, str], list[int]](lambda: [0] * (len(BUCKETS_S) + 1))
-        self._sums_s = defaultdict[tuple[str, str, str], float](float)
+        self._counts = defaultdict[tuple[str, str, int], list[int]](lambda: [0] * (len(BUCKETS_S) + 1))
+        self._sums_s = defaultdict[tuple[str, str, int], float](float)
         self.registry = CollectorRegistry()
         ProcessCollector(registry=self.registry)
         GCCollector(registry=self.registry)
@@ -31,7 +31,7 @@ class RequestTimes(Collector):
 
     def observe(self, method: str, route: str, status: int, seconds: float) -> None:
         # Clients choose the method, so unknown ones share a series to bound cardinality.
-        labels = (method if method in KNOWN_METHODS else "other", route, str(status))
+        labels = (method if method in KNOWN_METHODS else "other", route, status)
         with self._lock:
             self._counts[labels][bisect_left(BUCKETS_S, seconds)] += 1
             self._sums_s[labels] += seconds
@@ -45,5 +45,6 @@ class RequestTimes(Collector):
         bounds = [*(str(float(bound)) for bound in BUCKETS_S), "+Inf"]
         with self._lock:
             for labels, counts in self._counts.items():
-                family.add_metric(labels, list(zip(bounds, accumulate(counts), strict=True)), self._sums_s[labels])
+                buckets = list(zip(bounds, accumulate(counts), strict=True))
+                family.add_metric([str(label) for label in labels], buckets, self._sums_s[labels])
         yield family

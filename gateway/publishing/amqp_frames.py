@@ -20,6 +20,7 @@ _PROPERTIES: Final = 1 << 15 | 1 << 13 | 1 << 12 | 1 << 7
 """Property flags: content type, headers, delivery mode and message id."""
 _TYPE: Final = b"\x10application/json"
 _PERSISTENT: Final = b"\x02"
+_FRAME_OVERHEAD: Final = spec.FRAME_HEADER_SIZE + spec.FRAME_END_SIZE
 _END: Final = bytes([spec.FRAME_END])
 
 
@@ -27,13 +28,13 @@ def publish_frames(
     channel: int, queue: str, body: bytes, message_id: str, headers: Mapping[str, str], frame_max: int
 ) -> bytes:
     """Encode a persistent, mandatory JSON message. `message_id` and header names have at most 255 bytes."""
-    values = [text.encode() for text in (*headers.values(), message_id)]
+    values = (*map(str.encode, headers.values()), message_id.encode())
     head = _header_template(channel, queue, tuple(headers), tuple(map(len, values))) % (len(body).to_bytes(8), *values)
-    max_payload = frame_max - spec.FRAME_HEADER_SIZE - spec.FRAME_END_SIZE
-    pieces = (
-        [body] if len(body) <= max_payload else [body[at : at + max_payload] for at in range(0, len(body), max_payload)]
-    )
-    return b"".join((head, *[_frame(spec.FRAME_BODY, channel, piece) for piece in pieces if piece]))
+    max_payload = frame_max - _FRAME_OVERHEAD
+    if 0 < len(body) <= max_payload:
+        return head + _frame(spec.FRAME_BODY, channel, body)
+    pieces = [body[at : at + max_payload] for at in range(0, len(body), max_payload)]
+    return b"".join((head, *[_frame(spec.FRAME_BODY, channel, piece) for piece in pieces]))
 
 
 @lru_cache(maxsize=1024)

@@ -21,6 +21,7 @@ from domain.job.events import Hinted
 from domain.wire.messages import Message
 from gateway.http.threads import run_in
 from gateway.publishing.amqp_session import AmqpSession, PublishResult, amqp_parameters, resolve
+from gateway.publishing.deadlines import Deadlines
 from models.db.database import transaction
 from models.jobs.schedule import wake
 from models.jobs.snapshot import find_snapshot
@@ -108,7 +109,9 @@ class AmqpPublisher:
         self._random = random or Random()  # noqa: S311 (jitter only)
         self._confirm_timeout_s = confirm_timeout_s
         self._capacity = asyncio.Semaphore(max_outstanding)
+        self._deadlines = Deadlines(PublishResult.TIMED_OUT)
         self._session: AmqpSession | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
         self._connector: asyncio.Task[None] | None = None
         self._tried = threading.Event()
         self._error: StoreUnavailable | None = None
@@ -136,6 +139,7 @@ class AmqpPublisher:
             raise self._error or StoreUnavailable("RabbitMQ is blocking publishers because of a memory or disk alarm")
 
     async def start(self) -> None:
+        self._loop = asyncio.get_running_loop()
         self._connector = asyncio.create_task(self._keep_connected())
         self._connector.add_done_callback(self._on_connector_done)
 
@@ -162,9 +166,12 @@ class AmqpPublisher:
 
     async def send(self, message: Message, timeout_s: float | None = None) -> None:
         timeout_s = timeout_s or self._confirm_timeout_s
-        ends_at, outcome = asyncio.get_running_loop().time() + timeout_s, PublishResult.LOST
+        # Asking for the running loop takes a system call.
+        loop = self._loop or asyncio.get_running_loop()
+        ends_at = loop.time() + timeout_s
+        outcome = PublishResult.LOST
         for pause_s in (*RETRY_DELAYS_S, None):
-            outcome = await self._publish_once(message, ends_at)
+            outcome = await self._publish_once(loop, message, ends_at)
             if outcome is PublishResult.CONFIRMED:
                 self._rejections.pop(message.queue_name, None)
                 return
@@ -187,14 +194,13 @@ class AmqpPublisher:
             self._rejections.clear()
             self._is_stale.set()
 
-    async def _publish_once(self, message: Message, ends_at: float) -> PublishResult:
+    async def _publish_once(self, loop: asyncio.AbstractEventLoop, message: Message, ends_at: float) -> PublishResult:
         """Publish, and wait for the outcome until the loop time `ends_at`."""
         if not self._capacity.locked():
             await self._capacity.acquire()
         elif not await self._wait_for_capacity(ends_at):
             return PublishResult.TIMED_OUT
-        loop = asyncio.get_running_loop()
-        future = loop.create_future()
+        future: asyncio.Future[PublishResult] = loop.create_future()
 
         def settle(outcome: PublishResult) -> None:
             # Only the broker's reply frees capacity: an unconfirmed message uses memory even after a timeout.
@@ -208,12 +214,11 @@ class AmqpPublisher:
             self._capacity.release()
             raise
         seen = session.declared
-        # A plain timer costs a fraction of `asyncio.timeout`, and every webhook needs one.
-        timer = loop.call_at(ends_at, resolve, future, PublishResult.TIMED_OUT)
+        self._deadlines.add(future, ends_at)
         try:
-            outcome: PublishResult = await future
+            outcome = await future
         finally:
-            timer.cancel()
+            self._deadlines.remove(future)
         if outcome is PublishResult.RETURNED:
             log.warning("queue missing, redeclaring the topology", queue=message.queue_name)
             try:

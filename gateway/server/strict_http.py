@@ -35,7 +35,7 @@ REQUEST_TIMEOUT: Final = b"408 Request Timeout"
 _EMPTY_RESPONSE: Final = b"HTTP/1.1 %s\r\nconnection: close\r\ncontent-length: 0\r\ncorrelation-id: %s\r\n\r\n"
 
 _VERSIONS: Final = ("1.0", "1.1")
-_TARGET: Final = re.compile(rb"/.*|https?://[^/].*", re.DOTALL | re.IGNORECASE)
+_ABSOLUTE_URL: Final = re.compile(rb"https?://[^/]", re.IGNORECASE)
 _HOST: Final = re.compile(rb"(?:\[[0-9a-f:.]+\]|[0-9a-z._~!$&'()*+,;=%-]*)(?::\d{0,5})?", re.IGNORECASE)
 
 
@@ -55,6 +55,8 @@ class StrictProtocol(HttpToolsProtocol):
     _error_status = BAD_REQUEST
     """The status for the request at which the parser stops."""
     _final_status: bytes | None = None
+    _valid_host: bytes | None = None
+    """The last `Host` that was accepted. Requests on one connection repeat it."""
 
     def data_received(self, data: bytes) -> None:
         if self._stopped_reading:
@@ -132,16 +134,19 @@ class StrictProtocol(HttpToolsProtocol):
 
     def _check_head(self) -> None:
         version, method = self.parser.get_http_version(), self.parser.get_method()
-        is_target = _TARGET.fullmatch(self.url) or (method, self.url) == (b"OPTIONS", b"*")
+        is_target = (
+            self.url.startswith(b"/") or _ABSOLUTE_URL.match(self.url) or (method, self.url) == (b"OPTIONS", b"*")
+        )
         if version not in _VERSIONS or method == b"CONNECT" or not is_target:
             raise _Rejected
         size, has_host = len(self.url), False
         for name, value in self.headers:
             size += len(name) + len(value)
             if name == b"host":
-                if has_host or not _HOST.fullmatch(value):
+                if has_host or (value != self._valid_host and not _HOST.fullmatch(value)):
                     raise _Rejected
                 has_host = True
+                self._valid_host = value
         if not has_host and version != "1.0":
             raise _Rejected
         # A head that arrives in one piece escapes the check in `data_received`.

@@ -47,13 +47,12 @@ def _payload(job_id: str, event: Mapping[str, Any], body: bytes) -> dict[str, st
     data = event.get("data")
     provider_job_id = data.get("job_id") or data.get("id") if isinstance(data, dict) else None
     payload = {"job_id": job_id, "body_sha256": sha256(body).hexdigest()}
-    for name, text in (
-        ("event_id", event.get("event_id")),
-        ("event_type", event.get("event_type")),
-        ("provider_job_id", provider_job_id),
-    ):
-        if isinstance(text, str):
-            payload[name] = text[:MAX_EVENT_FIELD_CHARS]
+    if isinstance(event_id := event.get("event_id"), str):
+        payload["event_id"] = event_id[:MAX_EVENT_FIELD_CHARS]
+    if isinstance(event_type := event.get("event_type"), str):
+        payload["event_type"] = event_type[:MAX_EVENT_FIELD_CHARS]
+    if isinstance(provider_job_id, str):
+        payload["provider_job_id"] = provider_job_id[:MAX_EVENT_FIELD_CHARS]
     return payload
 
 
