@@ -18,7 +18,8 @@ from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.job.engines import Engine, choose_engine
-from domain.ratelimit.bulkhead import Bulkhead, Bulkheads
+from domain.ratelimit.bulkhead import Bulkheads
+from domain.ratelimit.parser_bulkhead import MAX_PERMITS, ParserBulkhead
 from domain.ratelimit.policy import EndpointGroup
 from domain.ratelimit.shared_threads import SharedThreads
 from domain.settings import Mode, Settings
@@ -74,11 +75,11 @@ class Context:
     instance: str
     limiter: RateLimiter
     random: Random = field(default_factory=Random)
-    parsers: ParserPool = field(default_factory=ParserPool)
+    parsers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_PERMITS))
     bulkheads: Bulkheads = field(default_factory=Bulkheads)
-    parser_bulkhead: Bulkhead = field(default_factory=Bulkhead)
-    counter_bulkhead: Bulkhead = field(default_factory=Bulkhead)
     download_threads: SharedThreads = field(default_factory=SharedThreads)
+    parser_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
+    counter_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))

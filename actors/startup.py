@@ -174,9 +174,11 @@ class Startup(Middleware):
         log.info("worker ready", mode=self._mode)
 
     def before_worker_boot(self, broker: Broker, worker: Any) -> None:
-        """Size the bulkheads for external calls from the worker's thread count."""
+        """Size the bulkheads from the worker's thread count."""
         if self._context is not None:
             self._context.bulkheads.resize(worker.worker_threads)
+            self._context.parser_bulkhead.resize(worker.worker_threads)
+            self._context.counter_bulkhead.resize(worker.worker_threads)
 
     def after_worker_shutdown(self, broker: Broker, worker: Any) -> None:
         """Close the context, unless an abandoned worker thread still uses it.

@@ -1,0 +1,75 @@
+"""Shares a worker's parser processes among tenants, and keeps its threads from queueing behind slow documents."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from domain.errors import Waiting
+
+SHARED_PERMITS: Final = 2
+"""Any tenant may use these. The others are only for tenants that have none."""
+MAX_PERMITS: Final = 4
+MAX_WAIT_S: Final = 1.0
+QUICK_S: Final = 0.25
+"""While a tenant's documents start at least this often, its threads wait for their turn."""
+
+
+class ParserBulkhead:
+    """Limits how many documents are read at once. A tenant's first one starts beside another tenant's slow ones."""
+
+    def __init__(self) -> None:
+        self._limit = MAX_PERMITS
+        self._shared = SHARED_PERMITS
+        self._active = Counter[str]()
+        self._waiting = Counter[str]()
+        self._started_at: dict[str, float] = {}
+        self._changed = threading.Condition()
+
+    def resize(self, threads: int) -> None:
+        """Leave one tenant a quarter of a worker's threads, and all tenants half of them."""
+        self._shared = min(max(threads // 4, 1), SHARED_PERMITS)
+        self._limit = min(max(threads // 2, 2), MAX_PERMITS)
+
+    @contextmanager
+    def permit(self, tenant: str) -> Iterator[None]:
+        """Hold a permit.
+
+        Raises:
+            Waiting: none is free, or is likely to be free at once.
+        """
+        with self._changed:
+            self._wait_for_room(tenant)
+            self._active[tenant] += 1
+            self._started_at[tenant] = time.monotonic()
+        try:
+            yield
+        finally:
+            with self._changed:
+                self._active -= Counter([tenant])
+                if tenant not in self._active:
+                    del self._started_at[tenant]
+                self._changed.notify_all()
+
+    def _wait_for_room(self, tenant: str) -> None:
+        """One thread of a tenant waits in any case, so that a parser that becomes free has work."""
+        is_next = not self._waiting[tenant]
+        give_up_at = time.monotonic() + MAX_WAIT_S
+        self._waiting[tenant] += 1
+        try:
+            while not self._has_room(tenant):
+                started_at = self._started_at.get(tenant, 0.0)
+                deadline = give_up_at if is_next else min(give_up_at, started_at + QUICK_S)
+                remaining_s = deadline - time.monotonic()
+                if remaining_s <= 0:
+                    raise Waiting("Waiting for the local parser to finish other documents.")
+                self._changed.wait(remaining_s)
+        finally:
+            self._waiting -= Counter([tenant])
+
+    def _has_room(self, tenant: str) -> bool:
+        return self._active.total() < (self._shared if self._active[tenant] else self._limit)
