@@ -135,6 +135,15 @@ def xml_parser() -> expat.XMLParserType:
     return parser
 
 
+def too_deep_error(max_depth: int) -> DocumentRefused:
+    """Return the error for markup with more levels than `max_depth`."""
+    return DocumentRefused(
+        f"The document is nested too deeply for the local parser, whose limit is {max_depth:,} levels. "
+        "Simplify it or convert it to PDF.",
+        reason="DOCUMENT_TOO_LARGE",
+    )
+
+
 def _check_entry(entry: zipfile.ZipInfo) -> None:
     # `zipfile` unpacks the other methods without a limit on the output.
     if entry.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED} or entry.header_offset < 0:

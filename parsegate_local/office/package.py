@@ -6,13 +6,20 @@ import io
 import posixpath
 import re
 import zipfile
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 from xml.etree.ElementTree import Element, TreeBuilder, tostring
 from xml.parsers import expat
 
-from parsegate_local.archives import Archive, xml_parser
+from domain.errors import DocumentRefused
+from parsegate_local.archives import Archive, too_deep_error, xml_parser
 
+MAX_DEPTH: Final = 256
+MAX_ELEMENTS: Final = 2_000_000
+"""Per XML part. anydoc has the same two limits, but applies them only after the part was adjusted here."""
+MAX_REPEATED_BYTES: Final = 16 * 1024 * 1024
+"""What may be read again, because a document lists the same sheet or slide more than once."""
 RELATIONSHIP_TYPES: Final = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
 _MEDIA: Final = re.compile(r"(?:^|/)embeddings/|\.(?:png|jpe?g|gif|bmp|tiff?|[ew]mf|webp|mp[34]|mov|wav|[ot]tf)$", re.I)
 
@@ -80,16 +87,57 @@ class Package:
 
     def related(self, source: str, *kinds: str) -> list[str]:
         """Return the parts of these kinds that `source` links to."""
-        return [link.part for link in self.relationships(source) if link.kind in kinds]
+        return list(dict.fromkeys(link.part for link in self.relationships(source) if link.kind in kinds))
+
+    def check_repeats(self, names: Sequence[str]) -> None:
+        """Raise `DocumentRefused` if reading these parts would read more than `MAX_REPEATED_BYTES` again."""
+        sizes = {name: len(self.parts[name]) for name in names}
+        if sum(sizes[name] for name in names) - sum(sizes.values()) > MAX_REPEATED_BYTES:
+            raise DocumentRefused(
+                "The document lists the same sheet or slide too often for the local parser. Save it again.",
+                reason="DOCUMENT_TOO_LARGE",
+            )
 
 
 def parse_xml(xml: bytes) -> Element:
-    """Parse XML. Tags keep their prefixes, because attribute values such as ``Requires`` refer to them."""
-    builder, parser = TreeBuilder(), xml_parser()
-    parser.StartElementHandler, parser.EndElementHandler = builder.start, builder.end
+    """Parse XML. Tags keep their prefixes, because attribute values such as ``Requires`` refer to them.
+
+    Raises:
+        DocumentRefused: it exceeds `MAX_DEPTH` or `MAX_ELEMENTS`.
+    """
+    check_element_count(xml)
+    builder = TreeBuilder()
+    depth = 0
+
+    def start(tag: str, attributes: dict[str, str]) -> None:
+        nonlocal depth
+        depth += 1
+        if depth > MAX_DEPTH:
+            raise too_deep_error(MAX_DEPTH)
+        builder.start(tag, attributes)
+
+    def end(tag: str) -> None:
+        nonlocal depth
+        depth -= 1
+        builder.end(tag)
+
+    parser = xml_parser()
+    parser.StartElementHandler = start
+    parser.EndElementHandler = end
     parser.CharacterDataHandler = builder.data
     parser.Parse(xml, True)
     return builder.close()
+
+
+def check_element_count(xml: bytes) -> None:
+    """Raise `DocumentRefused` if there are more than `MAX_ELEMENTS`, without parsing them."""
+    xml = xml.replace(b"\0", b"")  # UTF-16
+    if xml.count(b"<") - xml.count(b"</") > MAX_ELEMENTS:
+        raise DocumentRefused(
+            f"The document exceeds the local parser's limit of {MAX_ELEMENTS:,} XML elements in one part. "
+            "Split it or convert it to PDF.",
+            reason="DOCUMENT_TOO_LARGE",
+        )
 
 
 def relationships_part(source: str) -> str:

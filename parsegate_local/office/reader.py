@@ -28,12 +28,14 @@ from parsegate_local.archives import (
     MAX_UNPACKED_BYTES,
     Archive,
     broken_archive_error,
+    too_deep_error,
 )
 from parsegate_local.file_kind import FileKind, file_size
 from parsegate_local.office.epub import mark_chapters
+from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
-from parsegate_local.office.package import Package, descendants, relationships_xml
+from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
 from parsegate_local.office.rtf import mark_rtf
 from parsegate_local.office.slides import read_slides, visible_slides
 from parsegate_local.office.word import read_word
@@ -89,6 +91,8 @@ def translated_errors() -> Iterator[None]:
     except EncryptedError as error:
         raise _encrypted_error() from error
     except ResourceLimitError as error:
+        if error.limit == "max_xml_depth":
+            raise too_deep_error(MAX_DEPTH) from error
         raise _too_large_error() from error
     except _READ_ERRORS as error:
         raise broken_archive_error() from error
@@ -121,6 +125,7 @@ def detect_format(package: Package, kind: FileKind) -> Format:
 
 
 def _read_package(package: Package, format_name: Format, select_pages: PageSelector) -> list[ParsedPage]:
+    check_expansion(package, format_name)
     main = package.main_part()
     match format_name:
         case "xlsx" if not main.endswith(".bin"):

@@ -41,6 +41,7 @@ def visible_slides(package: Package, main: str, *, include_hidden: bool = False)
     """Return the relationship id of each slide that is shown."""
     parts = {link.id: link.part for link in package.relationships(main)}
     slides = [attribute(slide, "id") for slide in descendants(package.read(main), "sldId")]
+    package.check_repeats([parts[slide] for slide in slides if slide in parts])
     # The sections of a presentation repeat the slides without a relationship id.
     return [slide for slide in slides if slide and (include_hidden or not _HIDDEN.search(package.parts[parts[slide]]))]
 

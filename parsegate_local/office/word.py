@@ -14,6 +14,7 @@ from parsegate_local.office.markdown import TAB, plain_text, render_page
 from parsegate_local.office.package import (
     Package,
     attribute,
+    check_element_count,
     child,
     descendants,
     local_name,
@@ -55,8 +56,11 @@ def read_word(package: Package, main: str) -> ParsedPage:
 
 def convert_word(package: Package, main: str) -> WordContent:
     """Convert a Word document to anydoc's model. This changes `package`."""
+    names = (main, *package.related(main, "footnotes", "endnotes", "header", "footer"))
+    for name in names:
+        check_element_count(package.parts[name])
     formatter = RunFormatter(package, main)
-    for name in (main, *package.related(main, "footnotes", "endnotes", "header", "footer")):
+    for name in names:
         if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
             root = package.read(name)
             _simplify(root)
@@ -100,6 +104,8 @@ def _simplified(element: Element) -> Iterator[Element]:
         replacement.text = text
         replacement.set("xml:space", "preserve")
         yield replacement
+    if name == "ruby":  # its text is complete, with that of any ruby inside it
+        return
     _simplify(element)
     yield from element if name in _WRAPPERS else [element]
 
@@ -108,7 +114,11 @@ def _is_deleted(element: Element, name: str) -> bool:
     """Whether a row or paragraph is a tracked deletion. An empty paragraph would still take a clause number."""
     if name == "tr":
         return child(element, "trPr", "del") is not None
-    return name == "p" and child(element, "pPr", "rPr", "del") is not None and not descendants(element, "t")
+    return name == "p" and child(element, "pPr", "rPr", "del") is not None and not _has_text(element)
+
+
+def _has_text(element: Element) -> bool:
+    return next(element.iter(_sibling(element, "t").tag), None) is not None
 
 
 def _text_of(element: Element, name: str) -> str:
@@ -116,7 +126,8 @@ def _text_of(element: Element, name: str) -> str:
         case "noBreakHyphen":
             return "-"
         case "ruby":
-            return "".join(t.text or "" for base in descendants(element, "rubyBase") for t in descendants(base, "t"))
+            base = child(element, "rubyBase")
+            return "".join(t.text or "" for t in descendants(base, "t")) if base is not None else ""
         case "sym":
             code = int(attribute(element, "char", "0"), 16)
             return _SYMBOLS.get(attribute(element, "font"), {}).get(code & 0xFF, "")

@@ -26,6 +26,8 @@ from parsegate_local.office.package import Package, attribute, child, descendant
 
 MAX_CELLS: Final = 2_000_000
 """Per workbook. Empty cells count too, up to the last value of each row."""
+MAX_CHARACTERS: Final = 32_000_000
+"""Per workbook. Any number of cells can refer to one long text."""
 
 _TRUE: Final = frozenset({"1", "true"})
 _ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
@@ -47,6 +49,7 @@ def visible_sheets(package: Package, main: str, *, include_hidden: bool = False)
     if not include_hidden:
         sheets = [sheet for sheet in sheets if sheet.get("state", "visible") == "visible"]
     named = [(sheet.get("name", ""), links[attribute(sheet, "id")]) for sheet in sheets]
+    package.check_repeats([link.part for _, link in named])
     return [(name, link.part) for name, link in named if link.kind == "worksheet"]
 
 
@@ -133,6 +136,8 @@ class _CellReader:
         self._fonts = fonts
         self._is_stale = is_stale
         self._cells_left = MAX_CELLS
+        self._merged_left = MAX_CELLS
+        self._characters_left = MAX_CHARACTERS
         self._strings: list[str | _Runs] = []
         self._runs: _Runs = []
         self._run_marks: Marks | None = None
@@ -191,7 +196,11 @@ class _CellReader:
         for index in range(bisect_left(self._row_numbers, top), bisect_right(self._row_numbers, bottom)):
             row = self._rows[index]
             first = left if self._row_numbers[index] == top else left - 1
-            row[first:right] = [""] * len(row[first:right])
+            covered = len(row[first:right])
+            self._merged_left -= max(covered, 1)
+            if self._merged_left < 0:
+                raise too_many_cells_error()
+            row[first:right] = [""] * covered
 
     def _text(self, text: str) -> None:
         if self._target is not None:
@@ -247,6 +256,12 @@ class _CellReader:
         self._cells_left -= added
         if self._cells_left < 0:
             raise too_many_cells_error()
+        self._characters_left -= len(cell)
+        if self._characters_left < 0:
+            raise DocumentRefused(
+                f"The workbook exceeds the local parser's limit of {MAX_CHARACTERS:,} characters. Split it.",
+                reason="DOCUMENT_TOO_LARGE",
+            )
         row += [""] * added
         row[self._column - 1] = cell
 

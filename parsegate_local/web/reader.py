@@ -14,7 +14,7 @@ from domain.job.documents import ParsedPage
 from parsegate_local.clean_text import clean, text_page
 from parsegate_local.inline_marks import marks_to_markdown, marks_to_plain
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
-from parsegate_local.web.tables import Table, read_table
+from parsegate_local.web.tables import Table, check_table_sizes, read_table
 from parsegate_local.web.visibility import apply_styles
 
 MAX_CONVERSION_STEPS: Final = 15_000_000
@@ -115,6 +115,7 @@ def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
     """
     soup = parse_html(markup)
     apply_styles(soup, stylesheets)
+    check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
     text, depth, tags = _visible_text(soup)
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:

@@ -11,9 +11,13 @@ from bs4.element import Tag
 from bs4.exceptions import ParserRejectedMarkup
 
 from domain.errors import DocumentRefused
+from parsegate_local.archives import too_deep_error
 
 MAX_DEPTH: Final = 80
 """The maximum tag nesting, because markdownify is recursive. Deeper pages get plain text instead of Markdown."""
+MAX_OPEN_TAGS: Final = 50_000
+MAX_OPEN_TABLES: Final = 256
+"""Deeper pages are refused. Careless ones leave thousands of tags such as `font` open."""
 
 DROPPED_TAGS: Final = frozenset({"script", "style", "template"})
 BLOCK_TAGS: Final = frozenset(
@@ -55,6 +59,10 @@ class _Soup(BeautifulSoup):
                 break
             if tag.name in boundaries:
                 break
+        if len(self.tagStack) > MAX_OPEN_TAGS:
+            raise too_deep_error(MAX_OPEN_TAGS)
+        if name == "table" and self.open_tag_counter[name] >= MAX_OPEN_TABLES:
+            raise too_deep_error(MAX_OPEN_TABLES)
         return super().handle_starttag(name, *args, **kwargs)
 
     def endData(self, *args: Any, **kwargs: Any) -> None:  # noqa: N802 - BeautifulSoup's name

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import Final
 
 from bs4.element import PageElement, PreformattedString, Tag
@@ -15,7 +17,8 @@ MAX_COLUMNS: Final = 1000
 """The `colspan` attributes of a row that claims more are ignored."""
 MAX_TRAILING_SPAN: Final = 59
 """A wider last cell, such as ``colspan=100``, only means "to the end of the row"."""
-MAX_POSITIONS: Final = 5_000_000
+MAX_POSITIONS: Final = 2_000_000
+"""In all tables of a page, with those that spans cover."""
 
 _GROUPS: Final = frozenset({"thead", "tbody", "tfoot"})
 _WRAPPERS: Final = frozenset({"form", "div", "span", "font", "center", "a", "b", "ins", "del", "colgroup"})
@@ -47,7 +50,7 @@ class Table:
 
 
 def read_table(table: Tag) -> Table:
-    """Lay out a table. Nested tables stay inside their cells. Raises `DocumentRefused` if it is too large."""
+    """Lay out a table. Nested tables stay inside their cells. Call `check_table_sizes` on its page first."""
     groups, outside = _row_groups(table)
     rows = [row for group in groups for row in _place(group)]
     cells = [row for group in groups for row in group if row]
@@ -57,6 +60,20 @@ def read_table(table: Tag) -> Table:
     is_one_line = len(cells) == 1 or all(len(row) == 1 for row in cells)
     may_be_layout = (is_one_line and not has_header) or table.get("role") == "presentation"
     return Table(rows, outside, has_header, is_layout=may_be_layout and table.find("table") is not None)
+
+
+def check_table_sizes(page: Tag) -> None:
+    """Raise `DocumentRefused` if a page's tables together exceed `MAX_POSITIONS`."""
+    positions = 0
+    for table in page.find_all("table"):
+        groups, _ = _row_groups(table)
+        for row in chain.from_iterable(map(_place, groups)):
+            positions += len(row)
+            if positions > MAX_POSITIONS:
+                raise DocumentRefused(
+                    f"The page's tables exceed the local parser's limit of {MAX_POSITIONS:,} cells.",
+                    reason="DOCUMENT_TOO_LARGE",
+                )
 
 
 def _row_groups(table: Tag) -> tuple[list[list[list[Tag]]], list[PageElement]]:
@@ -90,11 +107,9 @@ def _row_groups(table: Tag) -> tuple[list[list[list[Tag]]], list[PageElement]]:
     return [groups[key] for key in sorted(groups, key=footers.__contains__)], outside
 
 
-def _place(group: list[list[Tag]]) -> list[Row]:
+def _place(group: list[list[Tag]]) -> Iterator[Row]:
     """Give each cell the first column that no cell from above covers. A `rowspan` ends with its group."""
-    rows: list[Row] = []
     covered_until: dict[int, int] = {}
-    positions = 0
     for index, cells in enumerate(group):
         row: Row = []
         for cell, width in zip(cells, _widths(cells), strict=True):
@@ -104,14 +119,8 @@ def _place(group: list[list[Tag]]) -> list[Row]:
             if height > 1:
                 covered_until.update(dict.fromkeys(range(len(row), len(row) + width), index + height))
             row += [cell, *[None] * (width - 1)]
-        positions += len(row)
-        if positions > MAX_POSITIONS:
-            raise DocumentRefused(
-                f"A table exceeds the local parser's limit of {MAX_POSITIONS:,} cells.", reason="DOCUMENT_TOO_LARGE"
-            )
         if row:
-            rows.append(row)
-    return rows
+            yield row
 
 
 def _widths(cells: list[Tag]) -> list[int]:
