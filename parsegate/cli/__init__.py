@@ -33,7 +33,7 @@ class LazyCommand:
 
 
 COMMANDS: Final = {
-    "parse": LazyCommand("parsegate.cli.parse.command", "parse", "Parse files, folders and URLs into a folder."),
+    "parse": LazyCommand("parsegate.cli.parse.command", "parse", "Parse files, folders and URLs, or print one result."),
     "compare": LazyCommand(
         "parsegate.cli.compare.command", "compare", "Compare the local parser with LlamaParse on sampled pages."
     ),

@@ -20,6 +20,7 @@ from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Planner, may_be_billed
+from parsegate.cli.parse.printing import check_single, output_folder, print_result
 from parsegate.cli.parse.quote import check_fields, quote_lines, same_routings
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.runner import Runner
@@ -34,10 +35,9 @@ MODES: Final = {"local": Mode.MOCK, "real": Mode.REAL, "hybrid": Mode.HYBRID}
 @click.option(
     "-o",
     "--output",
-    required=True,
     metavar="DIR",
     type=click.Path(file_okay=False),
-    help="The folder for the results. It is created if necessary.",
+    help="The folder for the results. It is created if necessary. Without it, one result goes to standard output.",
 )
 @click.option(
     "--format",
@@ -60,7 +60,7 @@ MODES: Final = {"local": Mode.MOCK, "real": Mode.REAL, "hybrid": Mode.HYBRID}
 @click.option("--dry-run", is_flag=True, help="Show the quote without submitting.")
 def parse(
     paths: Sequence[str],
-    output: str,
+    output: str | None,
     formats: Sequence[str],
     fields: Mapping[str, Any],
     stdin_name: str | None,
@@ -69,32 +69,44 @@ def parse(
     retry_failed: bool,
     dry_run: bool,
 ) -> None:
-    """Parse files, folders and URLs, and write the results to a folder.
+    """Parse files, folders and URLs, and write the results to a folder or print one.
 
     PATH is a file, a folder, a quoted pattern such as 'scans/**/*.pdf', a URL, or - for standard input. Run the same
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed or is waiting for budget.
 
+    Without -o, one document's result goes to standard output and everything else to standard error. The exit status
+    is then also 1 if the result lacks pages.
+
     Example: parsegate parse contracts -o parsed --tier agentic
     """
     if output in {"", "-"}:
-        raise click.BadParameter("Name a folder. Results are not written to standard output.", param_hint="--output")
+        raise click.BadParameter("Name a folder, or leave it out to print one result.", param_hint="--output")
     settings, formats = read_settings(), list(dict.fromkeys(formats))
-    report = Report(Path(output), formats)
+    is_printed = output is None
+    if is_printed:
+        check_single(len(set(paths)), "inputs")
+        check_single(len(formats), "formats")
+    report = Report(None if output is None else Path(output), formats)
     chosen_mode = None if mode is None else MODES[mode]
     if chosen_mode is not None:
         fields = {**fields, "mode": chosen_mode.value}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        with open_manifest(Path(output), report.note) as manifest:
+        with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
             inputs = Finder(manifest, settings.data_dir, report.failed, report.note).find(paths, stdin_name)
             if not inputs:
                 raise RequestRejected("Found no documents to parse. Hidden files and earlier results are skipped.")
+            if is_printed:
+                check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
             with open_server(
                 settings, simulator=simulator, dry_run=dry_run, note=report.note, mode=chosen_mode
             ) as server:
-                _parse(inputs, server, manifest, formats, fields, report, retry_all=retry_failed, dry_run=dry_run)
+                writer = Writer(manifest, server.client, formats, with_files=not is_printed)
+                _parse(inputs, server, manifest, writer, fields, report, retry_all=retry_failed, dry_run=dry_run)
+                if is_printed:
+                    print_result(inputs[0], formats[0], manifest, server.client, report)
     except KeyboardInterrupt:
         report.note(
             "Interrupted. Submitted jobs stay queued. Run the same command to resume; nothing is submitted twice."
@@ -119,7 +131,7 @@ def _parse(
     inputs: Sequence[Input],
     server: Server,
     manifest: Manifest,
-    formats: Sequence[str],
+    writer: Writer,
     fields: Mapping[str, Any],
     report: Report,
     *,
@@ -129,7 +141,6 @@ def _parse(
     check_fields(server.client, fields)
     if not server.is_trial and not dry_run:
         _forget_simulated_jobs(inputs, manifest)
-    writer = Writer(manifest, server.client, formats)
     jobs = Jobs(server, manifest, writer, fields, retry_all=retry_all)
     with report.progress("Reading"):
         same = same_routings(server.client, fields)

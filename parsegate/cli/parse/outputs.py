@@ -50,9 +50,10 @@ def relink(markdown: str, links: Mapping[str, str]) -> str:
 
 
 class Writer:
-    """Saves results in the requested formats."""
+    """Saves results in the requested formats, and their images and other files if `with_files`."""
 
-    def __init__(self, manifest: Manifest, client: Client, formats: Sequence[str]) -> None:
+    def __init__(self, manifest: Manifest, client: Client, formats: Sequence[str], *, with_files: bool = True) -> None:
+        self._with_files = with_files
         self._manifest, self._client, self._formats = manifest, client, formats
 
     def is_complete(self, entry: Entry) -> bool:
@@ -77,7 +78,7 @@ class Writer:
             parsegate_client.ParsegateError: the result cannot be fetched.
         """
         route, earlier = f"/v1/documents/{entry.job_id}", self._manifest.files(entry.name)
-        listed = self._client.request("GET", f"{route}/artifacts").json()["artifacts"]
+        listed = self._client.request("GET", f"{route}/artifacts").json()["artifacts"] if self._with_files else []
         artifacts = {
             f"{entry.name}{FILES_SUFFIX}/{safe_name(artifact['name'])}": artifact
             for artifact in listed

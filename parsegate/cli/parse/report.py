@@ -43,9 +43,13 @@ def describe_wait(starts_at: str | None, message: str | None) -> str:
 
 
 class Report:
-    """Prints the quote, results and summary on standard output, and everything else on standard error."""
+    """Prints the quote, results and summary on standard output, and everything else on standard error.
 
-    def __init__(self, folder: Path, formats: Sequence[str]) -> None:
+    Args:
+        folder: None if standard output is for the document itself. Everything then goes to standard error.
+    """
+
+    def __init__(self, folder: Path | None, formats: Sequence[str]) -> None:
         self._folder, self._formats = folder, formats
         self._counts: Counter[str] = Counter()
         self._stand_ins: Counter[str] = Counter()
@@ -59,6 +63,7 @@ class Report:
         return not self._counts["failed"] and not self._counts["deferred"]
 
     def say(self, text: str, *, err: bool = False) -> None:
+        err = err or self._folder is None
         if self._bar is not None and (err or sys.stdout.isatty()):
             self._bar.console.out(printable(text), highlight=False)
         else:
@@ -94,10 +99,12 @@ class Report:
             else:
                 self.failed(name, message)
             return
-        paths = ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
+        paths = ""
+        if self._folder is not None:
+            paths = " -> " + ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
         fallback = " (local parser)" if entry.origin == Origin.LOCAL_PARSER else ""
         outcome = "parsed" if is_new else "fetched"
-        self.say(f"{outcome:<9} {name} -> {paths}{fallback}")
+        self.say(f"{outcome:<9} {name}{paths}{fallback}")
         self._has_result(outcome, name, entry)
 
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
@@ -127,7 +134,8 @@ class Report:
         order = ("parsed", "fetched", "unchanged", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
         partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents" if self._deferred_usd else ""
-        self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}. Results are in {self._folder}.")
+        place = "" if self._folder is None else f" Results are in {self._folder}."
+        self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}.{place}")
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
