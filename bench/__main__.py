@@ -23,6 +23,7 @@ from bench import (
     growth,
     images,
     latency,
+    local,
     memory,
     pace,
     path,
@@ -52,6 +53,9 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "flight": flight.run,
     "folder": folder.run,
     "ranges": ranges.run,
+    "local-folder": local.run_folder,
+    "local-long": local.run_long,
+    "local-tenants": local.run_tenants,
 }
 USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder", "ranges"})
 """What fits in half an hour."""

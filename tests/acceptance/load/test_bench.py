@@ -41,6 +41,9 @@ EXPECTED_OUTPUT = {
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
     "images": ["| several at a time |", "| one by one |"],
     "ranges": ["| text and items |", "| with screenshots |"],
+    "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
+    "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],
+    "local-tenants": ["| six deeply nested DOCX files |"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }
 

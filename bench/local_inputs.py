@@ -1,0 +1,65 @@
+"""The documents that the local parser's benchmarks read."""
+
+from __future__ import annotations
+
+import random
+from typing import Final
+
+from tests.support.samples.bombs import office, part_of, with_parts
+from tests.support.samples.documents import new_pdf
+
+_WORDS: Final = """
+    the of and to in a is that for with as by on this be are from or an at which shall any not all its each other
+    agreement supplier customer service period payment invoice notice party delivery report quarter revenue growth
+    market product contract schedule amount interest account business material information requirement performance
+    written reasonable annual financial following applicable additional long-term third-party well-known provide
+    include require receive increase continue remain deliver review within under before after during between
+""".split()  # noqa: SIM905 - shorter than a list
+_PARAGRAPHS_PER_PAGE: Final = 6
+_MAIN_PART: Final = "word/document.xml"
+_PARAGRAPH: Final = "<w:p><w:r><w:t>word</w:t></w:r></w:p>"
+
+
+def prose_pdf(pages: int, seed: int = 0) -> bytes:
+    """Return a report whose pages have a running header, a heading, about 450 words and a page number."""
+    choices = random.Random(seed)
+    pdf = new_pdf()
+    pdf.set_auto_page_break(False)
+    for number in range(1, pages + 1):
+        pdf.add_page()
+        pdf.set_font("Helvetica", size=8)
+        pdf.cell(h=10, text=f"Annual report {seed}", new_x="LMARGIN", new_y="NEXT")
+        pdf.set_font("Helvetica", "B", 15)
+        pdf.cell(h=14, text=f"{number}. {_sentence(choices, 4)[:-1]}", new_x="LMARGIN", new_y="NEXT")
+        pdf.set_font("Times", size=11)
+        for _ in range(_PARAGRAPHS_PER_PAGE):
+            text = " ".join(_sentence(choices, choices.randint(10, 20)) for _ in range(5))
+            pdf.multi_cell(0, 5.2, text, align="L", new_x="LMARGIN", new_y="NEXT")
+            pdf.ln(4)
+        pdf.set_y(-18)
+        pdf.cell(0, text=str(number), align="C")
+    return bytes(pdf.output())
+
+
+def _sentence(choices: random.Random, words: int) -> str:
+    return " ".join(choices.choices(_WORDS, k=words)).capitalize() + "."
+
+
+def nested_docx() -> bytes:
+    """Return a Word document with 300,000 levels of tables, each in a content control."""
+    opening = "<w:sdt><w:sdtContent><w:tbl><w:tr><w:tc>"
+    closing = "</w:tc></w:tr></w:tbl></w:sdtContent></w:sdt>"
+    return _docx(opening * 300_000 + _PARAGRAPH + closing * 300_000)
+
+
+def slow_docx() -> bytes:
+    """Return a Word document that is within every limit, and takes many seconds to read."""
+    return _docx(f"<w:sdt><w:sdtContent>{_PARAGRAPH}</w:sdtContent></w:sdt>" * 300_000)
+
+
+def _docx(body: str) -> bytes:
+    # Without the comment, the file would be refused for how well it compresses.
+    comment = random.Random(0).randbytes(len(body) // 300).hex()
+    original = office("docx")
+    xml = part_of(original, _MAIN_PART).replace(b"<w:body>", f"<w:body><!--{comment}-->{body}".encode())
+    return with_parts(original, {_MAIN_PART: xml})
