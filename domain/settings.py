@@ -200,6 +200,10 @@ class Settings(BaseModel):
     """The `routing` of submissions that set none, such as the SDK's: `provider` pays for every page, and `auto` parses
     the easy pages of a PDF locally.
     """
+    verify_pages: Annotated[bool, BeforeValidator(parse_switch)] = _setting("PARSEGATE_VERIFY_PAGES", default=True)
+    """Whether the local parser checks each page of a PDF against a picture of it. Without that it is faster, but its
+    results may contain hidden text, and have a warning that says so. Routing always verifies.
+    """
     thresholds: Annotated[tuple[int, ...], BeforeValidator(parse_percentages)] = _setting(
         "PARSEGATE_BUDGET_THRESHOLDS", default=(50, 80, 100)
     )

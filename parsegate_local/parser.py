@@ -6,23 +6,14 @@ from collections.abc import Sequence
 from typing import BinaryIO, Final
 
 from domain.errors import PERMANENT_FAILURES, DocumentRefused
-from domain.job.documents import ParsedDocument, ParsedPage
+from domain.job.documents import ParsedDocument
 from domain.job.page_ranges import parse_target_pages
-from parsegate_local.file_kind import FileKind, file_kind
-from parsegate_local.mail import read_mail
-from parsegate_local.office.old_word import old_word_warnings
-from parsegate_local.office.reader import PageSelector, read_office
-from parsegate_local.office.xml_workbook import read_xml_workbook
+from parsegate_local.file_kind import file_kind
 from parsegate_local.pdf.images import read_image
 from parsegate_local.pdf.reader import read_pdf
 from parsegate_local.steps import Steps
-from parsegate_local.text import read_csv, read_html, read_markdown, read_text
-from parsegate_local.text_kind import text_kind
 
 _ALL_PAGES: Final = 10**9
-_REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
-    "empty": ("NO_DATA_FOUND_IN_FILE", "The file is empty."),
-}
 
 
 def parse_locally(
@@ -32,6 +23,7 @@ def parse_locally(
     max_pages: int | None = None,
     target_pages: str | None = None,
     languages: Sequence[str] = (),
+    verify: bool = True,
     steps: Steps | None = None,
 ) -> ParsedDocument:
     """Parse a document into pages of text and Markdown.
@@ -44,6 +36,7 @@ def parse_locally(
         max_pages: the maximum number of pages to read.
         target_pages: the pages to read, such as ``1,3,5-8``. Overrides `max_pages`, as at the provider.
         languages: the provider's codes of the languages for OCR.
+        verify: check the pages of a PDF against pictures of them. Without that, the result has a warning.
         steps: set by the child process.
 
     Returns:
@@ -60,11 +53,15 @@ def parse_locally(
         return [number for first, last in spans for number in range(first, min(last, page_count) + 1)]
 
     kind = file_kind(content, filename)
-    if kind in {"pdf", "image", "tiff"}:
-        parsed = (read_pdf if kind == "pdf" else read_image)(content, select_pages, languages, steps or Steps())
+    if kind == "pdf":
+        parsed = read_pdf(content, select_pages, languages, steps or Steps(), verify=verify)
+    elif kind in {"image", "tiff"}:
+        parsed = read_image(content, select_pages, languages, steps or Steps())
     else:
-        pages = tuple(_read(content, filename, kind, select_pages))
-        parsed = ParsedDocument(pages, warnings=old_word_warnings(content) if kind == "old_office" else ())
+        # Imported late, because these readers take as long to load as several pages of a PDF take to read.
+        from parsegate_local.other_formats import read_other_format  # noqa: PLC0415
+
+        parsed = read_other_format(content, filename, kind, select_pages)
     pages = parsed.pages
     if not pages:
         raise DocumentRefused(
@@ -74,28 +71,3 @@ def parse_locally(
         error = next((page.error for page in pages if page.error), None)
         raise DocumentRefused(error or PERMANENT_FAILURES["NO_DATA_FOUND_IN_FILE"], reason="NO_DATA_FOUND_IN_FILE")
     return parsed
-
-
-def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
-    match text_kind(content, filename, kind):
-        case "mail":
-            return _filter_pages(read_mail(content), select_pages)
-        case "xml_workbook":
-            return _filter_pages(read_xml_workbook(content), select_pages)
-        case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
-            return read_office(content, kind, select_pages)
-        case "html":
-            return _filter_pages(read_html(content), select_pages)
-        case "csv":
-            return _filter_pages(read_csv(content, filename), select_pages)
-        case "markdown":
-            return _filter_pages(read_markdown(content), select_pages)
-        case "text":
-            return _filter_pages(read_text(content), select_pages)
-        case _:
-            reason, message = _REFUSALS[kind]
-            raise DocumentRefused(message, reason=reason)
-
-
-def _filter_pages(pages: list[ParsedPage], select_pages: PageSelector) -> list[ParsedPage]:
-    return [pages[number - 1] for number in select_pages(len(pages))]

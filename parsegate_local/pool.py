@@ -108,6 +108,7 @@ class ParserPool:
         max_pages: int | None = None,
         target_pages: str | None = None,
         languages: Sequence[str] = (),
+        verify: bool = True,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ParsedDocument:
         """Run `parse_locally` in a child. A page that exceeds the memory or time limit becomes a failed page.
@@ -122,7 +123,7 @@ class ParserPool:
             StoreUnavailable: the document cannot be read, or no child could be started.
             ParserInternalError: the parser raised an unexpected exception.
         """
-        options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages}
+        options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages, "verify": verify}
         task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
         with _as_file(content) as descriptor, self._parse_permit():
             response = self._parse_around_bad_pages(task, descriptor, on_wait)

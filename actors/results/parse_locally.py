@@ -103,6 +103,7 @@ def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) 
             max_pages=job.pages if target is None else None,
             target_pages=target,
             languages=ocr.get("languages") or (),
+            verify=context.settings.verify_pages,
             on_wait=lease_renewer(context, job, lease_s),
         )
 

@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from typing import Final
 
 from domain.job.states import Provenance
+
+UNVERIFIED_WARNING: Final = (
+    "The pages were not verified, because PARSEGATE_VERIFY_PAGES is off. "
+    "They may contain hidden or blacked-out text, and wrong characters."
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from typing import Any, BinaryIO, Final
 
 import pypdfium2 as pdfium
 
-from domain.job.documents import ParsedDocument, ParsedPage
+from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, has_form, ink_share, open_pdf
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, draft_page
@@ -39,7 +39,12 @@ _MAX_LISTED_PAGES: Final = 10
 
 
 def read_pdf(
-    content: BinaryIO, select_pages: Callable[[int], list[int]], languages: Sequence[str], steps: Steps
+    content: BinaryIO,
+    select_pages: Callable[[int], list[int]],
+    languages: Sequence[str],
+    steps: Steps,
+    *,
+    verify: bool = True,
 ) -> ParsedDocument:
     """Read the selected pages. One that cannot be read is included as a failed page.
 
@@ -47,12 +52,13 @@ def read_pdf(
         content: seekable. It is streamed, so memory does not grow with the file.
         select_pages: takes the page count and returns the 1-based page numbers to read.
         languages: the provider's codes of the languages for OCR.
+        verify: check each page against a picture of it.
 
     Raises:
         DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
     """
     numbers = select_pages(check_page_count(count_pdf_pages(content)))
-    reader = PageReader(languages, steps)
+    reader = PageReader(languages, steps, verify)
     pages = {page.page_number: page for page in steps.skipped_pages()}
     for result in steps.read(numbers, _Batches(content, reader)):
         pages |= {page.page_number: page for page in starmap(ParsedPage, result["pages"])}
@@ -93,6 +99,7 @@ class PageReader:
 
     language_codes: Sequence[str]
     steps: Steps
+    verify: bool = True
     _vocabulary: Vocabulary = field(default_factory=Vocabulary)
     _doubted: defaultdict[Doubt, list[int]] = field(default_factory=lambda: defaultdict(list))
     incomplete: set[int] = field(default_factory=set)
@@ -118,7 +125,7 @@ class PageReader:
 
     def warnings(self) -> tuple[str, ...]:
         """Name the pages that may lack text, with what to install, and those that failed verification."""
-        warnings = []
+        warnings = [] if self.verify else [UNVERIFIED_WARNING]
         if self.incomplete:
             advice = choose_languages(self.language_codes).advice
             pages = _listed(self.incomplete)
@@ -132,7 +139,7 @@ class PageReader:
 
     def draft(self, source: Source, number: int, fonts: FontChecker) -> Draft:
         """Arrange a page from its text layer, or with OCR if that is missing or unusable."""
-        evidence = examine_page(source.document, number, fonts)
+        evidence = examine_page(source.document, number, fonts if self.verify else None)
         if evidence.wrong_share > _MAX_WRONG_SHARE:
             return self._read_garbled(source, number)
         if _is_stamped_scan(evidence) and (scanned := self._read_stamped_scan(source, number)):

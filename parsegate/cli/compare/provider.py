@@ -99,6 +99,7 @@ class _Outcomes(Report):
 
     def __init__(self, manifest: Manifest) -> None:
         super().__init__(manifest.folder, FORMATS)
+        self._results = manifest.folder
         self.pages: dict[str, ProviderPage] = {}
         self.usd = Decimal(0)
 
@@ -111,7 +112,7 @@ class _Outcomes(Report):
         if entry.origin == Origin.LOCAL_PARSER:
             self.failed(name, FALLBACK)
             return
-        pages = json.loads((self._folder / entry.outputs["json"][0]).read_bytes())["pages"]
+        pages = json.loads((self._results / entry.outputs["json"][0]).read_bytes())["pages"]
         if len(pages) != 1:
             self.failed(name, f"The provider returned {len(pages):,} pages instead of one.")
         elif not pages[0]["success"]:

@@ -13,6 +13,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.local_version import LOCAL_VERSION
 from domain.job.states import FINAL, WAITING, JobState, Provenance
 from domain.settings import Mode
@@ -60,6 +61,9 @@ class Jobs:
     def start(self, task: Task) -> Job:
         """Find or create the task's job. A job that failed in an earlier run is retried if that may help."""
         entry = task.entry
+        if self._replaces_unverified(entry.warnings):
+            entry.generation += 1
+            entry.forget_job()
         is_kept = not needs_better_parser(entry, self._server.origin)
         if is_kept and entry.may_be_outdated and (renewal := self._renew(task)) is not None:
             return renewal
@@ -70,6 +74,11 @@ class Jobs:
             if self._writer.is_complete(entry):
                 raise Unchanged  # A new job would pay for every page again.
         return self._find_or_submit(task)
+
+    def _replaces_unverified(self, warnings: Sequence[str]) -> bool:
+        """Whether a result with these warnings was not verified, and this run can verify it for free."""
+        is_free = self._server.origin == Origin.LOCAL_PARSER and "document_id" not in self._fields
+        return is_free and self._server.verifies_pages and UNVERIFIED_WARNING in warnings
 
     def _find_or_submit(self, task: Task) -> Job:
         entry = task.entry
@@ -269,7 +278,7 @@ class Jobs:
             else:
                 # A retry would keep the earlier job's mode, which need not be the free one of this run.
                 is_free = self._server.origin == Origin.LOCAL_PARSER and "document_id" not in self._fields
-                if not (is_free and is_outdated(job)):
+                if not (is_free and is_outdated(job)) and not self._replaces_unverified(job["warnings"]):
                     return job
             entry.generation += 1
         self._manifest.save(entry)

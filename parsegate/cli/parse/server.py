@@ -41,6 +41,7 @@ class Server:
         is_temporary: it stops when this command ends.
         parser: what parses its documents, in words.
         is_trial: it uses the trial's data.
+        verifies_pages: its local parser is known to verify pages.
     """
 
     client: Client
@@ -49,6 +50,7 @@ class Server:
     origin: Origin
     parser: str
     is_trial: bool = False
+    verifies_pages: bool = False
 
 
 class _ProviderWorkWaits(Exception):
@@ -92,7 +94,8 @@ def open_server(
                 "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
             )
         is_trial = bool(status.get("simulator"))
-        yield Server(client, trial_name(name) if is_trial else name, is_temporary, origin, parser, is_trial)
+        name = trial_name(name) if is_trial else name
+        yield Server(client, name, is_temporary, origin, parser, is_trial, is_temporary and settings.verify_pages)
 
 
 def trial_name(name: str) -> str:

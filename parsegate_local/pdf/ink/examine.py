@@ -14,7 +14,7 @@ import pypdfium2.raw as pdfium_c
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.annotations import flatten, has_annotations
-from parsegate_local.pdf.ink.glyphs import Glyph, read_glyphs
+from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, page_objects
 from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, levels
@@ -51,8 +51,11 @@ class Evidence:
     is_blank: bool = False
 
 
-def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker) -> Evidence:
+def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker | None) -> Evidence:
     """Examine a page, counted from 1. A page whose text is mostly sideways is turned first.
+
+    Args:
+        fonts: None to draw no picture, and take the file's word for what the page shows.
 
     Raises:
         PAGE_ERRORS: the page is damaged, or its geometry is impossible.
@@ -71,7 +74,7 @@ def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker) 
     return evidence
 
 
-def _examine(page: pdfium.PdfPage, fonts: FontChecker) -> Evidence:
+def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
     glyphs = _glyphs_of(page)
     angle = _main_angle(glyphs)
     if angle:
@@ -80,14 +83,22 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker) -> Evidence:
     evidence = Evidence(Box(0, 0, *page.get_size()))
     text_objects, marks, has_drawings = page_objects(page)
     glyphs = restore_repeats(glyphs, text_objects)
+    evidence.has_too_many_marks = len(marks) == MAX_MARKS
+    if angle:
+        evidence.doubts.add(Doubt.TURNED_TEXT)
+    if fonts is None:
+        evidence.glyphs = [glyph for glyph in glyphs if evidence.page.holds(glyph)]
+        evidence.marks = marks
+        evidence.is_ocr_layer = 2 * sum(glyph.style.is_invisible for glyph in glyphs) > len(glyphs)
+        evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
+        return evidence
     sizes = sorted(glyph.style.size for glyph in glyphs[::10]) or [100.0]
     has_graphics = has_drawings or pdfium_c.FPDFPage_GetAnnotCount(page) > 0
     picture = PagePicture(page, text_objects, sizes[len(sizes) // 2], has_graphics=has_graphics)
     text = visible_text(glyphs, evidence.page, picture, _artwork(evidence.page, marks))
     evidence.glyphs = text.glyphs
-    evidence.doubts = text.doubts
+    evidence.doubts |= text.doubts
     evidence.is_ocr_layer = text.is_ocr_layer
-    evidence.has_too_many_marks = len(marks) == MAX_MARKS
     evidence.marks = [mark for mark in marks if _is_seen(mark, picture)]
     for mark in evidence.marks:
         mark.is_detailed = mark.kind is Kind.IMAGE and not mark.is_rule and _is_detailed(mark, picture)
@@ -98,8 +109,6 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker) -> Evidence:
         evidence.wrong_share = len(wrong) / len(text.glyphs)
     if any(len(glyph.text) > 1 and _REPLACEMENT_TEXT.search(glyph.text) for glyph in text.glyphs):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
-    if angle:
-        evidence.doubts.add(Doubt.TURNED_TEXT)
     return evidence
 
 

@@ -115,12 +115,12 @@ def _unmatched_shapes(glyphs: list[Glyph], indexes: list[int], picture: PagePict
         baseline_px = glyph.baseline * picture.scale - picture.pixels(glyph)[1]
         em_px = glyph.style.size * picture.scale
         if shape := shape_of(picture.crop(picture.text_ink, glyph), em_px=em_px, baseline_px=baseline_px):
-            if _distance([shape], text) <= (_MATCH if clear else 2 * _MATCH):
+            if _is_within(_MATCH if clear else 2 * _MATCH, shape, text):
                 return None
             if clear:
                 shapes.append(shape)
     if alone := outline_shape(glyphs[indexes[0]]):
-        if _distance([alone], text) <= _MATCH:
+        if _is_within(_MATCH, alone, text):
             return None
         shapes.append(alone)
     return shapes
@@ -135,6 +135,12 @@ def _is_crowded(glyphs: list[Glyph], index: int) -> bool:
         for other in neighbours
         if other is not glyph
     )
+
+
+def _is_within(distance: float, shape: Shape, text: str) -> bool:
+    """Like `_distance`, but it stops at the first typeface that fits."""
+    claims = (text, text.upper()) if text.islower() else (text,)
+    return any(shape.distance(other) <= distance for claim in claims for other in shapes_of(claim))
 
 
 def _distance(shapes: list[Shape], text: str) -> float:

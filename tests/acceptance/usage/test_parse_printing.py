@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from domain.job.documents import UNVERIFIED_WARNING
 from tests.acceptance.usage.test_parse import PARSEGATE, job_states, pdf
 from tests.support.samples.local_parsing import pdf_of
 from tests.support.system.processes import environment_without_settings
@@ -55,3 +56,13 @@ def test_several_results_need_a_folder(arguments):
     assert (done.returncode, done.stdout) == (2, "")
     assert "-o DIR" in done.stderr
     assert not Path("parsegate-data").exists()
+
+
+def test_an_unverified_result_says_so_and_is_replaced_once_pages_are_verified():
+    pdf("a.pdf")
+    unverified = parse("a.pdf", "-o", "out", PARSEGATE_VERIFY_PAGES="false")
+    assert (unverified.returncode, UNVERIFIED_WARNING in unverified.stderr) == (0, True)
+    for arguments in ((), ("-o", "out")):
+        verified = parse("a.pdf", *arguments)
+        assert (verified.returncode, UNVERIFIED_WARNING in verified.stderr) == (0, False)
+    assert job_states() == ["completed", "completed"]

@@ -1,0 +1,50 @@
+"""Chooses the reader for a file that is neither a PDF nor an image."""
+
+from __future__ import annotations
+
+from typing import BinaryIO, Final
+
+from domain.errors import DocumentRefused
+from domain.job.documents import ParsedDocument, ParsedPage
+from parsegate_local.file_kind import FileKind
+from parsegate_local.mail import read_mail
+from parsegate_local.office.old_word import old_word_warnings
+from parsegate_local.office.reader import PageSelector, read_office
+from parsegate_local.office.xml_workbook import read_xml_workbook
+from parsegate_local.text import read_csv, read_html, read_markdown, read_text
+from parsegate_local.text_kind import text_kind
+
+_REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
+    "empty": ("NO_DATA_FOUND_IN_FILE", "The file is empty."),
+}
+
+
+def read_other_format(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> ParsedDocument:
+    """Read the selected pages. Raises the same errors as `parse_locally`."""
+    pages = tuple(_read(content, filename, kind, select_pages))
+    return ParsedDocument(pages, warnings=old_word_warnings(content) if kind == "old_office" else ())
+
+
+def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+    match text_kind(content, filename, kind):
+        case "mail":
+            return _filter_pages(read_mail(content), select_pages)
+        case "xml_workbook":
+            return _filter_pages(read_xml_workbook(content), select_pages)
+        case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
+            return read_office(content, kind, select_pages)
+        case "html":
+            return _filter_pages(read_html(content), select_pages)
+        case "csv":
+            return _filter_pages(read_csv(content, filename), select_pages)
+        case "markdown":
+            return _filter_pages(read_markdown(content), select_pages)
+        case "text":
+            return _filter_pages(read_text(content), select_pages)
+        case _:
+            reason, message = _REFUSALS[kind]
+            raise DocumentRefused(message, reason=reason)
+
+
+def _filter_pages(pages: list[ParsedPage], select_pages: PageSelector) -> list[ParsedPage]:
+    return [pages[number - 1] for number in select_pages(len(pages))]
