@@ -10,8 +10,9 @@ from typing import Final
 from domain.job.documents import PageCount
 from parsegate_local.estimates.html import lay_out_html
 from parsegate_local.estimates.layout import FONT_PT, Layout, parse_number, slide_count
-from parsegate_local.estimates.package import CHUNK_BYTES, Attributes, StreamedPackage, XmlReader, resolve
+from parsegate_local.estimates.package import StreamedPackage, resolve
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
+from parsegate_local.xml_stream import CHUNK_BYTES, Attributes, XmlReader
 
 EMU_PER_POINT: Final = 12_700
 XML_CELL_BYTES: Final = 25
