@@ -18,6 +18,7 @@ from domain.job.parts import last_part
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
+from domain.ratelimit.parser_bulkhead import retry_delay_s
 from domain.result.items import encode_items
 from models.jobs import records
 from models.jobs.snapshot import Snapshot, find_snapshot
@@ -29,8 +30,6 @@ from models.tables import Attempt, Job
 PARSE_LEASE_S: Final = 600.0
 """A local parse that has not renewed its lease for this long is assumed to have crashed."""
 RENEWAL_S: Final = 15.0
-BUSY_RETRY_S: Final = 2.0
-"""The retry delay when every local parser is busy."""
 
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
@@ -54,7 +53,7 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     try:
         parsed = _parse(context, job)
     except Waiting as error:
-        records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
+        records.postpone(job, context.after(retry_delay_s(error)), message=str(error), counts=False)
     except Permanent as error:
         event = events.AttemptEnded(
             attempt_id=attempt.attempt_id,

@@ -23,6 +23,7 @@ from domain.job.states import WAITING, JobState
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_pages
 from domain.money.pricing import pricing_terms
+from domain.ratelimit.parser_bulkhead import retry_delay_s
 from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
 from models.jobs.duplicates import work_key_of
@@ -33,8 +34,6 @@ from models.tables import Job
 
 MAX_PAGES: Final = 1_000_000
 """A higher page count indicates a broken or hostile file."""
-BUSY_RETRY_S: Final = 2.0
-"""The delay before counting a document again when every parser was busy."""
 WAITING_BATCH: Final = 200
 """How many waiting jobs one message rechecks."""
 
@@ -54,7 +53,7 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
     try:
         _prepare_and_admit(context, snapshot)
     except Waiting as error:
-        records.postpone(job, context.after(BUSY_RETRY_S), message=str(error), counts=False)
+        records.postpone(job, context.after(retry_delay_s(error)), message=str(error), counts=False)
     except Permanent as error:
         apply(context, snapshot, events.PricingFailed(error=error))
 

@@ -6,12 +6,9 @@ import math
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from typing import Final
 from uuid import UUID
-
-from domain.errors import Waiting
 
 DEFAULT_THREADS: Final = 8
 RETRY_S: Final = 30.0
@@ -21,49 +18,21 @@ RETRY_S_PER_WAITER: Final = 0.2
 MAX_WAITING: Final = 10_000
 MIN_SIZE_TO_RESERVE: Final = 3
 """From this size on, one permit is kept for other tenants: a slow server may take ten minutes per document."""
-SLOW_S: Final = 2.0
-SLOW_FOR_S: Final = 60.0
-SHORT_WAIT_S: Final = 0.2
 
 
 class Bulkhead:
-    """Limits concurrent work, in total and per tenant.
-
-    Use `permit` for work that usually takes milliseconds. For work that may take minutes, use `try_acquire` and
-    `release`, which never block a thread.
-    """
+    """Limits concurrent work that may take minutes, in total and per tenant. It never blocks a thread."""
 
     def __init__(self, limit: float = math.inf, monotonic: Callable[[], float] = time.monotonic) -> None:
         self.limit, self._monotonic = limit, monotonic
         self._active = Counter[str]()
-        self._slow_until: dict[str, float] = {}
         self._waiting: dict[UUID, tuple[str, float]] = {}
         """Each waiter's tenant and retry time. After that time it is forgotten, since another process may run it."""
-        self._changed = threading.Condition()
-
-    @contextmanager
-    def permit(self, tenant: str) -> Iterator[None]:
-        """Hold a permit. Holding it for over `SLOW_S` limits the tenant to one permit for the next `SLOW_FOR_S`.
-
-        Raises:
-            Waiting: no permit became free within `SHORT_WAIT_S`.
-        """
-        with self._changed:
-            if not self._changed.wait_for(lambda: self._has_room(tenant), SHORT_WAIT_S):
-                raise Waiting("Waiting for another document of the same tenant to be read.")
-            self._active[tenant] += 1
-        started_at = self._monotonic()
-        try:
-            yield
-        finally:
-            with self._changed:
-                if self._monotonic() - started_at > SLOW_S:
-                    self._slow_until[tenant] = self._monotonic() + SLOW_FOR_S
-                self.release(tenant)
+        self._lock = threading.Lock()
 
     def try_acquire(self, waiter: UUID, tenant: str) -> bool:
         """Take a permit, to be returned with `release`. If none is free, remember `waiter` and return False."""
-        with self._changed:
+        with self._lock:
             if self._has_room(tenant):
                 self._active[tenant] += 1
                 self._waiting.pop(waiter, None)
@@ -74,9 +43,8 @@ class Bulkhead:
 
     def release(self, tenant: str) -> UUID | None:
         """Return a permit, and pop the next waiter to wake: one of the tenant with the fewest permits."""
-        with self._changed:
+        with self._lock:
             self._active -= Counter([tenant])
-            self._changed.notify_all()
             now = self._monotonic()
             self._waiting = {waiter: entry for waiter, entry in self._waiting.items() if entry[1] >= now}
             next_waiter = min(self._waiting, key=lambda waiter: self._active[self._waiting[waiter][0]], default=None)
@@ -89,11 +57,7 @@ class Bulkhead:
         return max(RETRY_S, RETRY_S_PER_WAITER * len(self._waiting))
 
     def _has_room(self, tenant: str) -> bool:
-        if self._slow_until.get(tenant, 0.0) > self._monotonic():
-            tenant_limit = 1.0
-        else:
-            self._slow_until.pop(tenant, None)
-            tenant_limit = self.limit - 1 if self.limit >= MIN_SIZE_TO_RESERVE else self.limit
+        tenant_limit = self.limit - 1 if self.limit >= MIN_SIZE_TO_RESERVE else self.limit
         return self._active.total() < self.limit and self._active[tenant] < tenant_limit
 
 

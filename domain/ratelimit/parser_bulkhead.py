@@ -17,6 +17,24 @@ MAX_PERMITS: Final = 4
 MAX_WAIT_S: Final = 1.0
 QUICK_S: Final = 0.25
 """While a tenant's documents start at least this often, its threads wait for their turn."""
+FIRST_RETRY_S: Final = 0.5
+RETRY_SPACING_S: Final = 0.05
+"""A tenant's postponed jobs return one by one: often enough to keep the parsers busy, and too rarely to cost much."""
+MAX_RETRY_S: Final = 600.0
+DEFAULT_RETRY_S: Final = 2.0
+
+
+class ParsersBusy(Waiting):
+    """No permit is free. The job should return after `retry_after_s`."""
+
+    def __init__(self, retry_after_s: float) -> None:
+        super().__init__("Waiting for the local parser to finish other documents.")
+        self.retry_after_s = retry_after_s
+
+
+def retry_delay_s(error: Waiting) -> float:
+    """Return how long to postpone a job that could not use a parser."""
+    return error.retry_after_s if isinstance(error, ParsersBusy) else DEFAULT_RETRY_S
 
 
 class ParserBulkhead:
@@ -28,6 +46,7 @@ class ParserBulkhead:
         self._active = Counter[str]()
         self._waiting = Counter[str]()
         self._started_at: dict[str, float] = {}
+        self._last_retry_at: dict[str, float] = {}
         self._changed = threading.Condition()
 
     def resize(self, threads: int) -> None:
@@ -40,7 +59,7 @@ class ParserBulkhead:
         """Hold a permit.
 
         Raises:
-            Waiting: none is free, or is likely to be free at once.
+            ParsersBusy: none is free, or is likely to be free at once.
         """
         with self._changed:
             self._wait_for_room(tenant)
@@ -66,10 +85,18 @@ class ParserBulkhead:
                 deadline = give_up_at if is_next else min(give_up_at, started_at + QUICK_S)
                 remaining_s = deadline - time.monotonic()
                 if remaining_s <= 0:
-                    raise Waiting("Waiting for the local parser to finish other documents.")
+                    raise ParsersBusy(self._schedule_retry(tenant))
                 self._changed.wait(remaining_s)
         finally:
             self._waiting -= Counter([tenant])
+
+    def _schedule_retry(self, tenant: str) -> float:
+        now = time.monotonic()
+        self._last_retry_at = {name: at for name, at in self._last_retry_at.items() if at > now}
+        after_last_s = self._last_retry_at.get(tenant, now) + RETRY_SPACING_S - now
+        delay_s = min(max(after_last_s, FIRST_RETRY_S), MAX_RETRY_S)
+        self._last_retry_at[tenant] = now + delay_s
+        return delay_s
 
     def _has_room(self, tenant: str) -> bool:
         return self._active.total() < (self._shared if self._active[tenant] else self._limit)

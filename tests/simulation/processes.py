@@ -29,7 +29,7 @@ from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
 from actors.scheduler.loop import IDLE_S, LOOKAHEAD, run_scheduler
 from domain.errors import StoreUnavailable
-from domain.ratelimit.bulkhead import Bulkhead
+from domain.ratelimit.parser_bulkhead import ParserBulkhead
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
 from domain.wire.messages import Message, validate_message
@@ -53,6 +53,13 @@ THREADS: Final = 2
 MAX_SLEEP_S: Final = 3600.0
 OVERDUE_SLEEP_S: Final = 5.0
 ASLEEP: Final = "the clock sleeps"
+
+
+class _AlwaysFree(ParserBulkhead):
+    """Waiting for a permit takes real time, which a history must not depend on."""
+
+    def _has_room(self, tenant: str) -> bool:
+        return True
 
 
 def _refuse_connection(request: httpx.Request) -> httpx.Response:
@@ -106,8 +113,8 @@ class SharedEnvironment:
             limiter=RateLimiter(configured_limits(settings), fibers.clock, on_change=service_events.breaker_changed),
             random=random_module.Random(self.seed),
             parsers=cast(ParserPool, Parsers()),
-            parser_bulkhead=Bulkhead(monotonic=lambda: 0.0),  # no document is slow
-            counter_bulkhead=Bulkhead(monotonic=lambda: 0.0),
+            parser_bulkhead=_AlwaysFree(),
+            counter_bulkhead=_AlwaysFree(),
             flags=flags,
             backlog=Backlog(self.unattended_messages),
         )

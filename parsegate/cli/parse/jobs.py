@@ -198,7 +198,7 @@ class Jobs:
             if entry.fingerprint in task.fingerprints.equivalents():
                 entry.result_fingerprint = task.fingerprints.of_result(job)
             try:
-                self._writer.write(entry)
+                self._writer.write(entry, may_have_files=job["provenance"] not in {Provenance.MOCK, Provenance.LOCAL})
             finally:
                 self._manifest.save(entry)
         return job

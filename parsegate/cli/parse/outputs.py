@@ -70,7 +70,7 @@ class Writer:
         if not os.access(path.parent, os.W_OK | os.X_OK):
             raise FileFailed(f"Cannot write to {path.parent}.")
 
-    def write(self, entry: Entry) -> None:
+    def write(self, entry: Entry, *, may_have_files: bool = True) -> None:
         """Write the outputs that are missing, and record them in the entry.
 
         Raises:
@@ -78,7 +78,9 @@ class Writer:
             parsegate_client.ParsegateError: the result cannot be fetched.
         """
         route, earlier = f"/v1/documents/{entry.job_id}", self._manifest.files(entry.name)
-        listed = self._client.request("GET", f"{route}/artifacts").json()["artifacts"] if self._with_files else []
+        listed = []
+        if self._with_files and may_have_files:
+            listed = self._client.request("GET", f"{route}/artifacts").json()["artifacts"]
         artifacts = {
             f"{entry.name}{FILES_SUFFIX}/{safe_name(artifact['name'])}": artifact
             for artifact in listed

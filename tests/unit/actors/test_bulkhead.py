@@ -6,9 +6,8 @@ from uuid import uuid4
 
 import pytest
 
-from domain.errors import Waiting
 from domain.ratelimit import bulkhead
-from domain.ratelimit.bulkhead import RETRY_S, SLOW_FOR_S, SLOW_S, Bulkhead
+from domain.ratelimit.bulkhead import RETRY_S, Bulkhead
 
 
 def test_release_without_waiters_wakes_no_job() -> None:
@@ -26,37 +25,3 @@ def test_waiter_list_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         assert not permits.try_acquire(who, "a")
     assert permits.retry_after_s() >= RETRY_S
     assert (permits.release("a"), permits.try_acquire(first, "a"), permits.release("a")) == (first, True, None)
-
-
-class FakeClock:
-    now = 1000.0
-
-    def __call__(self) -> float:
-        return self.now
-
-
-def test_a_tenant_with_slow_documents_gets_one_permit_at_a_time() -> None:
-    time = FakeClock()
-    parsers = Bulkhead(monotonic=time)
-    with parsers.permit("slow"), parsers.permit("slow"):
-        time.now += SLOW_S + 1
-    with (
-        parsers.permit("slow"),
-        parsers.permit("quick"),
-        parsers.permit("quick"),
-        pytest.raises(Waiting),
-        parsers.permit("slow"),
-    ):
-        pass
-    with parsers.permit("slow"):
-        time.now += SLOW_FOR_S
-        with parsers.permit("slow"):
-            pass
-
-
-def test_a_tenant_with_quick_documents_is_not_limited() -> None:
-    parsers = Bulkhead(monotonic=FakeClock())
-    with parsers.permit("quick"), parsers.permit("quick"), parsers.permit("quick"):
-        pass
-    with parsers.permit("quick"), parsers.permit("quick"):
-        pass

@@ -1,6 +1,7 @@
 """Tenants share a worker's parsers, and slow documents hold few of its threads."""
 
 from contextlib import ExitStack
+from types import SimpleNamespace
 
 import pytest
 
@@ -41,3 +42,14 @@ def test_one_tenant_never_holds_every_thread(threads, expected):
     bulkhead = ParserBulkhead()
     bulkhead.resize(threads)
     assert admitted(bulkhead, "aaaabcd") == expected
+
+
+def test_a_backlog_returns_one_job_at_a_time(monkeypatch):
+    monkeypatch.setattr(parser_bulkhead, "time", SimpleNamespace(monotonic=lambda: 100.0))
+    bulkhead, delays = ParserBulkhead(), []
+    with bulkhead.permit("a"), bulkhead.permit("a"), bulkhead.permit("b"):
+        for tenant in "aaab":
+            with pytest.raises(Waiting) as refusal, bulkhead.permit(tenant):
+                pass
+            delays.append(parser_bulkhead.retry_delay_s(refusal.value))
+    assert delays == pytest.approx([0.5, 0.55, 0.6, 0.5])
