@@ -15,6 +15,8 @@ from gateway.ocr.result import Json, Page
 from gateway.ocr.tables import convert_table, is_table, replace_tables
 
 POINTS_PER_INCH: Final = 72
+MAX_PARAGRAPHS: Final = 20_000
+"""A text file is one page and may have millions. Above this, the page is one block."""
 _TYPES: Final[Mapping[str, BlockType]] = {
     "heading": "title",
     "list": "list",
@@ -87,8 +89,7 @@ class BlockWriter:
         page = self._page
         items: list[Json] = page.layout.get("items") or []
         if not any(item.get("md") for item in items if item.get("type") not in {"header", "footer"}):
-            stored = {"pages": [{"page_number": page.number, "markdown": page.markdown}]}
-            items = [*items, *PART_BUILDERS["items"](stored)["pages"][0]["items"]]
+            items = [*items, *_items_from_markdown(page)]
         types = {item.get("type") for item in items}
         if page.header and "header" not in types:
             items = [{"type": "header", "md": page.header}, *items]
@@ -126,6 +127,14 @@ class BlockWriter:
         if len(blocks) == len(self._tables):
             for block, table in zip(blocks, self._tables, strict=True):
                 block.table_id = table.id
+
+
+def _items_from_markdown(page: Page) -> list[Json]:
+    if page.markdown.count("\n\n") > MAX_PARAGRAPHS:
+        return [{"type": "text", "md": page.markdown}]
+    stored = {"pages": [{"page_number": page.number, "markdown": page.markdown}]}
+    items: list[Json] = PART_BUILDERS["items"](stored)["pages"][0]["items"]
+    return items
 
 
 def _boxes(item: Json) -> list[Any]:

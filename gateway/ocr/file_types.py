@@ -53,7 +53,10 @@ class FileTypes(Service):
         name = safe_filename(name or "")
         head = await run_in(self._pool, self._read_head, upload)
         kind = _kind_of(head, name)
-        if kind in {"pdf", "image", "tiff"}:
+        detected: str | None
+        if kind == "pdf" or (kind == "text" and media_type == "application/pdf" and b"%PDF-" in head):
+            detected = "pdf"  # Text may come before a PDF's header.
+        elif kind in {"image", "tiff"}:
             detected = detect_extension(BytesIO(head))  # For these kinds it only compares the first bytes.
         elif has_document_extension(name):
             detected = None

@@ -13,7 +13,7 @@ from gateway.ocr.images import hyperlinks, image_link, relink
 from gateway.ocr.request import OcrRequest
 from gateway.ocr.responses import OcrImage, OcrJob, OcrPage, OcrSummary, OcrTable, OcrUsage
 from gateway.ocr.result import OcrResult, Page, encode, notice, paragraphs
-from gateway.ocr.tables import convert_table, replace_tables
+from gateway.ocr.tables import convert_table, format_of, replace_tables
 
 _TABLE_EXTENSIONS: Final = {"markdown": "md", "html": "html"}
 
@@ -64,8 +64,9 @@ class ResponseWriter:
         unlinked = [image_link(image_id) for image_id in images if image_id not in markdown]
         links = hyperlinks(markdown)
         markdown, tables = self._take_tables(markdown)
-        header = None if request.extract_header or markdown.startswith(page.header or "") else page.header
-        footer = None if request.extract_footer or markdown.endswith(page.footer or "") else page.footer
+        present = markdown.split("\n\n")
+        header = None if request.extract_header or page.header in present else page.header
+        footer = None if request.extract_footer or page.footer in present else page.footer
 
         blocks = None
         if request.include_blocks is not False:
@@ -122,9 +123,11 @@ class ResponseWriter:
             return markdown, tables
 
         def take(table: str) -> str:
-            table_id = f"tbl-{self._table_count}.{_TABLE_EXTENSIONS[table_format]}"
+            content = convert_table(table, table_format)
+            actual_format = format_of(content)
+            table_id = f"tbl-{self._table_count}.{_TABLE_EXTENSIONS[actual_format]}"
             self._table_count += 1
-            tables.append(OcrTable(id=table_id, content=convert_table(table, table_format), format=table_format))
+            tables.append(OcrTable(id=table_id, content=content, format=actual_format))
             return f"[{table_id}]({table_id})"
 
         return replace_tables(markdown, take), tables

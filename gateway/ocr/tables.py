@@ -12,7 +12,8 @@ from markdown_it import MarkdownIt
 
 from gateway.ocr.request import TableFormat
 
-MAX_SPAN: Final = 100
+MAX_GROWTH: Final = 10
+"""How many times longer than its HTML a pipe table may be."""
 _START: Final = re.compile(
     r"^ {0,3}(?P<fence>`{3,}+(?=[^`\n]*+$)|~{3,}+)"
     r"|(?P<html>^ *+<table\b)"
@@ -41,11 +42,20 @@ def is_table(markdown: str) -> bool:
     return next(_table_spans(text), None) == (0, len(text))
 
 
+def format_of(table: str) -> TableFormat:
+    return "html" if table.lstrip().lower().startswith("<table") else "markdown"
+
+
 def convert_table(table: str, table_format: TableFormat) -> str:
-    is_html = table.lstrip().lower().startswith("<table")
-    if is_html == (table_format == "html"):
+    """An HTML table stays as it is if it has no cells, or repeating its merged cells would make it huge."""
+    if format_of(table) == table_format:
         return table
-    return _to_pipes(table) if is_html else _to_html(table)
+    if table_format == "html":
+        return _to_html(table)
+    try:
+        return _to_pipes(table)
+    except _TooLarge:
+        return table
 
 
 def _table_spans(markdown: str) -> Iterator[tuple[int, int]]:
@@ -94,7 +104,7 @@ def _html_cell(markdown: str) -> str:
 
 
 def _to_pipes(table: str) -> str:
-    grid = _Grid()
+    grid = _Grid(MAX_GROWTH * len(table))
     grid.feed(table)
     grid.close()
     rows = grid.rows()
@@ -110,11 +120,16 @@ def _one_line(pieces: list[str]) -> str:
     return " ".join("".join(pieces).split()).replace("|", "\\|")
 
 
+class _TooLarge(Exception):
+    pass
+
+
 class _Grid(HTMLParser):
     """The cells of an HTML table. A merged cell is repeated wherever it reaches, and a nested table becomes text."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_size: int) -> None:
         super().__init__()
+        self._room = max_size
         self.outside: list[str] = []
         """Text that is in no cell, such as the caption."""
         self._cells: dict[tuple[int, int], list[str]] = {}
@@ -126,7 +141,17 @@ class _Grid(HTMLParser):
     def rows(self) -> list[list[str]]:
         numbers = sorted({row for row, _ in self._cells if row <= self._row})
         width = max((column + 1 for _, column in self._cells), default=0)
-        return [[_one_line(self._cells.get((row, column), [])) for column in range(width)] for row in numbers]
+        return [[self._cell_text(row, column) for column in range(width)] for row in numbers]
+
+    def _cell_text(self, row: int, column: int) -> str:
+        text = _one_line(self._cells.get((row, column), []))
+        self._use(len(text) + 1)
+        return text
+
+    def _use(self, size: int) -> None:
+        self._room -= size
+        if self._room < 0:
+            raise _TooLarge
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         attributes = dict(attrs)
@@ -158,6 +183,7 @@ class _Grid(HTMLParser):
         self._text.append(data.replace("<", "&lt;"))
 
     def _begin_cell(self, height: int, width: int) -> None:
+        self._use(height * width)
         self._row = max(self._row, 0)
         while (self._row, self._column) in self._cells:
             self._column += 1
@@ -170,4 +196,4 @@ class _Grid(HTMLParser):
 def _span(value: str | None) -> int:
     if value is None or not value.isdecimal():
         return 1
-    return min(max(int(value[:4]), 1), MAX_SPAN)
+    return max(int(value[:4]), 1)

@@ -78,9 +78,17 @@ def test_invalid_requests_create_nothing(site):
 
 
 def test_documents_that_cannot_be_parsed_get_a_status_that_is_not_retried(site):
-    assert error_of(site.ocr(inline(b"%PDF-1.7 broken\0"))) == (422, "PDF_IS_BROKEN")
-    assert error_of(site.ocr(inline(site.pdf(1)), pages=[7]))[0] == 422
-    assert error_of(site.process(b"ID3\0\0\0\1", "song.mp3")) == (422, "not_priced")
+    for _ in range(2):
+        assert error_of(site.ocr(inline(b"%PDF-1.7 broken\0"))) == (422, "PDF_IS_BROKEN")
+        assert error_of(site.ocr(inline(site.pdf(1)), pages=[7]))[0] == 422
+        assert error_of(site.process(b"ID3\0\0\0\1", "song.mp3")) == (422, "not_priced")
+    assert Document.select().count() == 3
+
+
+def test_a_pdf_that_starts_with_text_is_not_returned_as_text(site):
+    content = b"HTTP/1.1 200 OK\n\n%PDF-1.4 cut off"
+    assert error_of(site.ocr(inline(content), model="local")) == (422, "PDF_IS_BROKEN")
+    assert error_of(site.process(content, "a.pdf")) == (422, "PDF_IS_BROKEN")
 
 
 def test_the_file_limit_applies_to_the_decoded_bytes(simulator, tmp_path):

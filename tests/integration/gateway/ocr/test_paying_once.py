@@ -7,9 +7,11 @@ import pytest
 from PIL import Image
 
 from domain.money.budgets import GLOBAL_DAY
+from gateway.ocr import waiting
 from models.tables import Document, Job
 from tests.support.money import limit
 from tests.support.ocr import error_of, inline, ocr_site, pages_of
+from tests.support.system.raw_server import RawServer, answering, reply
 from tests.support.waiting import until
 
 
@@ -101,9 +103,10 @@ def test_a_repeat_is_a_new_job_after_the_reuse_period(simulator, tmp_path):
         assert site.ocr(inline(pdf)).headers["Parsegate-Job-Id"] != first
 
 
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 @pytest.mark.parametrize("policy", ["defer", "reject"])
-def test_a_job_whose_caller_got_a_budget_error_never_pays_later(simulator, tmp_path, policy):
-    with ocr_site(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED=policy) as site:
+def test_a_job_whose_caller_got_a_budget_error_never_pays_later(simulator, tmp_path, policy, kind):
+    with ocr_site(simulator, tmp_path, kind=kind, PARSEGATE_ON_BUDGET_EXHAUSTED=policy) as site:
         limit(GLOBAL_DAY, 10)
         pages_of(site.ocr(inline(site.pdf(2, "Earlier"))))
         pdf = site.pdf(3)
@@ -150,3 +153,28 @@ def test_a_free_failure_is_retried_on_the_same_document(site):
     site.world.faults(job_fails=0)
     assert len(pages_of(site.ocr(inline(pdf)))) == 1
     assert (Document.select().count(), site.paid_pages()) == (1, 1)
+
+
+def test_a_url_is_fetched_again_and_paid_once(site):
+    pdf = site.pdf(1)
+    with RawServer(answering(reply(body=pdf, content_type="application/pdf"))) as server:
+        for document in (
+            {"document_url": f"{server.url}/a.pdf"},
+            {"document_url": f"{server.url}/a.pdf", "document_name": "Report"},
+            {"document_url": f"{server.url}/download", "document_name": "a.pdf"},
+        ):
+            assert "Page number 1" in pages_of(site.ocr(document))[0]["markdown"]
+    pages_of(site.ocr(inline(pdf)))
+    assert (Document.select().where(Document.source.is_null(False)).count(), site.paid_pages()) == (3, 1)
+
+
+def test_a_job_that_was_deferred_without_a_caller_is_ended_by_the_next_repeat(site, monkeypatch):
+    limit(GLOBAL_DAY, 3)
+    pages_of(site.ocr(inline(site.pdf(1, "Earlier"))))
+    with monkeypatch.context() as patch:
+        patch.setattr(waiting, "MAX_WAIT_S", 0)
+        job_id = site.http.put("/process", content=site.pdf(1)).headers["Parsegate-Job-Id"]
+    site.world.drain()
+    assert Job.get_by_id(job_id).state == "deferred"
+    assert error_of(site.ocr(inline(site.pdf(1)))) == (402, "budget_exhausted")
+    assert (Job.get_by_id(job_id).state, Job.select().count()) == ("failed", 2)

@@ -47,3 +47,9 @@ def test_merged_cells_are_repeated_so_that_columns_stay_aligned():
         "| Item | A\\|B | m<sup>2</sup> |",
         "| **Tea** | 1 & 2 |  |",
     ]
+
+
+@pytest.mark.parametrize("cell", ['<td rowspan="9999" colspan="9999">a', f'<td colspan="500">{"word " * 200}'])
+def test_a_table_that_would_become_huge_stays_html(cell):
+    table = f"<table><tr>{cell}</table>"
+    assert convert_table(table, "markdown") == table
