@@ -62,6 +62,7 @@ nav:
       - limits.md
       - Routes: reference/routes.md
       - Request fields: reference/orders.md
+      - OCR API: reference/ocr.md
       - Events: reference/events.md
       - Errors: reference/errors.md
       - Job states: reference/states.md

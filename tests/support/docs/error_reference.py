@@ -58,6 +58,8 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     "field_ignored": "Send the field where the message says, or leave it out.",
     "product_not_served": "Follow the advice in the message. See [Compatibility](../compatibility.md).",
     "token_name_taken": "Choose another name.",
+    **dict.fromkeys(("client_disconnected", "wait_timed_out"), "Repeat the request. It joins the same job."),
+    "invalid_base64": "Fix the request.",
     "attempt_open": "Try again later.",
     "no_slot": "Nothing. The job resumes automatically.",
     "nothing_to_retry": "Nothing.",

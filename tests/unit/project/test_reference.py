@@ -21,7 +21,7 @@ def test_generated_reference_is_up_to_date() -> None:
     """If this fails, run scripts/reference."""
     written = pages()
     assert {name: (FOLDER / name).read_text() for name in written} == written
-    assert {path.name for path in FOLDER.iterdir()} <= set(written)
+    assert {path.name for path in FOLDER.iterdir()} <= {*written, "ocr.md"}  # That one is written by hand.
     assert set(EVENTS) == set(EventType)
     roots = {kind.__name__ for kind in ParsegateError.__subclasses__() if kind.__module__ == "domain.errors"}
     assert roots <= set(ADVICE_BY_CLASS) <= set(vars(errors))
