@@ -8,14 +8,17 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import fn
+from peewee import Case, fn
 
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
 from domain.job.states import JobState
-from models.db.database import reading, without_plan_cache
+from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
 from models.tables import Document, Job
+
+NEWEST_JOBS: Final = 5_000
+"""How many jobs a search by name on SQLite checks one by one."""
 
 
 @dataclass(frozen=True)
@@ -123,5 +126,18 @@ def _matches_text(text: str) -> Any:
     try:
         id_value = UUID(text)
     except ValueError:
-        return Document.filename.contains(text) | (Document.external_id == text)
+        return _has_name(text)
     return (Job.job_id == id_value) | (Job.document == id_value) | (Job.correlation_id == id_value)
+
+
+def _has_name(text: str) -> Any:
+    if is_postgres():
+        return Document.filename.contains(text) | (Document.external_id == text)
+    # SQLite has no index for this. Looking up each job's document finds a common name at once, but a rare one is found
+    # much faster by reading all documents in order. SQLite does that only when it first gets past the newest jobs.
+    named: Any = Document.alias()
+    matches = named.select(named.document_id).where(named.filename.contains(text) | (named.external_id == text))
+    newest: Any = Job.alias()
+    cutoff = newest.select(newest.created_at).order_by(newest.created_at.desc()).limit(1).offset(NEWEST_JOBS)
+    looked_up = fn.EXISTS(matches.where(named.document_id == Job.document))
+    return Case(None, [(Job.created_at <= cutoff, Job.document.in_(matches))], looked_up)
