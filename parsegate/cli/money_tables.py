@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from rich import box
+from rich.cells import cell_len
 from rich.markup import escape
 from rich.table import Table
 
@@ -153,18 +154,22 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
             yield f"{name}: At the current rate, the budget runs out around {when}."
 
 
-def usage_table(report: Mapping[str, Any]) -> Table:
-    """Build a table with a row for each group of a usage report, and the total."""
-    table = _table(
-        {report["by"]: "left", "documents": "right", "pages": "right", "credits": "right", "dollars": "right"}
-    )
+def usage_table(report: Mapping[str, Any]) -> str:
+    """Lay out a row for each group of a usage report, and the total. Rich would take seconds for a long report."""
+    headings = [report["by"], "documents", "pages", "credits", "dollars"]
     if "routing_saved_credits" in report:
-        table.add_column("credits saved", justify="right")
-    for row in report["rows"]:
-        table.add_row(_cell(row["key"]), *_usage_cells(row)[: len(table.columns) - 1])
-    table.add_section()
-    table.add_row("total", *_usage_cells(report)[: len(table.columns) - 1])
-    return table
+        headings.append("credits saved")
+    rows = [(printable(row["key"]), *_usage_cells(row)) for row in report["rows"]]
+    total = ("total", *_usage_cells(report))
+    widths = [max(cell_len(row[index]) for row in (headings, *rows, total)) for index in range(len(headings))]
+
+    def line(cells: Sequence[str]) -> str:
+        key = cells[0] + " " * (widths[0] - cell_len(cells[0]))
+        numbers = (cell.rjust(width) for cell, width in zip(cells[1:], widths[1:], strict=False))
+        return " " + "   ".join([key, *numbers])
+
+    rule = " " + "-" * (len(line(headings)) - 1)
+    return "\n".join(["", line(headings), rule, *map(line, rows), "", line(total), ""])
 
 
 def _usage_cells(row: Mapping[str, Any]) -> tuple[str, ...]:

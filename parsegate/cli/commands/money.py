@@ -242,9 +242,8 @@ def usage(by: str, since: str | None, until: str | None, tenant: str | None, as_
 
 def _print_usage(response: Mapping[str, Any]) -> None:
     from parsegate.cli.money_tables import usage_table
-    from parsegate.cli.tables import print_table
 
-    print_table(usage_table(response))
+    click.echo(usage_table(response))
     if response.get("saved_credits"):
         click.echo(_describe_savings(response))
     if response["rows_left_off"]:
