@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
-from peewee import BigAutoField, BigIntegerField, CompositeKey, IntegerField, JSONField, TextField, UUIDField
+from peewee import (
+    BigAutoField,
+    BigIntegerField,
+    BooleanField,
+    CompositeKey,
+    IntegerField,
+    JSONField,
+    TextField,
+    UUIDField,
+)
 
 from domain.ids import CallerId
 from models.db.database import Base, OptionalUtcField, UtcField
@@ -194,3 +203,45 @@ class StorageChange(Base):
     change_id = BigAutoField()
     tenant = TextField()
     bytes = BigIntegerField()
+
+
+class UsageEntry(Base):
+    """A stored copy of an entry of `models.money.usage_entries`. It is out of date while a `UsageChange` names it.
+
+    `number` orders a document's entries. `previous_at` is the time of the entry before this one, and
+    `previous_of_provenance_at` of the one before it with the same provenance. With these, a report counts distinct
+    documents in one pass. That fails for an `is_irregular` document: its entries differ in tenant, tier, token or tags,
+    or add up to more pages than their job has.
+    """
+
+    at = UtcField()
+    document_id = UUIDField()
+    number = IntegerField()
+    is_irregular = BooleanField()
+    pages = BigIntegerField()
+    billed = BigIntegerField()
+    cached = BigIntegerField()
+    routed = BigIntegerField()
+    job_pages = BigIntegerField()
+    job_id = UUIDField()
+    user_id = UUIDField()
+    tenant = TextField()
+    tier = TextField()
+    provenance = TextField()
+    token = TextField()
+    user_key = TextField()
+    tags = TextField()
+    previous_at = OptionalUtcField()
+    previous_of_provenance_at = OptionalUtcField()
+
+    class Meta:
+        primary_key = CompositeKey("at", "document_id", "number")
+
+
+class UsageChange(Base):
+    """A trigger's note that a document's usage may have changed."""
+
+    document_id = UUIDField()
+
+    class Meta:
+        primary_key = False

@@ -34,6 +34,8 @@ from models.service_tables import (
     SettledSum,
     StorageChange,
     Token,
+    UsageChange,
+    UsageEntry,
 )
 
 
@@ -127,6 +129,7 @@ class Job(Base):
     `own_pages` is the `PageSet` that other jobs may copy page by page: the provider's pages that this document paid for
     on this tier. `copied_pages` counts its other provider pages, and `reuse_saved` is the price of those that this job
     copied from other documents. `absent_from` is the first page that an estimated document is known not to have.
+    `copied_from` lists the ids of the jobs that it copied from; it is None for copies made by earlier releases.
     `has_old_work_key` marks the rows whose work key has yet to be upgraded.
 
     `replaced_by` is the job of the corrected submission that replaced this job's, and `replaced_filename` the name
@@ -204,6 +207,7 @@ class Job(Base):
     absent_from = IntegerField(null=True)
     copied_pages = IntegerField(default=0)
     reuse_saved = BigIntegerField(default=0)
+    copied_from = JSONField(null=True)
     has_old_work_key = BooleanField(default=False)
 
 
@@ -531,6 +535,7 @@ class PendingWrite(Base):
 TABLES = (
     *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantQueuePosition),
+    *(UsageEntry, UsageChange),
     *(Permit, PastCall, PastMessage, RateLimitState),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, CompatibleApiCall, JobWebhook),

@@ -64,6 +64,7 @@ class Job(Record):
     failed_pages: list[int] = field(default_factory=list, repr=False)
     warnings: list[str] = field(default_factory=list, repr=False)
     reused_from: str | None = field(default=None, repr=False)
+    copied_from: list[str] = field(default_factory=list, repr=False)
     redoes: str | None = field(default=None, repr=False)
     batch_id: str | None = field(default=None, repr=False)
     queue_position: int | None = field(default=None, repr=False)

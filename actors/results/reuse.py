@@ -93,6 +93,8 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages:
     count = len(parsed.pages)
     saved = source.cost if is_whole and source.cost else _price(context, job, count)
     columns: JobColumns = {"copied_pages": job.copied_pages + count, "reuse_saved": job.reuse_saved + saved}
+    if count:
+        columns["copied_from"] = list(dict.fromkeys([*(job.copied_from or ()), str(source.job_id)]))
     why = f"reusing {count:,} of the pages of job {source.job_id}"
     if not remaining and not job.paid_pages:
         columns["reused_from"] = source.job_id

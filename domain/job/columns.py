@@ -63,6 +63,7 @@ class JobColumns(TypedDict, total=False):
     absent_from: int | None
     copied_pages: int
     reuse_saved: int
+    copied_from: list[str] | None
 
 
 class AttemptColumns(TypedDict, total=False):

@@ -69,6 +69,7 @@ class JobRow(Protocol):
     absent_from: int | None
     copied_pages: int
     reuse_saved: int
+    copied_from: list[str] | None
     simulated: bool
     replaced_by: UUID | None
 

@@ -6,35 +6,30 @@ the budget's day even when the clocks change.
 
 from __future__ import annotations
 
-import json
-from bisect import bisect_right
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from functools import partial
-from typing import Any, Final
+from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from peewee import SQL, Case, Cast, Value, fn
-
-from domain.clock import format_utc
 from domain.money.amounts import to_usd
 from domain.money.budgets import Period, Window, window_at
 from domain.money.prices import RateHistory
 from domain.settings import Settings
-from models.db.database import database, is_postgres, reading, without_plan_cache
+from models.db.database import reading
+from models.money import usage_entries
 from models.money.price_history import rate_history
-from models.money.usage_entries import Entries, all_entries, job_pages
-from models.tables import Document, Job
+from models.money.usage_entries import span_of_entries
+from models.money.usage_sums import Grouping, Sums, bucket_of, sum_amounts, sum_by_key
+from models.money.usage_sums import UsageFilter as UsageFilter
 
 MAX_ROWS: Final = 10_000
 NO_TAG: Final = "(no tag)"
-NO_TOKEN: Final = "(no token)"
-"""The key for jobs submitted as a message, or before migration 0018."""
+NO_TOKEN: Final = usage_entries.NO_TOKEN
 TOTAL: Final = "total"
 
 
@@ -53,16 +48,6 @@ class GroupBy(StrEnum):
     @property
     def is_period(self) -> bool:
         return self in {GroupBy.DAY, GroupBy.MONTH}
-
-
-@dataclass(frozen=True)
-class UsageFilter:
-    """Selects the settlements in a report. `since` is inclusive, `until` exclusive, and None means no filter."""
-
-    since: datetime | None = None
-    until: datetime | None = None
-    tenant: str | None = None
-    user_id: UUID | None = None
 
 
 @dataclass(frozen=True)
@@ -151,69 +136,47 @@ class _Buckets:
         return _Buckets([self.days[index] for index in firsts], [self.bounds[index] for index in firsts])
 
 
-# The SQL expression for each grouping. For tags, it is the job's whole tag list.
-_KEYS: Final[Mapping[GroupBy, Any]] = {
-    GroupBy.TENANT: Job.tenant,
-    # An id that is not a UUID is unique only in its tenant. It cannot contain a newline.
-    GroupBy.USER: fn.coalesce(
-        Document.tenant.concat("\n").concat(Document.external_user_id), Document.user_id.cast("TEXT")
-    ),
-    GroupBy.TOKEN: fn.coalesce(Job.token, NO_TOKEN),
-    GroupBy.TAG: Job.tags.cast("TEXT"),
-    GroupBy.TIER: Job.tier,
+_KEYS: Final[Mapping[GroupBy, str]] = {
+    GroupBy.TENANT: "tenant",
+    GroupBy.USER: "user_key",
+    GroupBy.TOKEN: "token",
+    GroupBy.TAG: "tags",
+    GroupBy.TIER: "tier",
 }
-_AMOUNTS: Final = tuple(fn.sum(SQL(name)) for name in ("billed_amount", "cached_amount", "routed_amount"))
-_Key = Callable[[Entries], Any]
-"""Gives the SQL expression that a kind of entry is grouped by."""
 
 
 def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage:
     """Build a usage report. A document with several tags counts in the row of each."""
-    with reading():
-        buckets = _days_with_usage(filters, calendar.zone) if by.is_period else _Buckets([], [])
-        key = partial(_key_expression, by, buckets)
-        amounts = _sum_amounts(filters, key, calendar.rates)
-        counts = _count_documents(filters, key)
-        total = UsageRow(TOTAL, *_count_documents(filters, lambda entries: SQL("1")).get(1, (0, 0)))
-    rows: dict[str, UsageRow] = {}
-    for (raw, rate_number), (billed, cached, routed) in amounts.items():
-        usd_per_credit = calendar.rates.rates[rate_number]
-        total.add_amounts(billed, cached, routed, usd_per_credit)
-        for name in _row_keys(by, raw, buckets):
-            rows.setdefault(name, UsageRow(name)).add_amounts(billed, cached, routed, usd_per_credit)
-    for raw, (documents, pages) in counts.items():
-        for name in _row_keys(by, raw, buckets):
-            # A settlement that commits between the two queries appears only in the second.
-            row = rows.setdefault(name, UsageRow(name))
-            row.documents += documents
-            row.pages += pages
+    buckets = _buckets_with_usage(by, filters, calendar.zone)
+    found = sum_by_key(_grouping(by, buckets), filters, calendar.rates, MAX_ROWS)
+    rows = [_to_row(_row_key(by, sums.key, buckets), sums) for sums in found.rows]
     if by is GroupBy.USER:
-        _name_users(rows.values())
-    ordered = sorted(rows.values(), key=lambda row: row.key if by.is_period else _by_cost(row))
-    return Usage(total, ordered[:MAX_ROWS], max(0, len(ordered) - MAX_ROWS))
+        _name_users(rows)
+    rows.sort(key=lambda row: row.key if by.is_period else _by_cost(row))
+    return Usage(_to_row(TOTAL, found.total), rows, found.omitted)
 
 
 def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: Calendar) -> Breakdown:
     """Sum the amounts of `usage_report` by day, tenant and tier in one query. `days` must cover the filter's period."""
-    buckets = _Buckets([date.fromisoformat(day.name) for day in days], [day.starts_at for day in days])
+    keys = [bucket_of("at", [day.starts_at for day in days]), "tenant", "tier"]
+    total, by_day, tenants, tiers = sum_amounts(keys, filters, calendar.rates)
+    day_rows = [UsageRow(day.name) for day in days]
+    for sums in by_day:
+        index = int(sums.key) - 1
+        day_rows[index] = _to_row(days[index].name, sums)
+    return Breakdown(
+        _to_row(TOTAL, total[0]),
+        day_rows,
+        sorted((_to_row(sums.key, sums) for sums in tenants), key=_by_cost),
+        sorted((_to_row(sums.key, sums) for sums in tiers), key=_by_cost),
+    )
 
-    def columns(entries: Entries) -> list[Any]:
-        bucket = _bucket_expression(entries.time, buckets.bounds).alias("bucket")
-        return [bucket, Job.tenant.alias("tenant"), Job.tier.alias("tier"), *_amount_columns(entries, calendar.rates)]
 
-    with reading(), without_plan_cache():
-        groups = [SQL(name) for name in ("bucket", "rate_number", "tenant", "tier")]
-        query: Any = Job.select(*groups, *_AMOUNTS).from_(_select_entries(filters, columns))
-        sums = list(query.group_by(*groups).tuples())
-    total, by_day = UsageRow(TOTAL), [UsageRow(day.name) for day in days]
-    tenants: dict[str, UsageRow] = {}
-    tiers: dict[str, UsageRow] = {}
-    for bucket, rate_number, tenant, tier, billed, cached, routed in sums:
-        tenant_row = tenants.setdefault(tenant, UsageRow(tenant))
-        tier_row = tiers.setdefault(tier, UsageRow(tier))
-        for row in (total, by_day[bucket - 1], tenant_row, tier_row):
-            row.add_amounts(int(billed), int(cached), int(routed), calendar.rates.rates[int(rate_number)])
-    return Breakdown(total, by_day, sorted(tenants.values(), key=_by_cost), sorted(tiers.values(), key=_by_cost))
+def _to_row(key: str, sums: Sums) -> UsageRow:
+    row = UsageRow(key, sums.documents, sums.pages)
+    for amounts in sums.amounts:
+        row.add_amounts(*amounts)
+    return row
 
 
 def _by_cost(row: UsageRow) -> tuple[int, str]:
@@ -228,120 +191,40 @@ def recent_days(now: datetime, count: int, zone: ZoneInfo) -> list[Window]:
     return days[::-1]
 
 
-def _select(entries: Entries, filters: UsageFilter, *columns: Any) -> Any:
-    query = entries.select(*columns)
-    if filters.since is not None:
-        query = query.where(entries.time >= filters.since)
-    if filters.until is not None:
-        query = query.where(entries.time < filters.until)
-    if filters.tenant is not None:
-        query = query.where(Job.tenant == filters.tenant)
-    if filters.user_id is not None:
-        query = query.where(Document.user_id == filters.user_id)
-    return query
-
-
-def _select_entries(filters: UsageFilter, columns: Callable[[Entries], Sequence[Any]]) -> Any:
-    """The entries of every kind, as a subquery."""
-    query, *others = (_select(entries, filters, *columns(entries)) for entries in all_entries())
-    for other in others:
-        query = query.union_all(other)
-    return query.alias("entries")
-
-
-def _amount_columns(entries: Entries, rates: RateHistory) -> list[Any]:
-    return [
-        _bucket_expression(entries.time, rates.changes, "rate_of").alias("rate_number"),
-        Cast(entries.billed, "BIGINT").alias("billed_amount"),
-        Cast(entries.cached, "BIGINT").alias("cached_amount"),
-        Cast(entries.routed, "BIGINT").alias("routed_amount"),
-    ]
-
-
-def _sum_amounts(filters: UsageFilter, key: _Key, rates: RateHistory) -> dict[tuple[Any, int], tuple[int, ...]]:
-    """Return the millicredits billed, saved by a cache and saved by routing, by key and the number of their rate."""
-    found = _select_entries(
-        filters, lambda entries: [key(entries).alias("report_key"), *_amount_columns(entries, rates)]
-    )
-    groups = SQL("report_key"), SQL("rate_number")
-    rows: Any = Job.select(*groups, *_AMOUNTS).from_(found).group_by(*groups).tuples()
-    return {(raw, int(number)): tuple(map(int, amounts)) for raw, number, *amounts in rows}
-
-
-def _count_documents(filters: UsageFilter, key: _Key) -> dict[Any, tuple[int, int]]:
-    """Return the number of distinct documents, and their pages, by key."""
-
-    def columns(entries: Entries) -> list[Any]:
-        pages = entries.pages.alias("pages"), job_pages().alias("job_pages")
-        return [key(entries).alias("report_key"), Job.job_id.alias("job_id"), Job.document.alias("document_id"), *pages]
-
-    # A provider that ignores a range delivers pages again, so a job counts no more than it has.
-    delivered, maximum = fn.sum(SQL("pages")), fn.max(SQL("job_pages"))
-    pages = Case(None, [(delivered > maximum, maximum), (delivered < 0, 0)], delivered)
-    report_key, document = SQL("report_key"), SQL("document_id")
-    jobs = Job.select(report_key, document, pages.alias("pages")).from_(_select_entries(filters, columns))
-    jobs = jobs.group_by(report_key, document, SQL("job_id")).alias("jobs")
-    query: Any = Job.select(report_key, SQL("count(DISTINCT document_id)"), delivered).from_(jobs).group_by(report_key)
-    return {raw: (int(documents), int(pages)) for raw, documents, pages in query.tuples()}
-
-
-def _days_with_usage(filters: UsageFilter, zone: ZoneInfo) -> _Buckets:
-    times: list[datetime] = []
-    for entries in all_entries():
-        span = _select(entries, filters, fn.min(entries.time), fn.max(entries.time)).tuples().get()
-        times += filter(None, span)
-    first, last = min(times, default=None), max(times, default=None)
+def _buckets_with_usage(by: GroupBy, filters: UsageFilter, zone: ZoneInfo) -> _Buckets:
+    with reading():
+        span = span_of_entries(filters.since, filters.until) if by.is_period else None
+    if span is None:
+        return _Buckets([], [])
+    first, last = span
     days, bounds = [], []
-    while first is not None and last is not None and first <= last:
+    while first <= last:
         window = window_at(Period.DAY, first, zone)
         days.append(date.fromisoformat(window.name))
         bounds.append(window.starts_at)
         first = window.ends_at
-    return _Buckets(days, bounds)
+    buckets = _Buckets(days, bounds)
+    return buckets.months() if by is GroupBy.MONTH else buckets
 
 
-def _key_expression(by: GroupBy, days: _Buckets, entries: Entries) -> Any:
+def _grouping(by: GroupBy, buckets: _Buckets) -> Grouping:
+    if by.is_period:
+        return Grouping(bucket_of("at", buckets.bounds), previous_key=bucket_of("previous_at", buckets.bounds))
+    if by is GroupBy.PROVENANCE:
+        return Grouping("provenance", previous_at="previous_of_provenance_at")
+    return Grouping(_KEYS[by], empty_list_key=NO_TAG if by is GroupBy.TAG else None)
+
+
+def _row_key(by: GroupBy, key: str, buckets: _Buckets) -> str:
     match by:
         case GroupBy.DAY:
-            return _bucket_expression(entries.time, days.bounds)
+            return buckets.day(int(key)).isoformat()
         case GroupBy.MONTH:
-            return _bucket_expression(entries.time, days.months().bounds, "month_of")
-        case GroupBy.PROVENANCE:
-            return entries.provenance
-        case _:
-            return _KEYS[by]
-
-
-def _bucket_expression(time: Any, starts: Sequence[datetime], function: str = "bucket_of") -> Any:
-    """Return the SQL expression for the number of the bucket that a time is in.
-
-    Args:
-        function: names the SQLite function. Different buckets in one statement need different names.
-    """
-    bounds = [format_utc(bound) for bound in starts]
-    if not bounds:
-        return Value(0)
-    if is_postgres():
-        return fn.width_bucket(time, Value(bounds, unpack=False).cast("timestamptz[]"))
-    # SQLite stores times as sortable text. Each thread has its own connection, and so its own function.
-    connection: Any = database.connection()
-    connection.create_function(function, 1, lambda text: bisect_right(bounds, text), deterministic=True)
-    return getattr(fn, function)(time)
-
-
-def _row_keys(by: GroupBy, raw: Any, buckets: _Buckets) -> Iterable[str]:
-    match by:
-        case GroupBy.DAY:
-            return (buckets.day(int(raw)).isoformat(),)
-        case GroupBy.MONTH:
-            return (f"{buckets.months().day(int(raw)):%Y-%m}",)
-        case GroupBy.TAG:
-            tags = json.loads(raw) if isinstance(raw, str) else raw
-            return set(tags) or {NO_TAG}
+            return f"{buckets.day(int(key)):%Y-%m}"
         case GroupBy.USER:
-            return (raw if "\n" in raw else str(UUID(raw)),)
+            return key if "\n" in key else str(UUID(key))
         case _:
-            return (str(raw),)
+            return key
 
 
 def _name_users(rows: Collection[UsageRow]) -> None:

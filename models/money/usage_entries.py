@@ -5,20 +5,26 @@
 
 A retry or redo takes its document's pages over. Once it has completed, the earlier job no longer counts those that
 failed or needed no provider.
+
+`models.money.stored_entries` keeps a copy of the entries. A migration must note all documents in `usage_change` when
+these rules change, and add each column that they start to read to the triggers that fill it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Final
 
-from peewee import JOIN, SQL, Case, Value, fn
+from peewee import SQL, Case, Cast, Value, fn
 
 from domain.job.states import AttemptState, JobState, Provenance
 from models.db.database import is_postgres
 from models.tables import Attempt, Document, Job
 
+NO_TOKEN: Final = "(no token)"
+"""The key for jobs submitted as a message, or before migration 0018."""
 _HAS_FREE_PAGES: Final = SQL("(local_pages > 0 OR copied_pages > 0 OR fallback_pages IS NOT NULL)")
 """Literally the condition of the index `job_with_free_pages`, or SQLite would not use it."""
 
@@ -42,12 +48,60 @@ class Entries:
     cached: Any = 0
     routed: Any = 0
 
-    def select(self, *columns: Any) -> Any:
-        """A query for these entries."""
-        query = self.table.select(*columns)
+    @property
+    def can_save(self) -> bool:
+        return not (isinstance(self.cached, int) and isinstance(self.routed, int))
+
+    def select(self, *conditions: Any) -> Any:
+        """A query for these entries, with columns that are named as in `UsageEntry`."""
+        # An id that is not a UUID is unique only in its tenant. It cannot contain a newline.
+        external_user = Document.tenant.concat("\n").concat(Document.external_user_id)
+        columns = {
+            "at": self.time,
+            "document_id": Job.document,
+            "job_id": Job.job_id,
+            "user_id": Document.user_id,
+            "tenant": Job.tenant,
+            "tier": Job.tier,
+            "provenance": self.provenance,
+            "token": fn.coalesce(Job.token, NO_TOKEN),
+            "user_key": fn.coalesce(external_user, Document.user_id.cast("TEXT")),
+            "tags": Job.tags.cast("TEXT"),
+            "pages": Cast(self.pages, "BIGINT"),
+            "job_pages": Cast(job_pages(), "BIGINT"),
+            "billed": Cast(self.billed, "BIGINT"),
+            "cached": Cast(self.cached, "BIGINT"),
+            "routed": Cast(self.routed, "BIGINT"),
+        }
+        query = Job.select(*(column.alias(name) for name, column in columns.items())).join(Document)
         if self.table is Attempt:
-            query = query.join(Job, JOIN.LEFT_OUTER)
-        return query.join(Document, JOIN.LEFT_OUTER).where(*self.conditions)
+            query = query.join_from(Job, Attempt)
+        return query.where(*self.conditions, *conditions)
+
+
+def select_entries(condition: Any) -> Any:
+    """A query for the entries of every kind of the jobs that meet `condition`."""
+    query, *others = (entries.select(condition) for entries in all_entries())
+    for other in others:
+        query = query.union_all(other)
+    return query
+
+
+def span_of_entries(since: datetime | None, until: datetime | None) -> tuple[datetime, datetime] | None:
+    """Two times between which all entries of a period lie, or None if it has none. This reads only indexes."""
+    times = []
+    for table, time, condition in (
+        (Attempt, Attempt.settled_at, Attempt.settled_at.is_null(False)),
+        (Job, Job.finished_at, _HAS_FREE_PAGES & Job.finished_at.is_null(False)),
+    ):
+        query: Any = table.select(time).where(condition)
+        if since is not None:
+            query = query.where(time >= since)
+        if until is not None:
+            query = query.where(time < until)
+        for order in (time.asc(), time.desc()):
+            times += query.order_by(order).limit(1).scalars()
+    return (min(times), max(times)) if times else None
 
 
 def all_entries() -> list[Entries]:
@@ -78,7 +132,7 @@ def _job_entries(provenance: Provenance, has_some: Any, pages: Any, cached: Any 
     counted = Case(None, [(is_current & ~is_released_copy, fn.coalesce(pages, job_pages()))], 0)
     return Entries(
         table=Job,
-        conditions=[_HAS_FREE_PAGES, has_some, Job.finished_at.is_null(False), counted + cached + routed > 0],
+        conditions=[has_some, Job.finished_at.is_null(False), counted + cached + routed > 0],
         time=Job.finished_at,
         provenance=Value(provenance.value).cast("TEXT"),
         pages=counted,
@@ -181,7 +235,8 @@ def _is_superseded(job: Any) -> Any:
             _is_same_submission(later, job),
             later.created_at > job.created_at,
             later.redoes.is_null(False),
-            later.state == JobState.COMPLETED,
+            # Not the bare column: SQLite would search its index, and so read all later jobs for each job.
+            later.state.concat("") == JobState.COMPLETED,
         )
     )
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Self
+from uuid import UUID
 
 from pydantic import Field
 
@@ -33,6 +34,7 @@ from gateway.http.responses import (
     UsdSoFar,
     Warnings,
 )
+from models.money.job_savings import saved_by_job
 from models.money.price_history import past_prices
 from models.storage.completeness import completeness_by_job, completeness_of
 from models.tables import Job
@@ -54,7 +56,7 @@ class JobResponse(ResponseModel):
     parse (null if release 0.1 stored only their count). `warnings` says what is missing and how to get it.
     `remaining_pages` names the pages that a job which runs in ranges has not parsed yet, such as `21-50`, and
     `fallback_pages` those that the local parser stood in for. `local_pages` counts the pages that `routing=auto`
-    parsed locally, and `saved_credits` is their price. `routing_note` says why routing was off for the document.
+    parsed locally. `routing_note` says why routing was off for the document.
     `local_version` is the version of the local parser, if it made any of the result's pages.
     """
 
@@ -78,7 +80,9 @@ class JobResponse(ResponseModel):
     local_version: int | None = Field(
         description="The version of the local parser, if it made any of the result's pages."
     )
-    saved_credits: Number = Field(description="What the local pages would have cost, in credits.")
+    saved_credits: Number = Field(
+        description="What the reused, cached and locally routed pages would have cost, as in the usage report."
+    )
     estimate_credits: Number | None = Field(description="The quoted cost in credits, or null until the job is priced.")
     credits: CreditsSoFar
     usd: UsdSoFar
@@ -104,13 +108,14 @@ class JobResponse(ResponseModel):
     mode: Mode | None = Field(
         description="The mode that was chosen for this job, or null if it follows the active mode."
     )
-    reused_from: Id | None = Field(description="The job whose result was copied, at no cost.")
+    reused_from: Id | None = Field(description="The job whose result was copied, at no cost. If several, the last.")
+    copied_from: list[Id] = Field(description="Every job that pages were copied from, at no cost.")
     redoes: Id | None = Field(description="The earlier job that this one repeats.")
     batch_id: Id | None = Field(description="The batch that the job belongs to.")
 
     @classmethod
-    def from_job(cls, job: Job, settings: Settings, completeness: Completeness) -> Self:
-        """Dollars use the price at the time that it finished or was last updated."""
+    def from_job(cls, job: Job, settings: Settings, completeness: Completeness, saved: int) -> Self:
+        """Dollars use the price at the time that it finished or was last updated. `saved` is in millicredits."""
         prices = past_prices(settings, job.finished_at or job.updated_at)
         has_result = shows_result(job)
         return cls(
@@ -132,7 +137,7 @@ class JobResponse(ResponseModel):
             routing_note=job.routing_note,
             local_pages=job.local_pages,
             local_version=local_version_of(job),
-            saved_credits=to_credits(job.routing_saved),
+            saved_credits=to_credits(saved),
             estimate_credits=None if job.estimate is None else to_credits(job.estimate),
             credits=to_credits(job.cost),
             usd=to_usd(job.cost, prices.usd_per_credit),
@@ -154,9 +159,16 @@ class JobResponse(ResponseModel):
             parsed_sha256=job.parsed_sha256 if job.state == JobState.COMPLETED else None,
             mode=None if job.mode is None else Mode(job.mode),
             reused_from=job.reused_from,
+            copied_from=_sources_of(job),
             redoes=job.redoes,
             batch_id=job.batch_id,
         )
+
+
+def _sources_of(job: Job) -> list[UUID]:
+    if job.copied_from is not None:
+        return [UUID(job_id) for job_id in job.copied_from]
+    return [] if job.reused_from is None else [job.reused_from]
 
 
 class HistoryEntryResponse(ResponseModel):
@@ -188,10 +200,11 @@ class JobListResponse(ResponseModel):
 
 def job_response(job: Job, settings: Settings) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
-    return JobResponse.from_job(job, settings, completeness_of(job))
+    return JobResponse.from_job(job, settings, completeness_of(job), saved_by_job([job])[job.job_id])
 
 
 def job_responses(jobs: Sequence[Job], settings: Settings) -> list[JobResponse]:
     """Describe several jobs, with no more queries than for one. Call it in a thread."""
     completeness = completeness_by_job(jobs)
-    return [JobResponse.from_job(job, settings, completeness[job.job_id]) for job in jobs]
+    saved = saved_by_job(jobs)
+    return [JobResponse.from_job(job, settings, completeness[job.job_id], saved[job.job_id]) for job in jobs]

@@ -38,8 +38,8 @@ from gateway.v1.documents.job_responses import (
     HistoryEntryResponse,
     JobDetailResponse,
     JobListResponse,
-    JobResponse,
     SubmissionResponse,
+    job_response,
     job_responses,
 )
 from gateway.v1.documents.submission import (
@@ -57,7 +57,6 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path
-from models.storage.completeness import completeness_of
 from models.storage.store import Store
 from models.tables import Job
 
@@ -221,7 +220,7 @@ class DocumentJob(Resource):
         job = visible_job(job_id, bearer)
         position = estimate_start(job, self._limits, self._clock())
         return JobDetailResponse(
-            **dict(JobResponse.from_job(job, self._settings, completeness_of(job))),
+            **dict(job_response(job, self._settings)),
             queue_position=position.jobs_ahead,
             expected_start_at=position.starts_at,
             history=[HistoryEntryResponse.model_validate(step) for step in history(job_id)],

@@ -251,6 +251,8 @@ def _print_job(job: Mapping[str, Any]) -> None:
     for name, value in job.items():
         if name not in ("history", "warnings"):
             shown = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
+            if name == "copied_from":
+                shown = ", ".join(value)
             click.echo(f"{name:<{width}}  {'' if value is None else printable(shown)}".rstrip())
     click.echo("history")
     for step in job["history"]:

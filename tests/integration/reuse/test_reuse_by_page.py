@@ -101,6 +101,15 @@ def test_overlapping_selections_pay_for_each_page_once(site, at_once):
     assert billed(site) == 8 * 3
 
 
+def test_a_job_names_every_source_and_saves_what_the_usage_report_says(site):
+    content = pdf(5)
+    sources = {run(site, select(site, content, pages))["job_id"] for pages in ("1-2", "4")}
+    job = run(site, submit(site, content))
+    assert set(job["copied_from"]) == sources
+    assert job["saved_credits"] == site.http.get("/v1/usage").json()["saved_credits"] == 3
+    assert [job["saved_credits"] for job in site.http.get("/v1/documents").json()["items"]] == [3, 0, 0]
+
+
 def test_two_pages_of_a_parsed_document_are_free_and_outlive_it(site, asked):
     content = pdf(5)
     whole = run(site, submit(site, content, tier="cost_effective"))["job_id"]

@@ -567,6 +567,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "parsed_sha256": None,
         "mode": None,
         "reused_from": None,
+        "copied_from": [],
         "redoes": None,
         "batch_id": None,
         "queue_position": None,

@@ -1,0 +1,2 @@
+-- The jobs that a job copied pages from. `reused_from` has room for one.
+ALTER TABLE job ADD COLUMN copied_from {json};
