@@ -29,6 +29,7 @@ from bench import (
     path,
     quality,
     ranges,
+    reports,
     scale,
     start,
     store,
@@ -53,11 +54,12 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "flight": flight.run,
     "folder": folder.run,
     "ranges": ranges.run,
+    "reports": reports.run,
     "local-folder": local.run_folder,
     "local-long": local.run_long,
     "local-tenants": local.run_tenants,
 }
-USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder", "ranges"})
+USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder", "ranges", "reports"})
 """What fits in half an hour."""
 ROUNDS: Final = 5
 SECONDS: Final = 4.0
@@ -79,7 +81,10 @@ def main(arguments: Sequence[str]) -> int:
         prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
     )
     parser.add_argument(
-        "names", nargs="*", metavar="NAME", help=f"by default {', '.join(USUAL)}; also flight, folder, ranges, quality"
+        "names",
+        nargs="*",
+        metavar="NAME",
+        help=f"by default {', '.join(USUAL)}; also flight, folder, ranges, reports, quality",
     )
     parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
     parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")

@@ -44,6 +44,7 @@ EXPECTED_OUTPUT = {
     "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
     "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],
     "local-tenants": ["| six deeply nested DOCX files |"],
+    "reports": ["| overview, dashboard |", "| usage by tag, API |", "| usage by user, command line |"],
     "start": ["| parsegate up, ready |", "| clock |"],
 }
 

@@ -20,6 +20,7 @@ from actors.scheduler.loop import run_scheduler, sweep
 from actors.scheduler.retention import run_cleanup
 from bench.copies import EXHAUSTED, copy_rows, grow
 from bench.growth import dashboard, parse_one
+from bench.reports import catch_up
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
 from llamaparse.simulator import RunningSimulator
@@ -28,6 +29,7 @@ from models.jobs.counts import count_by_state
 from models.jobs.listing import JobFilter, list_jobs
 from models.money.budgets import find_balances, set_budget
 from models.money.usage import Calendar, UsageFilter, recent_days, spending_breakdown
+from models.money.usage_entries import select_entries
 from models.tables import Attempt, Job
 from tests.support.database import state_of
 from tests.support.time_zone import noon_zone
@@ -43,6 +45,7 @@ GROWING_TABLES: Final = {
     "ledger_entry",
     "past_call",
     "past_message",
+    "usage_entry",
 }
 FINISHED, WAITING = 20_000, 20_000
 MAX_ROWS = 5_000
@@ -116,6 +119,8 @@ def test_overview_reads_only_its_period(simulator: RunningSimulator, tmp_path: P
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         parse_one(world)
         grow(url, FINISHED, 0)
+        catch_up()
+        database.execute_sql("VACUUM ANALYZE")
         calendar, until = Calendar.from_settings(world.services.settings), world.now() + timedelta(minutes=1)
         days, since = recent_days(until, 2, calendar.zone), Attempt.select(fn.max(Attempt.settled_at)).scalar()
         database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
@@ -123,12 +128,22 @@ def test_overview_reads_only_its_period(simulator: RunningSimulator, tmp_path: P
             spending_breakdown(days, UsageFilter(since, until, tenant, user_id), calendar)
             count_by_state(since, until, tenant, user_id)
         database.obj.query_hooks.clear()
-        selects = {sql: params for sql, params in queries.items() if sql.startswith("SELECT")}
+        selects = {sql: params for sql, params in queries.items() if sql.startswith(("SELECT", "WITH"))}
         with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
             for sql, params in selects.items():
                 [(plans,)] = cursor.execute(f"EXPLAIN (ANALYZE, FORMAT JSON) {sql}", params).fetchall()
                 assert GROWING_TABLES.isdisjoint(scanned(plans[0]["Plan"])), sql
     assert len(selects) == 6
+
+
+def test_changed_documents_are_read_by_their_ids_on_sqlite(tmp_path: Path) -> None:
+    """With the index by state, a report would read all later jobs for each job."""
+    with state_of("sqlite", tmp_path):
+        sql, params = select_entries(Job.document.in_([UUID(int=1), UUID(int=2)])).sql()
+        steps = [row[3] for row in database.execute_sql(f"EXPLAIN QUERY PLAN {sql}", params)]
+    reads = [step for step in steps if step.startswith(("SEARCH", "SCAN"))]
+    assert reads
+    assert [step for step in reads if not re.search(r"\((document|job)_id=", step)] == []
 
 
 def test_repeated_search_does_not_switch_to_a_full_scan(simulator: RunningSimulator, tmp_path: Path) -> None:
