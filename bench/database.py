@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.kit import Spread, Table, interleaved, is_full
-from bench.path import PACE, PROVIDER_LIMITS, QUICK, installed, parse_all, rest, starter
+from bench.path import DOCUMENTS, PROVIDER_LIMITS, QUICK, installed, parse_all, rest, starter
 from tests.support.system.servers import Postgres, RabbitMQ
 from tests.support.system.sql_proxy import sql_proxy
 
@@ -22,7 +22,7 @@ DELAYS_S: Final = {NEAR: 0.0, FAR: 0.005}
 
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """Measure one installation, with a daily budget, at each delay."""
-    count = PACE.count if is_full(seconds) else QUICK
+    count = DOCUMENTS if is_full(seconds) else QUICK
     with ExitStack() as stack:
         broker, postgres = RabbitMQ(folder / "rabbitmq"), Postgres(folder / "postgres")
         for server in (broker, postgres):
@@ -54,7 +54,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         rows=[(label, *(Spread.of(values).shown(1) for values in row.values())) for label, row in found.items()],
         data=found,
         targets=[
-            (f"at most 75 statements per document: {statements:.1f}", statements <= 75),
+            (f"at most 50 statements per document: {statements:.1f}", statements <= 50),
             (f"12 documents per second at {FAR}: {rate:.1f}", rate >= 12),
         ],
     )

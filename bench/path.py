@@ -2,13 +2,16 @@
 
 The provider is the simulator, which responds immediately and rejects nothing. Each installation shares the machine's
 cores with it, RabbitMQ and PostgreSQL, and only one is loaded at a time. "Provider calls only" is the upper bound for
-these clients: one message, three calls and one event, with nothing recorded. With four messages it is the upper bound
-for one actor per step.
+these clients: one message, the calls, the downloads and one event, with nothing recorded. With four messages it is the
+upper bound for one actor per step.
+
+The last release runs beside them, exported from Git and started with this interpreter.
 """
 
 from __future__ import annotations
 
 import json
+import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -17,9 +20,12 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
+from statistics import mean
 from typing import Any, Final
 from uuid import UUID, uuid4
+from zipfile import ZipFile
 
+import httpx
 import pika
 import psycopg
 from pika.exceptions import ChannelClosedByBroker
@@ -28,6 +34,7 @@ from bench.kit import ROOT, Spread, Table, busy_s, cpu_s, interleaved, is_full, 
 from bench.peers.steps import EVENTS, SCHEMA
 from bench.webhooks import as_module
 from domain.ratelimit.policy import PUBLISHED, EndpointGroup
+from domain.settings import SIMULATOR_KEY
 from tests.support.samples.documents import TestDocument
 from tests.support.samples.fifty_documents import submit_message
 from tests.support.system.installation import start_processes
@@ -38,15 +45,18 @@ from tests.support.waiting import until
 PARSEGATE, CELERY, DRAMATIQ = "Parsegate", "Celery 5, PostgreSQL", "plain Dramatiq, PostgreSQL"
 CALLS: Final = "provider calls only, no database"
 MESSAGES: Final = "four messages and provider calls, no database"
-DOCUMENTS_A_S: Final = 40
-"""How many are ordered of a peer for each second that a round should last."""
+RELEASE_COMMIT: Final = "f4f12f4"
+RELEASE: Final = f"Parsegate at {RELEASE_COMMIT}"
+RELEASE_BURST: Final = 50
+"""How many create calls the release's default rate limit allows at once."""
+DOCUMENTS: Final = 100
+"""In each round, for every system."""
 QUICK: Final = 4
 """How many in a quick run."""
 LIMIT_S: Final = 300.0
 START_S: Final = 30.0
 PACE: Final = PUBLISHED[EndpointGroup.CREATE]
-"""What Parsegate keeps, as where it is used: beyond what is published each call would also try whether the limit holds.
-So a round orders no more documents than this lets through at once."""
+"""The default limit, which Parsegate keeps here too. A round submits no more documents than it allows at once."""
 PROVIDER_LIMITS: Final = ("--parse-limit", "100000/1", "--upload-limit", "100000/1")
 Message = tuple[bytes, pika.BasicProperties]
 
@@ -96,9 +106,13 @@ def installed(
         settings: over those; `LLAMA_CLOUD_BASE_URL` says where the provider is.
     """
     programs: list[Program] = []
-    environment: dict[str, Any] = {"PARSEGATE_PARSE_LIMIT": str(PACE), **settings}
+    # With another key, a trial probes the simulator before each create call. Live work makes no such request.
+    environment: dict[str, Any] = {"LLAMA_CLOUD_API_KEY": SIMULATOR_KEY, **settings}
     started = start_processes(
-        *(starter(folder, stack, programs), broker.url, postgres.url, folder),
+        starter(folder, stack, programs),
+        broker.url,
+        postgres.url,
+        folder,
         workers=[("worker", "--processes", str(workers))] if workers else [],
         simulator=None,
         **environment,
@@ -112,13 +126,52 @@ def installed(
     return Subject("submit", "parsegate.events", order, sessions, started.settings)
 
 
+def export_release(folder: Path) -> Path | None:
+    """Write the release's source into a new folder. None if this checkout does not have its commit."""
+    try:
+        archive = subprocess.check_output(["git", "archive", RELEASE_COMMIT], cwd=ROOT, stderr=subprocess.DEVNULL)
+    except (OSError, subprocess.CalledProcessError):
+        return None
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive, check=True)
+    return folder
+
+
+def start_release(
+    source: Path, folder: Path, broker: RabbitMQ, postgres: Postgres, provider_url: str, stack: ExitStack
+) -> Subject:
+    """Start the release with a database, a vhost and a data folder of its own, and its own default rate limits."""
+    settings: dict[str, Any] = {
+        "PYTHONPATH": str(source),
+        "LLAMA_CLOUD_BASE_URL": provider_url,
+        "PARSEGATE_AMQP_URL": create_vhost(broker, "released"),
+        "PARSEGATE_DATABASE_URL": create_database(postgres, "released"),
+        "PARSEGATE_DATA_DIR": str(folder / "release-data"),
+    }
+    return installed(folder, broker, postgres, stack, **settings)
+
+
+def create_vhost(broker: RabbitMQ, name: str) -> str:
+    """Create an empty vhost and return its URL."""
+    rights = {"configure": ".*", "write": ".*", "read": ".*"}
+    with httpx.Client(base_url=broker.management_url, trust_env=False) as management:
+        management.put(f"/api/vhosts/{name}", json={}).raise_for_status()
+        management.put(f"/api/permissions/{name}/{broker.user}", json=rights).raise_for_status()
+    return broker.url.rpartition("/")[0] + f"/{name}"
+
+
+def create_database(postgres: Postgres, name: str) -> str:
+    """Create an empty database and return its URL."""
+    with psycopg.connect(postgres.url, autocommit=True) as connection:
+        connection.execute(f"CREATE DATABASE {name}")
+    return postgres.url.rpartition("/")[0] + f"/{name}"
+
+
 def start_peer(
     name: str, folder: Path, broker: RabbitMQ, postgres: Postgres, provider_url: str, stack: ExitStack
 ) -> Subject:
     """One of the others, with a database of its own."""
-    with psycopg.connect(postgres.url, autocommit=True) as connection:
-        connection.execute(f"CREATE DATABASE {name}")
-    database_url = postgres.url.rpartition("/")[0] + f"/{name}"
+    database_url = create_database(postgres, name)
     with psycopg.connect(database_url) as connection:
         connection.execute(SCHEMA)
     (folder / name).mkdir()
@@ -185,7 +238,8 @@ def parse_all(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> M
         SystemExit: one was not, in time.
     """
     orders = new_submissions(subject, folder, count)
-    with pika.BlockingConnection(pika.URLParameters(broker.url)) as connection:
+    amqp_url = subject.settings.get("PARSEGATE_AMQP_URL", broker.url)
+    with pika.BlockingConnection(pika.URLParameters(amqp_url)) as connection:
         channel = connection.channel()
         queue = str(channel.queue_declare("", exclusive=True).method.queue)
         channel.exchange_declare(subject.events, "topic", durable=True)
@@ -216,6 +270,19 @@ def parse_at_once(subject: Subject, folder: Path, broker: RabbitMQ, count: int) 
     return parse_all(subject, folder, broker, min(count, PACE.count))
 
 
+def parse_in_bursts(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> Mapping[str, float]:
+    """The same for the release, in bursts that its lower rate limit does not slow down."""
+    size = min(count, RELEASE_BURST)
+    bursts = [parse_at_once(subject, folder, broker, size) for _ in range(count // size)]
+    return {name: mean(burst[name] for burst in bursts) for name in bursts[0]}
+
+
+def linked_files_in(store: Path) -> int:
+    """How many downloaded files one of the archives in a store has."""
+    with ZipFile(next(store.rglob("*.zip"))) as archive:
+        return sum(name.startswith("files/") for name in archive.namelist())
+
+
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """The comparison."""
     documents = folder / "documents"
@@ -228,19 +295,26 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         provider = starter(folder, stack)("simulator", "--port", "0", "--latency", "0", *PROVIDER_LIMITS)
         provider_url = provider.ready_url()
         subjects = {PARSEGATE: installed(folder, broker, postgres, stack, LLAMA_CLOUD_BASE_URL=provider_url)}
+        if (source := export_release(folder / "release")) is None:
+            say(f"skipping {RELEASE}: this checkout does not have that commit")
+        else:
+            subjects[RELEASE] = start_release(source, folder, broker, postgres, provider_url, stack)
         for label, name in ((CELERY, "celery"), (DRAMATIQ, "dramatiq")):
             if is_full(seconds) or is_installed(name):
                 subjects[label] = start_peer(name, folder, broker, postgres, provider_url, stack)
         for label, actor in ((MESSAGES, "relay"), (CALLS, "order")):
             order = partial(_dramatiq_order, "peer-calls", actor)
             subjects[label] = replace(subjects[DRAMATIQ], queue="peer-calls", order=order)
-        count = round(DOCUMENTS_A_S * seconds) if is_full(seconds) else QUICK
+        count = DOCUMENTS if is_full(seconds) else QUICK
         measured = {label: partial(parse_all, subject, documents, broker, count) for label, subject in subjects.items()}
         measured[PARSEGATE] = partial(parse_at_once, subjects[PARSEGATE], documents, broker, count)
-        # Warm, all with about as many documents: each connection prepares a statement only after some uses.
-        for label, measure in measured.items():
-            for _ in range(max(count // PACE.count, 1) if label == PARSEGATE else 1):
-                measure()
+        if RELEASE in subjects:
+            measured[RELEASE] = partial(parse_in_bursts, subjects[RELEASE], documents, broker, count)
+        for measure in measured.values():  # A connection prepares a statement only after several uses.
+            measure()
+        ours, theirs = linked_files_in(folder / "data"), linked_files_in(folder / "dramatiq")
+        if ours != theirs:
+            sys.exit(f"Parsegate stores {ours} linked files and the peers {theirs}. Update bench/peers/steps.py.")
         return table(interleaved(rounds, measured, say))
 
 
@@ -257,7 +331,10 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]]) -> Table:
     targets = []
     if CELERY in found:
         times = ratio(found, PARSEGATE, CELERY)
-        targets = [(f"half of Celery's documents per second: {times:.2f}", times >= 0.5)]
+        targets.append((f"at least 0.6 of Celery's documents per second: {times:.2f}", times >= 0.6))
+    if RELEASE in found:
+        times = ratio(found, PARSEGATE, RELEASE, "cpu_ms")
+        targets.append((f"at most 0.6 of {RELEASE_COMMIT}'s CPU per document: {times:.2f}", times <= 0.6))
     return Table(
         name="path",
         columns=("system", "documents/s", "vs. Celery", "application CPU ms/document", "total CPU ms/document"),

@@ -58,7 +58,7 @@ def collect(document_id: str) -> None:
 
 @dramatiq.actor(queue_name="peer-calls")
 def order(document_id: str, source: str) -> None:
-    """The three calls that nobody can do without, and the event; nothing is recorded or kept."""
+    """Only the provider calls, the downloads and the event. Nothing is recorded or stored."""
     job_id = steps.order(document_id, steps.path_of(source))
     while steps.result_of(job_id) is None:
         time.sleep(PAUSE_S)

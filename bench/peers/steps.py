@@ -4,17 +4,23 @@ It has the guarantees a careful author would provide. Files are durable before t
 within the budget, the billable call is recorded before it is made, and a repeated step only triggers the next one
 again. If a worker dies during the billable call, its successor searches the provider for the job once, so a call still
 in transit is paid for twice.
+
+It fetches and stores what Parsegate does: the job with every expansion, and every file that the response links to.
+It keeps the Markdown, the pages as JSON, and a ZIP archive of the response's parts and the files.
 """
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import threading
+from collections.abc import Mapping
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote, urlsplit
+from zipfile import ZIP_DEFLATED, ZipFile
 
 import httpx
 import pika
@@ -26,6 +32,10 @@ PROVIDER_URL: Final = os.environ.get("PEER_PROVIDER_URL", "")
 STORE: Final = Path(os.environ.get("PEER_STORE", "."))
 EVENTS: Final = "peer.events"
 CREDITS: Final = 1
+INLINE: Final = ("text", "markdown", "metadata", "markdown_full", "text_full")
+LINKED: Final = (*INLINE, "images", "xlsx", "output_pdf", "raw_words")
+EXPAND: Final = ("usage", "job_metadata", *INLINE, *(f"{name}_content_metadata" for name in LINKED))
+"""What Parsegate asks for on the tier `fast`, which has no items."""
 SCHEMA: Final = """
 CREATE TABLE budget (day date PRIMARY KEY, allowed bigint NOT NULL, reserved bigint NOT NULL DEFAULT 0,
     spent bigint NOT NULL DEFAULT 0, CHECK (reserved + spent <= allowed));
@@ -42,6 +52,7 @@ class Connections:
     def __init__(self) -> None:
         self.database = psycopg.connect(DATABASE_URL)
         self.http = httpx.Client(base_url=PROVIDER_URL, headers={"Authorization": "Bearer llx-test"}, timeout=60)
+        self.downloads = httpx.Client(timeout=60)
         self.broker = pika.BlockingConnection(pika.URLParameters(AMQP_URL))
         self.events = self.broker.channel()
         self.events.exchange_declare(EVENTS, "topic", durable=True)
@@ -64,23 +75,26 @@ def path_of(source: str) -> Path:
     return Path(unquote(urlsplit(source).path))
 
 
-def keep(name: str, content: bytes) -> tuple[str, str]:
-    """Store a file, whole and safe on the disk; answers its path and its hash."""
-    path, part = STORE / name, STORE / f"{name}.part"
-    with part.open("wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    part.replace(path)
+def keep(files: Mapping[str, bytes]) -> tuple[str, str]:
+    """Store files atomically and durably. Return the first one's path and hash."""
+    stored = []
+    for name, content in files.items():
+        path, part = STORE / name, STORE / f"{name}.part"
+        with part.open("wb") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        part.replace(path)
+        stored.append((str(path), sha256(content).hexdigest()))
     folder = os.open(STORE, os.O_RDONLY)
     os.fsync(folder)
     os.close(folder)
-    return str(path), sha256(content).hexdigest()
+    return stored[0]
 
 
 def take(document_id: str, source: str) -> None:
     """Store a document's bytes and record it, unless it is known."""
-    kept = keep(f"{document_id}.txt", path_of(source).read_bytes())
+    kept = keep({f"{document_id}.txt": path_of(source).read_bytes()})
     with mine().database.transaction():
         mine().database.execute(
             "INSERT INTO document (document_id, path, sha256, state) VALUES (%s, %s, %s, 'received') "
@@ -148,10 +162,33 @@ def order(document_id: str, path: Path) -> str:
     return job_id
 
 
-def result_of(job_id: str) -> str | None:
-    """What the provider has made of a document, as JSON; None while it has not."""
-    answer = mine().http.get(f"/api/v2/parse/{job_id}", params={"expand": "text"}).raise_for_status().json()
-    return json.dumps(answer["text"]) if answer["job"]["status"] == "COMPLETED" else None
+def result_of(job_id: str) -> tuple[dict[str, Any], dict[str, bytes]] | None:
+    """A completed job's response, and the files that it links to. None while the job is running."""
+    response = mine().http.get(f"/api/v2/parse/{job_id}", params={"expand": EXPAND}).raise_for_status().json()
+    if response["job"]["status"] != "COMPLETED":
+        return None
+    links = {name: file["presigned_url"] for name, file in response["result_content_metadata"].items()}
+    links |= {image["filename"]: image["presigned_url"] for image in response["images_content_metadata"]["images"]}
+    downloads = mine().downloads
+    return response, {name: downloads.get(url).raise_for_status().content for name, url in links.items() if url}
+
+
+def keep_result(document_id: str, response: Mapping[str, Any], files: Mapping[str, bytes]) -> tuple[str, str]:
+    """Store a result's three files. Return the Markdown's path and hash."""
+    archive = io.BytesIO()
+    with ZipFile(archive, "w", ZIP_DEFLATED, compresslevel=1) as members:
+        for name, part in response.items():
+            members.writestr(f"parts/{name}.json", json.dumps(part))
+        for name, content in files.items():
+            members.writestr(f"files/{name}", content)
+    pages = response["markdown"]["pages"]
+    return keep(
+        {
+            f"{document_id}.md": "\n\n".join(page["markdown"] for page in pages).encode(),
+            f"{document_id}.json": json.dumps(pages).encode(),
+            f"{document_id}.zip": archive.getvalue(),
+        }
+    )
 
 
 def collect(document_id: str) -> bool:
@@ -170,7 +207,7 @@ def collect(document_id: str) -> bool:
     result = result_of(row[0])
     if result is None:
         return False
-    kept = keep(f"{document_id}.json", result.encode())
+    kept = keep_result(document_id, *result)
     with database.transaction():
         ended = database.execute(
             "UPDATE document SET state = 'completed', result_path = %s, result_sha256 = %s, finished_at = now() "
