@@ -174,10 +174,9 @@ def _store(context: Context, snapshot: Snapshot, staged: str, content: records.S
     with placing(context.store, job.document_id, {staged: path}, is_wanted), transaction():
         # Lock the document before the job, in the same order as deletion.
         document = records.lock_document(job.document_id)
-        current = get_snapshot(job.job_id)
-        if document.raw_sha256 is not None or not _lacks_file(current.job):
-            return current
-        outcome = apply(context, current, events.FileStored(sha256=content.sha256, size=content.size))
+        if document.raw_sha256 is not None or document.deleted_at is not None:
+            return get_snapshot(job.job_id)
+        outcome = apply(context, snapshot, events.FileStored(sha256=content.sha256, size=content.size))
         if outcome:
             clear_pending_bytes(document)
             if content.size > document.pending_bytes:

@@ -58,6 +58,8 @@ def _file_stored(event: events.FileStored, change: Change) -> None:
     # After a restore, a job may adopt a paid result before its source is fetched. The source may have changed since.
     _require(change.state in WAITING or not change.snapshot.attempts)
     _require(change.snapshot.job.document.raw_sha256 is None)
+    # A fetch may have outlasted a cancellation and a correction.
+    _require(change.snapshot.job.replaced_by is None)
     change.document = {"raw_sha256": event.sha256, "raw_bytes": event.size}
     if change.state is JobState.RECEIVED:
         change.job |= {"due_at": change.now + RECHECK_AFTER, "tries": 0, "message": None}

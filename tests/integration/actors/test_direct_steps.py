@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import pika
 import pytest
-from dramatiq.middleware import SkipMessage
+from dramatiq.middleware import Middleware, SkipMessage
 
 from actors.broker import DeliveredMessage, EmbeddedBroker, RabbitBroker, to_dramatiq_message
 from actors.middleware.direct_steps import MAX_DIRECT_S, DirectSteps
@@ -15,6 +15,7 @@ from actors.middleware.rate_limit import RateLimit
 from actors.permits import limited_call
 from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
+from actors.transitions import current_handoff
 from domain.errors import StoreUnavailable
 from domain.job.states import JobState
 from domain.ratelimit.policy import EndpointGroup
@@ -22,7 +23,9 @@ from domain.wire.dead_letters import REASON_HEADER
 from domain.wire.messages import Message, validate_message
 from llamaparse.adapter import LlamaParseProvider
 from llamaparse.client import LlamaParseClient
+from models.db.rows import columns_of
 from models.jobs import records
+from models.jobs.snapshot import get_snapshot
 from models.ratelimit.limiter import Scheduled
 from models.tables import Job
 from tests.support.database import state_of
@@ -94,6 +97,25 @@ def test_one_message_takes_a_document_to_the_provider(thread, submission):
     thread.handle(submission)
     assert Job.get().state == JobState.PARSING
     assert thread.sent() == []
+
+
+def test_each_step_gets_the_snapshot_that_is_stored(thread, submission):
+    def columns(snapshot):
+        return [columns_of(row) for row in (snapshot.job, snapshot.job.document, *snapshot.attempts)]
+
+    passed, stored = [], []
+
+    class Recorder(Middleware):
+        def before_process_message(self, broker, message):
+            if (snapshot := current_handoff.get().snapshot) is not None:
+                passed.append(columns(snapshot))
+                stored.append(columns(get_snapshot(snapshot.job.job_id)))
+
+    thread.broker.add_middleware(Recorder())
+    fields = {"tags": ["a"], "metadata": {"case": "7"}, "mode": "real", "options": {"page_ranges": {"max_pages": 3}}}
+    thread.handle(replace(submission, kwargs=submission.kwargs | fields))
+    assert len(passed) == 3
+    assert passed == stored
 
 
 def test_step_without_a_permit_gets_a_message_and_does_not_wait(thread, submission, monkeypatch):

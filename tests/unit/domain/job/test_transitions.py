@@ -41,6 +41,7 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         turn=turn,
         tier="fast",
         pages=3,
+        replaced_by=None,
         page_count=None,
         cost=0,
         parsed_path=None,
