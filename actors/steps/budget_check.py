@@ -100,21 +100,19 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
 def _admit_whole(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
     """Admit or queue a job. Returns False, and changes nothing, if other jobs provide some of its pages."""
     snapshot, pricing = _priced(context, snapshot, pricing)
-    backlog = queue.backlog()
-    if not backlog.has_waiting and admit_at_once(context, snapshot, pricing):
+    if admit_at_once(context, snapshot, pricing):
         return True
     if not plan_job(context, snapshot.job).is_ready_to_parse:
         return False
-    queue_priced(context, snapshot, pricing, backlog)
+    queue_priced(context, snapshot, pricing, queue.backlog())
     return True
 
 
 def _admit_rest(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
     """Admit or queue a job that has taken its free pages."""
     snapshot, pricing = _priced(context, snapshot, pricing)
-    backlog = queue.backlog()
-    if backlog.has_waiting or not admit_at_once(context, snapshot, pricing):
-        queue_priced(context, snapshot, pricing, backlog)
+    if not admit_at_once(context, snapshot, pricing):
+        queue_priced(context, snapshot, pricing, queue.backlog())
 
 
 def _priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> tuple[Snapshot, events.Pricing]:
