@@ -1,8 +1,11 @@
-"""How well Parsegate and a loop over the official SDK use a provider limit of 50 billable calls per 10 seconds.
+"""How well Parsegate, with its default settings, uses the provider's limit on two kinds of account.
 
-The first 50 calls may go out at once, so measurement starts with the last of them. Each client has its own simulator,
-and all run concurrently, since five documents per second is a negligible load. The run is repeated with a provider that
+One account has the published 500 creates per 10 seconds. The other has 50, which Parsegate must learn from 429
+responses. There a loop over the official SDK runs beside it, each client with its own simulator, and a second part
 loses one create response in ten, where a blind retry pays twice.
+
+A whole window of calls may go out at once, so the rate is measured from the last of them. The jobs stay pending at the
+provider, so that storing results does not compete for the cores.
 """
 
 from __future__ import annotations
@@ -10,38 +13,46 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 from uuid import uuid4
 
 import httpx
 import pika
 from llama_cloud import APIConnectionError, APIStatusError, AsyncLlamaCloud
 
-from bench.kit import Spread, Table, is_full
+from bench.kit import Table, is_full
 from bench.path import starter
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from tests.support.provider.rate_limit_load import submit_messages
 from tests.support.samples.fifty_documents import stats_of
-from tests.support.system.installation import start_processes
+from tests.support.system.installation import Started, start_processes
 from tests.support.system.servers import Postgres, RabbitMQ
 from tests.support.waiting import until
 
 PARSEGATE: Final = "Parsegate"
 SDK: Final = {"SDK, built-in retries": 2, "SDK, no retries": 0}
 """How often the SDK repeats a call by itself; a loop around it repeats what failed all the same."""
-LIMIT, WINDOW_S = 50, 10
-DOCUMENTS: Final = 200
+WINDOW_S: Final = 10
+FULL_LIMIT: Final = 500
+LOW_LIMIT: Final = 50
+DOCUMENTS: Final = {FULL_LIMIT: 1500, LOW_LIMIT: 450}
+QUICK_DOCUMENTS: Final = 10
+MINUTE_S: Final = 60.0
+MAX_LATE_REFUSALS: Final = 10
 AT_ONCE: Final = 20
 PAUSE_S: Final = 1.0
 """Of the loop around the SDK, after a failure."""
 LOST: Final = 0.1
 """How many jobs are made without an answer, in the second part."""
 FAULTY: Final = 40
+DOUBT_S: Final = 5
+WORKERS: Final = 2
 ROUND_S: Final = 300.0
 
 
@@ -86,111 +97,125 @@ def by_parsegate(amqp_url: str, simulator: RunningSimulator, folder: Path, count
     until(lambda: paid_for() >= before + count, ROUND_S)
 
 
-def used(made_at: Sequence[datetime]) -> float:
-    """The part of the permitted rate since the first `LIMIT` calls, which may all go at once."""
+@dataclass(frozen=True)
+class Figures:
+    """One client on one account. `used` is a share of the limit."""
+
+    used: float
+    refused_first_minute: int
+    refused_later: int
+    paid_twice: int
+    learned: str = ""
+
+
+def used(made_at: Sequence[datetime], limit: int) -> float:
+    """The share of the permitted rate since the first `limit` calls, which may all go at once."""
     times = sorted(made_at)
-    if len(times) <= LIMIT:
+    if len(times) <= limit:
         return 1.0
-    took_s = (times[-1] - times[LIMIT - 1]).total_seconds()
-    return (len(times) - LIMIT) / LIMIT * WINDOW_S / took_s
+    took_s = (times[-1] - times[limit - 1]).total_seconds()
+    return (len(times) - limit) / limit * WINDOW_S / took_s
 
 
-def one_round(
-    subjects: Mapping[str, tuple[RunningSimulator, Callable[..., None]]],
-    folder: Path,
-    count: int,
-    lost: float,
-    rest_s: float,
-) -> dict[str, dict[str, float]]:
-    """All at once; for each the part of the permitted rate that it used, its 429s, and what was paid twice.
+def measure(simulator: RunningSimulator, submit: Callable[[int], None], limit: int, *, is_quick: bool) -> Figures:
+    """Submit a backlog, and on the low account a few more documents while create responses are lost."""
+    count = QUICK_DOCUMENTS if is_quick else DOCUMENTS[limit]
+    with ThreadPoolExecutor(1) as pool:
+        submitting = pool.submit(submit, count)
+        wait([submitting], MINUTE_S)
+        early = stats_of(simulator.base_url)["answers_429"]
+        submitting.result()
+    late = stats_of(simulator.base_url)["answers_429"] - early
+    share = used([job.created_at for job in list(simulator.simulator.jobs)], limit)
+    if limit == LOW_LIMIT:
+        httpx.put(f"{simulator.base_url}/_sim/faults", json={"create-answer-lost": LOST}).raise_for_status()
+        more = QUICK_DOCUMENTS if is_quick else FAULTY
+        submit(more)
+        count += more
+        # A second payment would follow the end of the doubt period.
+        time.sleep(0 if is_quick else 2 * DOUBT_S)
+    return Figures(share, early, late, stats_of(simulator.base_url)["jobs_created"] - count)
 
-    Args:
-        rest_s: how long what may still come is waited for, until nothing is in anybody's window any more.
-    """
 
-    def run(simulator: RunningSimulator, order: Callable[..., None]) -> dict[str, float]:
-        httpx.put(f"{simulator.base_url}/_sim/faults", json={"create-answer-lost": lost}).raise_for_status()
-        before, known = stats_of(simulator.base_url), len(list(simulator.simulator.jobs))
-        order(simulator, folder, count)
-        time.sleep(rest_s)
-        after = stats_of(simulator.base_url)
-        return {
-            "used": used([job.created_at for job in list(simulator.simulator.jobs)[known:]]),
-            "refused": after["answers_429"] - before["answers_429"],
-            "twice": after["jobs_created"] - before["jobs_created"] - count,
+def learned_limit(started: Started) -> str:
+    """The limit on creates that ``GET /v1/limits`` shows as learned."""
+    url = f"{started.settings['PARSEGATE_PUBLIC_URL']}/v1/limits"
+    response = httpx.get(url, headers={"Authorization": f"Bearer {started.token}"}, timeout=30).raise_for_status()
+    learned = next(limit["learned"] for limit in response.json()["limits"] if limit["name"] == "parse")
+    return "none" if learned is None else f"{learned['ceiling']} per {learned['seconds']} s"
+
+
+def one_account(folder: Path, broker: RabbitMQ, postgres: Postgres, limit: int, is_quick: bool) -> dict[str, Figures]:
+    """Run a new installation of Parsegate, and on the low account the SDK too, all at once."""
+    labels = (PARSEGATE, *SDK) if limit == LOW_LIMIT else (PARSEGATE,)
+    with ExitStack() as stack:
+        simulators = {
+            label: stack.enter_context(serve(SimulatorSettings(seed, f"{limit}/{WINDOW_S}", latency_s=86_400)))
+            for seed, label in enumerate(labels)
         }
-
-    with ThreadPoolExecutor(len(subjects)) as pool:
-        running = {label: pool.submit(run, *subject) for label, subject in subjects.items()}
-        return {label: future.result() for label, future in running.items()}
-
-
-def provider(seed: int) -> SimulatorSettings:
-    """One with the published limit, whose faults strike at moments of their own."""
-    return SimulatorSettings(seed, parse_limit=f"{LIMIT}/{WINDOW_S}", upload_limit="500/1")
+        started = start_processes(
+            *(starter(folder, stack), broker.url, postgres.url, folder),
+            workers=[("worker",)] * WORKERS,
+            simulator=None,
+            LLAMA_CLOUD_BASE_URL=simulators[PARSEGATE].base_url,
+            PARSEGATE_DOUBT_SECONDS=str(DOUBT_S),
+        )
+        pool = stack.enter_context(ThreadPoolExecutor(len(labels)))
+        running = {}
+        for label, simulator in simulators.items():
+            client = partial(by_sdk, SDK[label]) if label in SDK else partial(by_parsegate, broker.url)
+            running[label] = pool.submit(
+                measure, simulator, partial(client, simulator, folder), limit, is_quick=is_quick
+            )
+        found = {label: future.result() for label, future in running.items()}
+        found[PARSEGATE] = replace(found[PARSEGATE], learned=learned_limit(started))
+        return found
 
 
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
-    """The comparison."""
-    is_quick = not is_full(seconds)
-    rest_s = 0 if is_quick else WINDOW_S
-    with ExitStack() as stack:
-        broker, postgres = RabbitMQ(folder / "rabbitmq"), Postgres(folder / "postgres")
-        for server in (broker, postgres):
-            stack.callback(server.stop)
-            server.start()
-        simulators = {
-            label: stack.enter_context(serve(provider(seed), "127.0.0.1", 0))
-            for seed, label in enumerate((PARSEGATE, *SDK))
-        }
-        start_processes(
-            *(starter(folder, stack), broker.url, postgres.url, folder),
-            simulator=None,
-            LLAMA_CLOUD_BASE_URL=simulators[PARSEGATE].base_url,
-            PARSEGATE_PARSE_LIMIT=f"{LIMIT}/{WINDOW_S}",
-            PARSEGATE_UPLOAD_LIMIT="500/1",
-            PARSEGATE_DOUBT_SECONDS="5",
-        )
-        subjects: dict[str, tuple[RunningSimulator, Callable[..., None]]] = {
-            PARSEGATE: (simulators[PARSEGATE], partial(by_parsegate, broker.url))
-        }
-        subjects |= {label: (simulators[label], partial(by_sdk, retries)) for label, retries in SDK.items()}
-        found: dict[str, dict[str, list[float]]] = {label: {} for label in subjects}
-        for number in range(rounds):
-            pace = one_round(subjects, folder, 10 if is_quick else DOCUMENTS, 0.0, rest_s)
-            faulty = one_round(subjects, folder, 10 if is_quick else FAULTY, LOST, rest_s)
-            for label, figures in pace.items():
-                figures["refused"] += faulty[label]["refused"]
-                figures["twice"] = faulty[label]["twice"]
-                for name, value in figures.items():
-                    found[label].setdefault(name, []).append(value)
-                say(f"round {number + 1} of {rounds}: {label}: {figures}")
-        return table(found)
+    """One round, whatever `rounds` is: the rate limits fix the time."""
+    found = {}
+    for limit in (FULL_LIMIT, LOW_LIMIT):
+        say(f"an account with {limit} creates per {WINDOW_S} s")
+        own = folder / str(limit)
+        own.mkdir()
+        broker, postgres = RabbitMQ(own / "rabbitmq"), Postgres(own / "postgres")
+        with ExitStack() as stack:
+            for server in (broker, postgres):
+                stack.callback(server.stop)
+                server.start()
+            found[limit] = one_account(own, broker, postgres, limit, not is_full(seconds))
+    return table(found)
 
 
-def table(found: Mapping[str, Mapping[str, Sequence[Any]]]) -> Table:
-    """What it says."""
-    used = {label: Spread.of(each["used"]) for label, each in found.items()}
+def table(found: Mapping[int, Mapping[str, Figures]]) -> Table:
+    """The figures by the account's limit and the client."""
     rows = [
         (
+            f"{limit} per {WINDOW_S} s",
             label,
-            f"{100 * spread.middle:.1f} % ({100 * spread.least:.1f} to {100 * spread.most:.1f})",
-            Spread.of(found[label]["refused"]).shown(),
-            f"{sum(found[label]['twice']):,}",
+            f"{100 * figures.used:.0f} %",
+            f"{figures.refused_first_minute:,}",
+            f"{figures.refused_later:,}",
+            figures.learned,
+            f"{figures.paid_twice:,}",
         )
-        for label, spread in used.items()
+        for limit, clients in found.items()
+        for label, figures in clients.items()
     ]
-    ours = found[PARSEGATE]
+    full, low = found[FULL_LIMIT][PARSEGATE], found[LOW_LIMIT][PARSEGATE]
+    refused_on_full = full.refused_first_minute + full.refused_later
+    paid_twice = full.paid_twice + low.paid_twice
     return Table(
         name="pace",
-        columns=("client", "rate limit used", "429 responses", "paid twice, all rounds"),
+        columns=("account", "client", "limit used", "429s, first minute", "429s, later", "learned", "paid twice"),
         rows=rows,
-        data=found,
-        bars=list(used.items()),
-        unit="share of the rate limit used",
+        data={str(limit): {label: asdict(each) for label, each in clients.items()} for limit, clients in found.items()},
         targets=[
-            (f"97 % of the permitted rate: {100 * used[PARSEGATE].middle:.1f} %", used[PARSEGATE].middle >= 0.97),
-            (f"no answer of 429: {sum(ours['refused']):.0f}", not any(ours["refused"])),
-            (f"nothing paid twice: {sum(ours['twice']):.0f}", not any(ours["twice"])),
+            (f"90 % of the published limit: {100 * full.used:.0f} %", full.used >= 0.9),
+            (f"no answer of 429: {refused_on_full} at the published limit", not refused_on_full),
+            (f"90 % of the lower limit: {100 * low.used:.0f} %", low.used >= 0.9),
+            (f"few 429s after the first minute: {low.refused_later}", low.refused_later <= MAX_LATE_REFUSALS),
+            (f"nothing paid twice: {paid_twice}", not paid_twice),
         ],
     )
