@@ -68,7 +68,7 @@ class PastMessage(Base):
 class RateLimitState(Base):
     """Rate-limit and circuit-breaker state for one endpoint group, for the hourly limit, or for the in-flight limit.
 
-    `override` is a limit set at run time. `ceiling`, `cut_at`, `proven` and `window_s` are the limit learned from 429
+    `override` is a limit set at run time. The columns from `ceiling` to `retests` are the limit learned from 429
     responses. The columns from `broken_at` on are the circuit breaker; `probe` is the permit of its last probe.
     `acquisitions` and `revision` let one statement grant a permit (see `models.ratelimit.fast_path`).
     """
@@ -81,6 +81,9 @@ class RateLimitState(Base):
     cut_at = OptionalUtcField()
     proven = IntegerField(null=True)
     window_s = IntegerField(null=True)
+    refused_at = OptionalUtcField()
+    retest_at = OptionalUtcField()
+    retests = IntegerField(default=0)
     paused_until = OptionalUtcField(column_name="hold_until")
     seen_at = OptionalUtcField()
     acquisitions = BigIntegerField(default=0)

@@ -46,6 +46,7 @@ from domain.job.page_sets import PageSet
 from domain.job.plan import Plan
 from domain.job.polling import next_poll_at
 from domain.job.states import AttemptState, JobState, Provenance
+from domain.ratelimit.learning import DEFAULT_PAUSE_S
 from domain.settings import Mode
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.file_names import has_document_extension, with_extension
@@ -108,7 +109,7 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
             admit_if_waiting(context)
             return
     except (Transient, Misconfigured) as error:
-        _handle_send_error(context, snapshot, attempt, error)
+        _handle_send_error(context, snapshot, attempt, error, is_own_call=False)
         return
     # If an earlier attempt got an unusable job from the provider's cache, this one would get it again.
     request = build_request(context, job, attempt, bypass_cache=any(other.borrowed for other in snapshot.recent))
@@ -326,8 +327,14 @@ def _undo_claim(context: Context, snapshot: Snapshot, attempt: Attempt, error: P
         _handle_send_error(context, undone.snapshot, undone.snapshot.get(attempt.attempt_id), error)
 
 
-def _handle_send_error(context: Context, snapshot: Snapshot, attempt: Attempt, error: ParsegateError) -> None:
-    """Fail, defer, retry or locally parse a reserved job that could not be sent."""
+def _handle_send_error(
+    context: Context, snapshot: Snapshot, attempt: Attempt, error: ParsegateError, *, is_own_call: bool = True
+) -> None:
+    """Fail, defer, retry or locally parse a reserved job that could not be sent.
+
+    Args:
+        is_own_call: False if the error comes from looking for an earlier result, not from the upload or create call.
+    """
     job = snapshot.job
     error = blame_api_key(context, error) or apply_call_limit(context, job, error)
     if isinstance(error, Permanent):
@@ -347,6 +354,11 @@ def _handle_send_error(context: Context, snapshot: Snapshot, attempt: Attempt, e
     elif isinstance(error, Misconfigured):
         log.error("sending paused by a configuration error", job_id=str(job.job_id), error=str(error))
         records.postpone(job, context.after(MISCONFIGURED_WAIT_S), message=str(error), counts=False)
+    elif isinstance(error, ProviderBusy) and is_own_call:
+        # A 429 is a wait, not a failure. The rate limiter decides when the call is made again.
+        due_at = context.after(error.retry_after_s or DEFAULT_PAUSE_S)
+        records.postpone(job, due_at, message=f"Not sent yet, will retry: {error}", counts=False)
+        log.warning("job not sent, will retry", job_id=str(job.job_id), error=str(error), due_at=str(due_at))
     elif isinstance(error, Transient):
         _retry_later(context, job, attempt, error)
     else:

@@ -1,4 +1,4 @@
-"""Rate-limit policy: when the next call may start, and what to learn from a 429. Pure functions.
+"""Rate-limit policy: when the next call may start. Pure functions.
 
 A call reaches the provider at an unknown moment between its start and the end of its response. A window of `count`
 calls in `seconds` therefore has room only while the calls in progress, plus those that ended less than `seconds` ago,
@@ -9,9 +9,10 @@ process that stays silent for longer than `PERMIT_LEASE`.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
+from math import ceil
 from typing import Final, Protocol
 
 from domain.settings import Rate, Settings
@@ -27,14 +28,6 @@ SAFE_CALLS_PER_PROBE: Final = 16
 
 This bounds the 429s that a wrong limit causes, and still finds a high limit quickly.
 """
-STABLE_WINDOWS: Final = 12
-"""How many windows a learned limit is kept before a higher one is tried."""
-MAX_LEARNING_WINDOW_S: Final = 10
-"""The length of the provider's own window."""
-DEFAULT_PAUSE_S: Final = 1.0
-"""The pause after a 429 without `Retry-After`."""
-MAX_PAUSE_S: Final = 3600.0
-"""The longest `Retry-After` that is obeyed."""
 
 
 class EndpointGroup(StrEnum):
@@ -115,7 +108,7 @@ class Calls(Protocol):
         in_progress: calls that have started and not ended.
         stalled: those that have been in progress for longer than `STALLED_AFTER`.
         ahead: unused permits that were scheduled before this one.
-        typical_duration: used only to estimate future times, never to grant a permit.
+        typical_duration: used to estimate future times and to size a probe. The windows do not depend on it.
     """
 
     @property
@@ -158,6 +151,7 @@ class Gate:
         paused_until: the end of a pause that the provider requested.
         breaker_opening: the next probe, if the circuit breaker is open.
         all_calls: the calls of all groups, for `hourly`.
+        hourly: the rates that apply to all groups together, configured or learned.
         in_flight_remaining: how many more attempts may be at the provider, or None for no limit.
     """
 
@@ -210,18 +204,29 @@ def _window_opens_at(rate: Rate, calls: Calls, now: datetime) -> datetime | None
     return None if ended_at is None else ended_at + timedelta(seconds=rate.seconds)
 
 
-def probe_concurrency(safe_rate: Rate) -> int:
-    """How many calls may be in progress above the rate that is known to be safe."""
-    return max(MIN_PROBE_CONCURRENCY, safe_rate.count // SAFE_CALLS_PER_PROBE)
+def probe_concurrency(safe_rate: Rate, call_duration: timedelta = timedelta()) -> int:
+    """How many calls may be in progress above the rate that is known to be safe.
+
+    However long calls take, it is enough for twice that rate. Otherwise slow calls could never find a higher one.
+    """
+    for_twice_the_rate = ceil(2 * safe_rate.count * call_duration.total_seconds() / safe_rate.seconds)
+    # Only a 429 makes the rate lower than the initial one, and three more would be a large share of such a limit.
+    minimum = 1 if safe_rate.count < INITIAL_SAFE_COUNT else MIN_PROBE_CONCURRENCY
+    return max(minimum, safe_rate.count // SAFE_CALLS_PER_PROBE, for_twice_the_rate)
 
 
 def _probe_opens_at(gate: Gate, safe_rate: Rate, now: datetime) -> datetime | None:
-    free_at, concurrency, calls = _window_opens_at(safe_rate, gate.calls, now), probe_concurrency(safe_rate), gate.calls
-    if free_at is None or free_at <= now:
-        return None
+    calls = gate.calls
     # A caller may overtake permits whose messages have not arrived yet, or the slowest would set the rate. The windows
     # still reserve room for them. Stalled calls may never end, so they count only against the windows.
-    if calls.in_progress - calls.stalled < concurrency:
+    active = calls.in_progress - calls.stalled
+    if active < probe_concurrency(safe_rate):
+        return None
+    free_at = _window_opens_at(safe_rate, calls, now)
+    if free_at is None or free_at <= now:
+        return None
+    concurrency = probe_concurrency(safe_rate, calls.typical_duration)
+    if active < concurrency:
         return None
     return min(free_at, now + calls.typical_duration * max(1, (calls.ahead + calls.in_progress) // concurrency))
 
@@ -237,11 +242,6 @@ def describe_rate(rate: Rate) -> str:
     return f"{rate.count} per {rate.seconds} s"
 
 
-def learning_window_s(windows: Sequence[Rate]) -> int:
-    """The window length for which a group's limit is learned."""
-    return min(MAX_LEARNING_WINDOW_S, *(rate.seconds for rate in windows)) if windows else MAX_LEARNING_WINDOW_S
-
-
 def is_trusted(group: EndpointGroup, windows: Sequence[Rate], published: Rate, proven: int, *, explicit: bool) -> bool:
     """True if the limit needs no probing, because it does not exceed the published one.
 
@@ -254,63 +254,3 @@ def is_trusted(group: EndpointGroup, windows: Sequence[Rate], published: Rate, p
         rate.count <= published.count and rate.count * published.seconds <= published.count * rate.seconds
         for rate in windows
     )
-
-
-@dataclass(frozen=True)
-class Learned:
-    """What the provider's responses have shown about a group's real limit.
-
-    Args:
-        ceiling: the calls per window that succeeded before the last 429, or None if there was no 429.
-        cut_at: the time of that 429.
-        proven: the most calls that have succeeded in one window since, including those in progress at the time.
-    """
-
-    ceiling: int | None
-    cut_at: datetime | None
-    proven: int
-    window_s: int
-
-    @classmethod
-    def initial(cls, window_s: int) -> Learned:
-        return cls(None, None, INITIAL_SAFE_COUNT, window_s)
-
-    def reduced_rate(self, now: datetime) -> Rate | None:
-        """The rate to keep after a 429, or None if there was none.
-
-        It starts at half the proven rate, recovers within one window, stays there for `STABLE_WINDOWS`, and then grows
-        exponentially. A large overshoot costs no more 429s than a small one (see `probe_concurrency`), and fast growth
-        soon corrects a ceiling that was learned too low.
-        """
-        if self.ceiling is None or self.cut_at is None:
-            return None
-        level = max(self.ceiling, self.proven)
-        windows = max((now - self.cut_at) / timedelta(seconds=self.window_s), 0.0)
-        if windows < 1:
-            return Rate(max(1, int(level * (1 + windows) / 2)), self.window_s)
-        steps = min(max(0, int(windows) - STABLE_WINDOWS), 20)
-        return Rate(level + max(1, level // 10) * (2**steps - 1), self.window_s)
-
-    def safe_rate(self, *, trusted: bool) -> Rate | None:
-        """The rate known to be safe, or None if the configured limit is trusted and has never drawn a 429."""
-        if self.ceiling is None and trusted:
-            return None
-        return Rate(max(1, self.proven), self.window_s)
-
-    def after_refusal(self, succeeded: int, started_at: datetime, now: datetime) -> Learned:
-        """Learn from a 429 for a call that began at `started_at`. Calls that were in progress together count once."""
-        if self.cut_at is not None and started_at <= self.cut_at:
-            return self
-        ceiling = max(1, succeeded)
-        return Learned(ceiling, now, ceiling, self.window_s)
-
-    def after_success(self, succeeded: int) -> Learned:
-        """Learn that `succeeded` calls succeeded within one window."""
-        return replace(self, proven=max(self.proven, succeeded))
-
-
-def pause_s(retry_after_s: float | None) -> float:
-    """How long to pause a group after a 429, in seconds."""
-    if retry_after_s is None:
-        return DEFAULT_PAUSE_S
-    return min(max(retry_after_s, 0.0), MAX_PAUSE_S)

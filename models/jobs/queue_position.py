@@ -9,8 +9,9 @@ from domain.job.states import JobState
 from domain.ratelimit.policy import EndpointGroup, Limits
 from models.db.database import reading
 from models.jobs.queue import queue_position
-from models.ratelimit.overrides import effective_limits
-from models.service_tables import Permit, RateLimitState
+from models.ratelimit.learned_limits import load_account
+from models.ratelimit.overrides import read_rows
+from models.service_tables import Permit
 from models.tables import Job
 
 
@@ -28,7 +29,7 @@ class QueueEstimate:
 
 
 def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
-    """Estimate when a job starts. `limits` are the configured rate limits; runtime overrides take precedence."""
+    """Estimate when a job starts. Overrides and learned limits take precedence over the configured `limits`."""
     if job.state not in {JobState.RECEIVED, JobState.DEFERRED, JobState.RESERVED}:
         return QueueEstimate()
     with reading():
@@ -40,9 +41,8 @@ def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
         if job.turn is None:
             return QueueEstimate()
         jobs_ahead = queue_position(job)
-        windows = effective_limits(limits, {row.name: row for row in RateLimitState.select()}).groups[
-            EndpointGroup.CREATE
-        ]
+        account = load_account(limits, read_rows())
+    windows = [rate for rate, _ in account.windows(EndpointGroup.CREATE, now)]
     seconds = max((rate.seconds / rate.count for rate in windows), default=0.0)
     starts_at = now + timedelta(seconds=jobs_ahead * seconds)
     if job.state == JobState.DEFERRED and job.due_at is not None:

@@ -6,13 +6,17 @@ permit, and the caller takes the limiter's lock. On PostgreSQL no lock is held a
 A statement that waits for the group's row lock still counts permits in the snapshot from before the wait (READ
 COMMITTED); only the locked row is read again. Every request for a permit therefore increments `acquisitions` in that
 row, and the difference from the snapshot's value is counted as calls in progress. That keeps the limit exact.
+
+The same counter saves counting the calls in the windows each time. A statement that finds room for n more calls returns
+the counter's value n requests from now, and until then no statement of that process counts again. So the average cost
+of a permit depends on how full the windows are, and not on their size.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cache
 from typing import Any, Final
@@ -42,11 +46,17 @@ WHERE name = :route AND revision = :revision AND broken_at IS NULL AND (hold_unt
 """
 _IN_PROGRESS: Final = "seen.in_progress + pace.acquisitions - seen.acquisitions"
 _ENDED: Final = "FROM slot WHERE route = :route AND done_at > AGO({name})"
-_HAS_ROOM: Final = f"{_IN_PROGRESS} + seen.arriving + (SELECT count(*) {_ENDED}) < :{{name}}_count"
+_ROOM: Final = f"(:{{name}}_count - (SELECT count(*) {_ENDED}))"
+_HAS_ROOM: Final = f"{_IN_PROGRESS} + seen.arriving < {_ROOM}"
+_ROOM_UNTIL: Final = """
+CASE WHEN pace.acquisitions < :room_until THEN :room_until ELSE {counter} + {room} - (
+    SELECT count(used_at) FROM slot WHERE route = :route AND done_at IS NULL
+) END
+"""
 # The conflict is with another open permit of the same holder.
 _INSERT: Final = """
 INSERT INTO slot (route, holder, job_id, why, at, used_at) SELECT :route, :holder, :job_id, '', {source}
-ON CONFLICT DO NOTHING RETURNING slot_id
+ON CONFLICT DO NOTHING RETURNING {returned}
 """
 _FINISH: Final = """
 UPDATE slot SET outcome = 'ok', done_at = CASE WHEN used_at > NOW THEN used_at ELSE NOW END
@@ -56,13 +66,15 @@ RETURNING slot_id
 """
 
 
-@dataclass(frozen=True)
+@dataclass
 class Quota:
     """A process's copy of a group's limits. Until `revision` changes they can only become looser, so it stays safe.
 
     Args:
         safe_rate: as in `Gate`.
         is_complete: False if the hourly or the in-flight limit applies. Those need the limiter's lock.
+        room_until: the windows have room while the group's `acquisitions` are below this. Any value that was ever
+            returned stays true, so threads may overwrite each other's.
     """
 
     group: EndpointGroup
@@ -70,6 +82,7 @@ class Quota:
     windows: tuple[Rate, ...]
     safe_rate: Rate | None
     is_complete: bool
+    room_until: int = field(default=0, compare=False)
 
 
 def try_grant(
@@ -85,6 +98,7 @@ def try_grant(
     values: dict[str, Any] = {
         "route": quota.group.value,
         "revision": quota.revision,
+        "room_until": quota.room_until,
         "holder": holder.hex,
         "job_id": None if job_id is None else job_id.hex,
     }
@@ -95,11 +109,13 @@ def try_grant(
     for name, rate in rates.items():
         durations[name], values[f"{name}_count"] = timedelta(seconds=rate.seconds), rate.count
     statements = _grant_statements(tuple(rates), bool(min_interval), is_postgres())
-    permit_id = None
+    numbers: list[int] = []
     with writing() if len(statements) == 1 else transaction():
         for statement in statements:
-            if (permit_id := _run(statement, values, durations, now)) is None:
-                break
+            if (row := _run(statement, values, durations, now)) is None:
+                return None
+            numbers += row
+    quota.room_until, permit_id = numbers
     return permit_id
 
 
@@ -111,18 +127,25 @@ def try_finish(permit_id: int, slow: Mapping[EndpointGroup, timedelta], now: dat
 
 @cache
 def _grant_statements(rates: tuple[str, ...], has_min_interval: bool, postgres: bool) -> tuple[str, ...]:
-    conditions = [_HAS_ROOM.format(name=name) for name in rates if name != "safe"]
+    windows = [name for name in rates if name != "safe"]
+    have_room = " AND ".join(_HAS_ROOM.format(name=name) for name in windows)
+    conditions = [f"CASE WHEN pace.acquisitions + seen.arriving < :room_until THEN true ELSE {have_room} END"]
     if "safe" in rates:
         conditions.append(f"({_IN_PROGRESS} < :concurrency OR {_HAS_ROOM.format(name='safe')})")
     if has_min_interval:
         conditions.append(f"NOT EXISTS (SELECT 1 {_ENDED.format(name='min_interval')} AND holder = :holder)")
     claim = _CLAIM.format(conditions=" AND ".join(conditions))
+    rooms = ", ".join(_ROOM.format(name=name) for name in windows)
+    room = rooms if len(windows) == 1 else f"{'least' if postgres else 'min'}({rooms})"
     if not postgres:
         # SQLite cannot write in a WITH clause. It has one writer and no round trips.
-        return f"{claim} RETURNING 1", _INSERT.format(source="NOW, NOW WHERE true")
+        room_until = _ROOM_UNTIL.format(counter="pace.acquisitions - 1", room=room)
+        return f"{claim} RETURNING {room_until}", _INSERT.format(source="NOW, NOW WHERE true", returned="slot_id")
+    room_until = _ROOM_UNTIL.format(counter="seen.acquisitions", room=room)
     # The lease starts after any wait for the row lock.
-    claimed = f"WITH claimed AS ({claim} RETURNING coalesce(:now::timestamptz, clock_timestamp()) AS at)"
-    return (claimed + _INSERT.format(source="at, at FROM claimed"),)
+    returned = f"coalesce(:now::timestamptz, clock_timestamp()) AS at, {room_until} AS room_until"
+    insert = _INSERT.format(source="at, at FROM claimed", returned="(SELECT room_until FROM claimed), slot_id")
+    return (f"WITH claimed AS ({claim} RETURNING {returned}) {insert}",)
 
 
 @cache
@@ -136,12 +159,12 @@ def _translate(statement: str, postgres: bool) -> str:
 
 def _run(
     statement: str, values: dict[str, Any], durations: Mapping[str, timedelta], now: datetime | None
-) -> int | None:
-    """Run a statement and return the number that it returns, if any."""
+) -> list[int] | None:
+    """Run a statement and return the row of numbers that it returns, if any."""
     postgres, times = is_postgres(), dict[str, Any](durations)
     if not postgres:
         assert now is not None
         times = {name: Permit.at.db_value(now - duration) for name, duration in durations.items()}
     parameters = {**values, **times, "now": Permit.at.db_value(now)}
     rows = database.obj.run_sql(_translate(statement, postgres), parameters).fetchall()
-    return int(rows[0][0]) if rows else None
+    return [int(number) for number in rows[0]] if rows else None

@@ -9,34 +9,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID, uuid4
 
 from domain.clock import Clock
-from domain.ratelimit.policy import (
-    PERMIT_LEASE,
-    PUBLISHED,
-    CallOutcome,
-    EndpointGroup,
-    Gate,
-    Learned,
-    Limits,
-    describe_rate,
-    is_trusted,
-    opens_at,
-    pause_s,
-)
+from domain.ratelimit.account import Account
+from domain.ratelimit.learning import pause_s
+from domain.ratelimit.policy import PERMIT_LEASE, PUBLISHED, CallOutcome, EndpointGroup, Gate, Limits, opens_at
 from domain.settings import Rate
 from models.db.compiled_queries import Prepared, PreparedUpdate, create
 from models.db.database import is_postgres, reading, server_now, transaction, writing
 from models.db.rows import refresh_row
-from models.ratelimit import breakers, fast_path, permits, waiters
+from models.ratelimit import breakers, fast_path, learned_limits, permits, waiters
 from models.ratelimit.breakers import BreakerChange
 from models.ratelimit.call_log import archive_calls
 from models.ratelimit.fast_path import Quota
-from models.ratelimit.overrides import effective_limits, load_learned, read_rows
+from models.ratelimit.overrides import effective_limits, read_rows
 from models.ratelimit.permits import GRACE, LOST, UPDATE_PERMIT, StoredCalls
 from models.service_tables import Permit, RateLimitState
 
@@ -173,10 +163,11 @@ class RateLimiter:
             UPDATE_PERMIT.run({"outcome": permit.outcome, "done_at": permit.done_at}, permit_id)
             slow = self._slow[group]
             changes = breakers.record_outcome(rows, permit, outcome, error=error, key_id=key_id, slow=slow, now=now)
+            affected = {change.group for change in changes}
             if outcome is CallOutcome.BUSY:
-                self._learn_from_429(group, rows, permit.used_at, retry_after_s, now)
+                affected.update(self._learn_from_429(group, rows, permit.used_at, retry_after_s, now))
             self._announce(changes, rows)
-            self._replan([group] if outcome is CallOutcome.BUSY else [change.group for change in changes], rows, now)
+            self._replan(sorted(affected), rows, now)
 
     def release(self, permit_id: int) -> None:
         """Return a permit whose call was never made."""
@@ -200,7 +191,7 @@ class RateLimiter:
         """
         with reading():
             rows, now = read_rows(), self._clock()
-            has_learned = any(self._learn_from_successes(group, rows) for group in EndpointGroup)
+            has_learned = bool(learned_limits.learn_from_successes(self._account(rows), now))
             needs_lock = has_learned or now < _last_seen(rows, now) or waiters.groups_with_waiters()
         permits.expire_leases(now, self._held)
         if self._archived_at is None or abs(now - self._archived_at) >= ARCHIVE_INTERVAL:
@@ -208,8 +199,8 @@ class RateLimiter:
             self._archived_at = now
         if needs_lock:
             with self._lock() as (rows, now):
-                for group in EndpointGroup:
-                    _update_row(rows, group, self._learn_from_successes(group, rows))
+                for name, learned in learned_limits.learn_from_successes(self._account(rows), now).items():
+                    _update_row(rows, name, asdict(learned))
                 waiters.delete_unneeded(now, local=local)
                 self._replan(waiters.groups_with_waiters(), rows, now)
 
@@ -271,8 +262,7 @@ class RateLimiter:
             calls = StoredCalls(group, now, before=None if own is None else own.permit_id)
             if rows[group].broken_at is None and now - min(calls.start_times, default=now) > self._slow[group]:
                 self._announce(breakers.trip(rows, group, self._slow[group], now), rows)
-            _update_row(rows, group, self._learn_from_successes(group, rows))
-            self._quotas[group] = self._quota(group, rows, now)
+            self._refresh_quota(group, rows, now)
             opening = opens_at(self._gate(group, rows, calls, now), now)
             columns = {"at": opening.at, "why": opening.why, "used_at": now if opening.at <= now else None}
             if own is None:
@@ -305,7 +295,7 @@ class RateLimiter:
         """After the clock was set back, shift the stored times so that no wait becomes longer."""
         permits.clamp_to(now)
         for name, row in rows.items():
-            columns = ("paused_until", "cut_at", "broken_at", "probe_at", "recovered_at")
+            columns = ("paused_until", "cut_at", "refused_at", "retest_at", "broken_at", "probe_at", "recovered_at")
             shifted = {column: at - shift for column in columns if (at := getattr(row, column)) is not None}
             _update_row(rows, name, {**shifted, "seen_at": now, "revision": uuid4().hex})
         self._replan(waiters.groups_with_waiters(), rows, now)
@@ -320,56 +310,43 @@ class RateLimiter:
             if self._on_change is not None:
                 self._on_change(change)
 
-    def _learned(self, group: EndpointGroup, rows: Rows) -> tuple[Limits, Learned, Rate | None]:
-        """The effective limits, what is learned about the group, and the rate known to be safe."""
-        limits = effective_limits(self.limits, rows)
-        windows = limits.groups[group]
-        learned = load_learned(rows[group], windows)
-        trusted = is_trusted(group, windows, self._published[group], learned.proven, explicit=group in limits.explicit)
-        return limits, learned, learned.safe_rate(trusted=trusted)
+    def _account(self, rows: Rows) -> Account:
+        return learned_limits.load_account(self.limits, rows, self._published)
 
     def _quota(self, group: EndpointGroup, rows: Rows, now: datetime) -> Quota:
-        limits, learned, safe_rate = self._learned(group, rows)
-        reduced = learned.reduced_rate(now)
-        windows = (*limits.groups[group], *([] if reduced is None else [reduced]))
-        is_complete = not limits.hourly and (group is not EndpointGroup.CREATE or limits.in_flight is None)
-        return Quota(group, rows[group].revision, windows, safe_rate, is_complete)
+        account = self._account(rows)
+        windows = tuple(rate for rate, _ in account.windows(group, now))
+        has_in_flight_limit = group is EndpointGroup.CREATE and account.limits.in_flight is not None
+        is_complete = not account.shared_windows(now) and not has_in_flight_limit
+        return Quota(group, rows[group].revision, windows, account.safe_rate(group, now), is_complete)
+
+    def _refresh_quota(self, group: EndpointGroup, rows: Rows, now: datetime) -> None:
+        """Replace the copy of a group's limits. An unchanged one is kept, with the room that it has counted."""
+        if (quota := self._quota(group, rows, now)) != self._quotas[group]:
+            self._quotas[group] = quota
 
     def _gate(self, group: EndpointGroup, rows: Rows, calls: StoredCalls, now: datetime) -> Gate:
-        limits, learned, safe_rate = self._learned(group, rows)
-        windows = [(rate, describe_rate(rate)) for rate in limits.groups[group]]
-        if (reduced := learned.reduced_rate(now)) is not None:
-            windows.append((reduced, f"{describe_rate(reduced)}, reduced after HTTP 429"))
-        in_flight = limits.in_flight if group is EndpointGroup.CREATE else None
-        return Gate(
-            calls=calls,
-            windows=windows,
-            safe_rate=safe_rate,
+        account = self._account(rows)
+        in_flight = account.limits.in_flight if group is EndpointGroup.CREATE else None
+        return replace(
+            account.gate(group, calls, StoredCalls(None, now, queue=calls), now),
             paused_until=rows[group].paused_until,
             breaker_opening=breakers.next_probe(rows[group], now),
-            all_calls=StoredCalls(None, now, queue=calls) if limits.hourly else None,
-            hourly=limits.hourly,
             in_flight_remaining=None if in_flight is None else in_flight - permits.attempts_in_flight(now),
         )
 
-    def _learn_from_successes(self, group: EndpointGroup, rows: Rows) -> dict[str, Any]:
-        """The columns to change if more calls have succeeded in one window than were known to be safe."""
-        _, before, safe_rate = self._learned(group, rows)
-        if safe_rate is None:
-            return {}
-        after = before.after_success(permits.count_last_window(group, timedelta(seconds=before.window_s)))
-        return {} if after == before else asdict(after)
-
     def _learn_from_429(
         self, group: EndpointGroup, rows: Rows, started_at: datetime, retry_after_s: float | None, now: datetime
-    ) -> None:
-        """Lower the group's rate and pause it."""
-        _, before, _ = self._learned(group, rows)
-        # Only calls that the provider must have counted in one window, so never more than its limit.
-        succeeded = permits.count_busiest_window(group, timedelta(seconds=before.window_s), now)
-        after = before.after_refusal(succeeded, started_at, now)
-        until = max(now + timedelta(seconds=pause_s(retry_after_s)), rows[group].paused_until or now)
-        _update_row(rows, group, {**asdict(after), "paused_until": until, "revision": uuid4().hex})
+    ) -> Sequence[EndpointGroup]:
+        """Record what a 429 shows. Pause the groups that it concerns, and return them."""
+        lesson = learned_limits.learn_from_refusal(self._account(rows), group, started_at, now)
+        for name, learned in lesson.learned.items():
+            _update_row(rows, name, asdict(learned))
+        until = now + timedelta(seconds=pause_s(retry_after_s, lesson.refused_for_s))
+        for paused in lesson.paused:
+            paused_until = max(until, rows[paused].paused_until or now)
+            _update_row(rows, paused, {"paused_until": paused_until, "revision": uuid4().hex})
+        return lesson.paused
 
     def _replan(self, groups: Iterable[EndpointGroup], rows: Rows, now: datetime) -> None:
         """Give the waiting permits new times, in order."""

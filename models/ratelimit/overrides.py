@@ -1,14 +1,15 @@
-"""What changes the configured rate limits at run time: operators' overrides, and limits learned from a 429."""
+"""The overrides with which operators change the configured rate limits at run time."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Mapping
+from dataclasses import fields, replace
 from datetime import datetime
 from typing import Any, Final
 
 from domain.errors import RequestRejected
-from domain.ratelimit.policy import EndpointGroup, Learned, Limits, learning_window_s
+from domain.ratelimit.learning import Learned
+from domain.ratelimit.policy import EndpointGroup, Limits
 from domain.settings import Rate, parse_rates
 from domain.spelling import canonical_name
 from models.admin.audit_log import ChangeKind, record_change
@@ -33,14 +34,6 @@ _ROWS: Final[Prepared[RateLimitState]] = Prepared(RateLimitState.select)
 def read_rows() -> dict[str, RateLimitState]:
     """The limiter's state by row name, without locking it."""
     return {row.name: row for row in _ROWS.rows()}
-
-
-def load_learned(row: RateLimitState, windows: Sequence[Rate]) -> Learned:
-    """What is known about a group's limit. What was learned for another window length is ignored."""
-    window_s = learning_window_s(windows)
-    if row.window_s != window_s or row.proven is None:
-        return Learned.initial(window_s)
-    return Learned(row.ceiling, row.cut_at, row.proven, window_s)
 
 
 def parse_override(name: str, value: object) -> str | None:
@@ -117,7 +110,8 @@ def prepare_overrides(
             row = rows.get(NAMES[name])
             before = None if row is None else row.override
             record_change(ChangeKind.RATE_LIMIT, name, who=who, now=now, before=before, after=override)
-            cleared: dict[str, Any] = dict.fromkeys(("ceiling", "cut_at", "proven", "window_s", "paused_until"))
+            cleared: dict[str, Any] = {field.name: None for field in fields(Learned)}
+            cleared |= {"retests": 0, "paused_until": None}
             RateLimitState.update(override=override, changed_at=now, changed_by=who, **cleared).where(
                 RateLimitState.name == NAMES[name]
             ).execute()

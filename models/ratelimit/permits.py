@@ -5,7 +5,6 @@ A permit in use is a lease. Its process renews `at`, and the permits of a proces
 
 from __future__ import annotations
 
-from bisect import bisect_right, insort
 from collections.abc import Collection
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -15,7 +14,7 @@ from uuid import UUID
 from peewee import fn
 
 from domain.job.states import AttemptState, Provenance
-from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, STALLED_AFTER, CallOutcome, EndpointGroup
+from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, STALLED_AFTER, EndpointGroup
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
 from models.service_tables import Permit
@@ -166,45 +165,6 @@ def attempts_in_flight(now: datetime) -> int:
     )
     # In this order, so that an attempt that is sent between the two counts is not missed.
     return int(permitted.count()) + int(at_provider.count())
-
-
-def count_last_window(group: EndpointGroup, window: timedelta) -> int:
-    """How many successful calls lay wholly inside the window that ended with the latest one."""
-    last = _LAST_SUCCESS.first(group)
-    return 0 if last is None else _SUCCESSES.rows(group, last[0] - window, last[0])[0][0]
-
-
-def _select_successes(group: Any, *columns: Any) -> Any:
-    # The IS NOT NULL lets SQLite use the index of ended calls.
-    is_success = (Permit.outcome == CallOutcome.OK) & Permit.done_at.is_null(False)
-    return Permit.select(*columns).where(Permit.group == group, is_success).tuples()
-
-
-_LAST_SUCCESS: Final[Prepared[tuple[datetime]]] = Prepared(
-    lambda group: _select_successes(group, Permit.done_at).order_by(Permit.done_at.desc()).limit(1), Permit.group
-)
-_SUCCESSES: Final[Prepared[tuple[int]]] = Prepared(
-    lambda group, since, until: _select_successes(group, fn.COUNT(Permit.permit_id)).where(
-        Permit.done_at > since, Permit.done_at <= until, Permit.used_at > since
-    ),
-    *(Permit.group, Permit.used_at, Permit.done_at),
-)
-
-
-def count_busiest_window(group: EndpointGroup, window: timedelta, now: datetime) -> int:
-    """The most successful calls wholly inside one window that ended within the last quarter of a window.
-
-    The provider accepted that many just now, so its limit is no lower.
-    """
-    recent = _select_successes(group, Permit.used_at, Permit.done_at).where(
-        Permit.done_at.between(now - window * 1.25, now)
-    )
-    busiest, starts = 0, list[datetime]()
-    for used_at, done_at in recent.order_by(Permit.done_at):
-        insort(starts, used_at)
-        if done_at > now - window / 4:
-            busiest = max(busiest, len(starts) - bisect_right(starts, done_at - window))
-    return busiest
 
 
 def clamp_to(now: datetime) -> None:

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
 
 from domain.job.states import JobState
-from domain.ratelimit.policy import EndpointGroup, Learned, Limits, describe_rate
+from domain.ratelimit.account import SHARED, Account
+from domain.ratelimit.learning import Learned
+from domain.ratelimit.policy import EndpointGroup, Limits, describe_rate
 from domain.settings import Rate
 from models.db.database import reading
 from models.jobs.queue import waiting_jobs
-from models.ratelimit.overrides import NAMES, NONE, effective_limits, format_rates, load_learned, read_rows
+from models.ratelimit.learned_limits import load_account
+from models.ratelimit.overrides import NAMES, NONE, format_rates, read_rows
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, attempts_in_flight
 from models.ratelimit.waiters import select_waiting
 from models.service_tables import Permit, RateLimitState
@@ -34,7 +37,7 @@ class LimitStatus:
         configured: the limit in the settings.
         set_by: the author of the override, if there is one.
         used: the number of calls in each window.
-        learned: the lower limit learned from a 429, while it applies.
+        learned: the lower limit learned from 429 responses, until a test has exceeded it.
         next_at: when the first waiting permit is due.
     """
 
@@ -98,25 +101,24 @@ def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:
     """Return the state of every limit."""
     with reading():
         rows = read_rows()
-        current = effective_limits(limits, rows)
-        found = [_group_status(name, rows, limits, current, now) for name in _GROUPS]
+        account = load_account(limits, rows)
+        current = account.limits
+        found = [_group_status(name, rows, limits, account, now) for name in _GROUPS]
         return [
             *found,
-            _hourly_status(rows["hourly"], limits, current, now),
+            _hourly_status(rows[SHARED], limits, account, now),
             _in_flight_status(rows["in_flight"], limits, current, now),
         ]
 
 
 def _group_status(
-    name: str, rows: dict[str, RateLimitState], limits: Limits, current: Limits, now: datetime
+    name: str, rows: dict[str, RateLimitState], limits: Limits, account: Account, now: datetime
 ) -> LimitStatus:
     group = EndpointGroup(NAMES[name])
-    row, windows = rows[group], current.groups[group]
-    learned: Learned | None = load_learned(row, windows)
-    reduced = learned.reduced_rate(now) if learned is not None else None
-    if reduced is None or any(rate.seconds == reduced.seconds and rate.count <= reduced.count for rate in windows):
-        learned = reduced = None
-    used = [(rate, _count_calls(rate, group, now)) for rate in (*windows, *([reduced] if reduced is not None else []))]
+    row, windows = rows[group], account.limits.groups[group]
+    learned = _lower_limit(account.learned[group], windows)
+    rates = dict.fromkeys(rate for rate, _ in account.windows(group, now))
+    used = [(rate, _count_calls(rate, group, now)) for rate in rates]
     waiting = select_waiting(group)
     first = waiting.limit(1).get_or_none()
     return LimitStatus(
@@ -130,25 +132,35 @@ def _group_status(
         waiting.count(),
         None if first is None else first.at,
         learned,
-        _explain(row, windows, learned, reduced, first, now),
+        _explain(row, windows, learned, first, now),
     )
+
+
+def _lower_limit(learned: Learned, windows: Sequence[Rate]) -> Learned | None:
+    """`learned`, if it has a limit that is lower than the configured one."""
+    if learned.ceiling is None or not learned.is_limited:
+        return None
+    is_covered = any(rate.seconds >= learned.window_s and rate.count <= learned.ceiling for rate in windows)
+    return None if is_covered else learned
+
+
+def _explain_learned(learned: Learned, now: datetime) -> str:
+    limit = f"{learned.ceiling} per {learned.window_s} s, learned from HTTP 429 at {learned.cut_at:%H:%M:%S} UTC"
+    if learned.held_rate(now) is None:
+        return f"testing for a limit above {limit}"
+    return f"reduced to {limit}; next test for a higher limit at {learned.retest_at:%H:%M:%S} UTC"
 
 
 def _explain(
     row: RateLimitState,
     windows: Sequence[Rate],
     learned: Learned | None,
-    reduced: Rate | None,
     first: Permit | None,
     now: datetime,
 ) -> str:
     text = " and ".join(describe_rate(rate) for rate in windows)
-    if learned is not None and reduced is not None:
-        text = (
-            f"reduced to {describe_rate(reduced)} because the provider returned HTTP 429 "
-            f"at {learned.cut_at:%H:%M:%S} UTC after "
-            f"{learned.ceiling} requests in {learned.window_s} s; recovering gradually to {text}"
-        )
+    if learned is not None:
+        text = f"{_explain_learned(learned, now)}; configured: {text}"
     if row.broken_at is not None and row.probe_at is not None:
         probe = "testing now" if row.probe_at <= now else f"next test at {row.probe_at:%H:%M:%S} UTC"
         text += (
@@ -170,14 +182,18 @@ def _count_calls(rate: Rate, group: EndpointGroup | None, now: datetime) -> int:
     return int(Permit.select().where(calls).count())
 
 
-def _hourly_status(row: RateLimitState, limits: Limits, current: Limits, now: datetime) -> LimitStatus:
-    used = [(rate, _count_calls(rate, None, now)) for rate in current.hourly]
-    full = [rate for rate, count in used if count >= rate.count]
-    explanation = "no combined limit across routes"
+def _hourly_status(row: RateLimitState, limits: Limits, account: Account, now: datetime) -> LimitStatus:
+    current = account.limits.hourly
+    learned = _lower_limit(account.learned[SHARED], current)
+    used = [(rate, _count_calls(rate, None, now)) for rate in dict.fromkeys(account.shared_windows(now))]
+    parts = [] if learned is None else [_explain_learned(learned, now)]
     if used:
-        explanation = " and ".join(f"{count} of {describe_rate(rate)} used" for rate, count in used)
-        explanation += "; limit reached" if full else ""
-    return _global_status("hourly", row, format_rates(current.hourly), format_rates(limits.hourly), used, explanation)
+        parts.append(" and ".join(f"{count} of {describe_rate(rate)} used" for rate, count in used))
+    if any(count >= rate.count for rate, count in used):
+        parts.append("limit reached")
+    explanation = "; ".join(parts) or "no combined limit across routes"
+    status = _global_status(SHARED, row, format_rates(current), format_rates(limits.hourly), used, explanation)
+    return replace(status, learned=learned)
 
 
 def _in_flight_status(row: RateLimitState, limits: Limits, current: Limits, now: datetime) -> LimitStatus:

@@ -43,7 +43,7 @@ MIN_STEP_RATIO: Final = 0.6
 HOLDERS: Final = [UUID(int=number) for number in range(12)]
 SECOND: Final = timedelta(seconds=1)
 STATE: Final = (
-    *("override", "ceiling", "cut_at", "proven", "window_s", "paused_until", "seen_at"),
+    *("override", "ceiling", "cut_at", "proven", "window_s", "refused_at", "retest_at", "paused_until", "seen_at"),
     *("broken_at", "probe_at", "probe", "recovered_at", "refused_key"),
 )
 

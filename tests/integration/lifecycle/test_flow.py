@@ -15,7 +15,7 @@ import pytest
 from actors.context import LEASE
 from actors.scheduler.loop import sweep
 from actors.startup import check_storage
-from actors.steps.send import start_parse
+from actors.steps.send import start_parse, upload_file
 from domain.errors import InvalidResponse, RequestConflict
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
@@ -311,6 +311,17 @@ def test_transient_provider_error_delays_job_without_failing_it(world: World, fa
     assert ended.state == JobState.COMPLETED
     assert ended.message is None
     assert world.stats()["jobs_created"] == 1
+
+
+@pytest.mark.parametrize("step", [upload_file, start_parse])
+def test_429_uses_no_retry(world: World, step) -> None:
+    job = world.submit_file(copy_sample(world))
+    world.handle_until(step.__name__)
+    world.faults(too_many_requests=1.0)
+    step(world.services, get_snapshot(job.job_id))
+    snapshot = get_snapshot(job.job_id)
+    assert world.stats()["answers_429"] == 1
+    assert (snapshot.job.tries, [attempt.tries for attempt in snapshot.attempts]) == (0, [0])
 
 
 @pytest.mark.parametrize("fault", ["too_many_requests", "unauthorized"])

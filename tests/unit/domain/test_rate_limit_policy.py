@@ -1,4 +1,4 @@
-"""Rate limit policy for provider calls: exact windows, FIFO scheduling, and adapting to 429 responses."""
+"""Rate limit policy for provider calls: exact windows and FIFO scheduling."""
 
 from __future__ import annotations
 
@@ -10,21 +10,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from domain.ratelimit.learning import DEFAULT_PAUSE_S, MAX_PAUSE_S, learning_window_s, pause_s
 from domain.ratelimit.policy import (
-    DEFAULT_PAUSE_S,
-    MAX_PAUSE_S,
     MIN_PROBE_CONCURRENCY,
-    STABLE_WINDOWS,
     EndpointGroup,
     Gate,
-    Learned,
     Limits,
     configured_limits,
     describe_rate,
     is_trusted,
-    learning_window_s,
     opens_at,
-    pause_s,
     spacing,
 )
 from domain.settings import Rate, Settings, parse_rates
@@ -123,8 +118,8 @@ def test_calls_are_scheduled_first_come_first_served() -> None:
 
 
 def test_calls_in_progress_are_capped_above_the_proven_rate() -> None:
-    known, wide = Rate(3, 10), Rate(5000, 10)
-    busy = FakeCallLog([after(-1), after(-2)], in_progress=MIN_PROBE_CONCURRENCY - 1)
+    known, wide = Rate(10, 10), Rate(5000, 10)
+    busy = FakeCallLog([after(-1)] * 9, in_progress=MIN_PROBE_CONCURRENCY - 1)
     assert opens_at(gate(busy, wide, safe_rate=known), NOW).at == NOW
     busy.in_progress = MIN_PROBE_CONCURRENCY
     blocked = opens_at(gate(busy, wide, safe_rate=known), NOW)
@@ -133,6 +128,7 @@ def test_calls_in_progress_are_capped_above_the_proven_rate() -> None:
     busy.stalled = 1
     assert opens_at(gate(busy, wide, safe_rate=known), NOW).at == NOW, "nobody waits for the answer to a killed process"
     assert opens_at(gate(FakeCallLog(in_progress=2), wide, safe_rate=known), NOW).at == NOW
+    assert opens_at(gate(FakeCallLog([after(-1)], in_progress=1), wide, safe_rate=Rate(2, 10)), NOW).at > NOW
     much = Rate(160, 10)
     assert opens_at(gate(FakeCallLog([after(-1)] * 160, in_progress=9), wide, safe_rate=much), NOW).at == NOW
     assert opens_at(gate(FakeCallLog([after(-1)] * 160, in_progress=10), wide, safe_rate=much), NOW).at > NOW
@@ -148,59 +144,6 @@ def test_in_flight_limit_hourly_limit_and_provider_pause_also_apply() -> None:
     held = opens_at(gate(FakeCallLog(), wide, paused_until=after(7)), NOW)
     assert held.at == after(7)
     assert "provider" in held.why
-
-
-def test_refusal_halves_the_rate_which_recovers_within_a_window() -> None:
-    learned = Learned.initial(10).after_refusal(48, NOW, NOW)
-    reduced_rates = [learned.reduced_rate(after(seconds)) for seconds in (0.0, 2.5, 5.0, 7.5, 9.99)]
-    assert [reduced.count for reduced in reduced_rates if reduced is not None] == [24, 30, 36, 42, 47]
-
-
-def test_calls_that_succeed_alongside_a_refusal_raise_the_ceiling() -> None:
-    """Two calls were under way when a third one was refused; they went through."""
-    learned = Learned.initial(10).after_refusal(48, NOW, NOW).after_success(49).after_success(50)
-    assert learned.reduced_rate(after(20)) == Rate(50, 10)
-
-
-def test_a_ceiling_stands_for_some_windows_and_then_higher_ones_are_tried() -> None:
-    learned = Learned.initial(10).after_refusal(48, NOW, NOW)
-    reduced_rates = [learned.reduced_rate(after(10.0 * window + 0.1)) for window in range(STABLE_WINDOWS + 5)]
-    assert [reduced.count for reduced in reduced_rates if reduced is not None] == [24] + [48] * STABLE_WINDOWS + [
-        52,
-        60,
-        76,
-        108,
-    ]
-    assert learned.safe_rate(trusted=True) == Rate(48, 10)
-
-
-def test_one_burst_of_refusals_reduces_the_rate_once() -> None:
-    learned = Learned.initial(10).after_refusal(48, after(-0.1), NOW)
-    assert learned.after_refusal(2, NOW, after(1)) == learned
-    assert learned.after_refusal(20, after(0.1), after(1)).ceiling == 20
-    assert Learned.initial(10).after_refusal(0, NOW, NOW).ceiling == 1
-
-
-def test_successful_calls_raise_the_safe_rate() -> None:
-    fresh = Learned.initial(10)
-    assert fresh.safe_rate(trusted=True) is None
-    assert fresh.safe_rate(trusted=False) == Rate(10, 10)
-    assert fresh.after_success(30).safe_rate(trusted=False) == Rate(30, 10)
-    assert fresh.after_success(30).after_success(5).safe_rate(trusted=False) == Rate(30, 10)
-    assert fresh.reduced_rate(NOW) is None
-
-
-@given(st.integers(1, 1000), st.floats(0, 1e6))
-def test_learned_rate_is_at_least_one_and_never_decreases_over_time(ceiling: int, elapsed: float) -> None:
-    learned = Learned.initial(10).after_refusal(ceiling, NOW, NOW)
-    now, later = learned.reduced_rate(after(elapsed)), learned.reduced_rate(after(elapsed + 10))
-    assert now is not None
-    assert later is not None
-    assert 1 <= now.count <= later.count
-
-
-def test_clock_going_backwards_gives_the_reduced_rate() -> None:
-    assert Learned.initial(10).after_refusal(48, NOW, NOW).reduced_rate(after(-3600)) == Rate(24, 10)
 
 
 @pytest.mark.parametrize(
@@ -246,7 +189,3 @@ def test_configured_limits_come_from_settings() -> None:
 
 def test_learning_window_defaults_to_the_maximum() -> None:
     assert (learning_window_s(()), learning_window_s((Rate(5, 7), Rate(9, 3)))) == (10, 3)
-
-
-def test_unproven_rate_starts_at_one_call_per_window() -> None:
-    assert Learned(None, None, 0, 10).safe_rate(trusted=False) == Rate(1, 10)

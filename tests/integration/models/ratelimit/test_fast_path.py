@@ -114,9 +114,11 @@ def test_override_from_another_process_applies_to_the_next_permit(any_database, 
 def test_limit_learned_by_another_process_applies_after_the_pause(any_database):
     now = START
     limiter, other = new_limiter(50, 10, lambda: now), new_limiter(50, 10, lambda: now)
-    call(limiter)
-    call(other, outcome=CallOutcome.BUSY, retry_after_s=1)
-    now += timedelta(seconds=3)
+    for _ in range(3):
+        call(limiter)
+    for _ in range(2):
+        call(other, outcome=CallOutcome.BUSY, retry_after_s=1)
+        now += timedelta(seconds=2)
     assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
 
 
@@ -147,6 +149,36 @@ def test_upkeep_learns_from_calls_that_never_took_the_lock(any_database):
         call(limiter)
     limiter.maintain()
     assert RateLimitState.get_by_id(EndpointGroup.UPLOAD).proven == 15
+
+
+def test_cost_of_a_permit_does_not_grow_with_the_limit(tmp_path):
+    """With both windows half full. The cost is the number of SQLite's instructions."""
+
+    def instructions_per_permit(count):
+        Permit.delete().execute()
+        ended = {"group": EndpointGroup.UPLOAD, "at": START, "used_at": START, "done_at": START, "outcome": "ok"}
+        Permit.insert_many([{**ended, "holder": uuid4()} for _ in range(count // 2)]).execute()
+        limiter = new_limiter(count, clock=lambda: START)
+        call(limiter)
+        ticks = []
+        database.connection().set_progress_handler(lambda: ticks.append(1), 1)
+        for _ in range(10):
+            call(limiter)
+        database.connection().set_progress_handler(None, 1)
+        return len(ticks) / 10
+
+    with state_of("sqlite", tmp_path):
+        assert instructions_per_permit(2000) < 1.2 * instructions_per_permit(50)
+
+
+def test_room_that_one_process_has_counted_is_used_up_by_another(any_database):
+    limiter, other = new_limiter(6), new_limiter(6)
+    call(limiter)
+    for _ in range(4):
+        call(other)
+    call(limiter)
+    assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
+    assert isinstance(other.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
 
 
 def test_upgrade_ends_a_hung_call_whose_holder_has_another_permit(tmp_path):

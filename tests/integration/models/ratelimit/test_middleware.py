@@ -244,7 +244,7 @@ def test_overlapping_poll_is_rescheduled_without_a_rate_limit_message(world: Wor
     assert (now.due_at, now.message) == (again.at, job.message)
 
 
-def test_429_lowers_the_limit_and_pauses_the_route(world: World) -> None:
+def test_single_429_pauses_the_route_and_learns_no_limit(world: World) -> None:
     def ask(worker: Worker, kwargs: Any) -> None:
         assert worker.services.provider is not None
         with pytest.raises(ProviderBusy):
@@ -257,7 +257,7 @@ def test_429_lowers_the_limit_and_pauses_the_route(world: World) -> None:
     with working(world, ask) as worker:
         worker.handle("search_in_doubt", job.job_id)
     row = RateLimitState.get(RateLimitState.name == EndpointGroup.READ)
-    assert (row.ceiling, row.proven) == (1, 1)
+    assert (row.ceiling, row.proven) == (None, 1)
     assert row.paused_until is not None
     assert row.paused_until > world.now() + timedelta(seconds=0.2)
     assert isinstance(world.services.limiter.acquire(EndpointGroup.READ, uuid4()), Scheduled)

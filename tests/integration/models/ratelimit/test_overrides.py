@@ -139,12 +139,13 @@ def test_learned_limit_is_shown_and_cleared_by_an_override(gateway: Gateway) -> 
         answer = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
         assert isinstance(answer, Granted)
         elsewhere.finish(answer.permit_id)
-    refused = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
-    assert isinstance(refused, Granted)
-    elsewhere.finish(refused.permit_id, CallOutcome.BUSY, retry_after_s=20.0)
+    for retry_after_s in (0.0, 20.0):
+        refused = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
+        assert isinstance(refused, Granted)
+        elsewhere.finish(refused.permit_id, CallOutcome.BUSY, retry_after_s=retry_after_s)
     shown = entry(http.get("/v1/limits").json(), "parse")
     assert (shown["learned"]["ceiling"], shown["learned"]["seconds"]) == (3, 10)
-    assert numbers(shown["explanation"]) == [1, 10, 429, 3, 10, 50, 10, 200, 60]
+    assert numbers(shown["explanation"]) == [3, 10, 429, 50, 10, 200, 60]
     assert f"{RateLimitState.get_by_id(EndpointGroup.CREATE).paused_until:%H:%M:%S}" in shown["explanation"]
     held = elsewhere.acquire(EndpointGroup.CREATE, uuid4())
     assert isinstance(held, Scheduled)

@@ -13,8 +13,9 @@ from domain.ratelimit.policy import CallOutcome, EndpointGroup, Limits
 from domain.settings import Rate
 from models.db.database import transaction
 from models.ratelimit.call_log import list_calls
+from models.ratelimit.learned_limits import read_history
 from models.ratelimit.limiter import DUPLICATE_DELAY, IN_PROGRESS, Granted, RateLimiter, Scheduled
-from models.ratelimit.permits import StoredCalls, count_busiest_window
+from models.ratelimit.permits import StoredCalls
 from models.service_tables import Permit
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
@@ -22,7 +23,6 @@ from tests.support.gateway_harness import end
 from tests.support.money import add_attempt, create_job
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
-WINDOW = timedelta(seconds=10)
 
 
 def after(seconds: float) -> datetime:
@@ -56,19 +56,22 @@ def test_scheduled_and_ended_calls_are_found_by_rank(kind: str, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_busiest_window_counts_only_recently_ended_successful_calls(kind: str, tmp_path: Path) -> None:
+def test_busiest_window_counts_only_recent_successful_calls(kind: str, tmp_path: Path) -> None:
+    def busiest():
+        return read_history(EndpointGroup.CREATE, 100, NOW).busiest(10)
+
     with state_of(kind, tmp_path), transaction():
-        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 0
+        assert busiest() == 0
         for number in range(20):
             ended(-40 - number / 10, -39)
-        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 0, "long ago"
+        assert busiest() == 0, "long ago"
         for start in (-11.0, -9.5, -9.0, -5.0):
             ended(start, start + 0.2)
         ended(-4.0, -0.1, "busy")
-        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 0, "nothing ended just now"
+        assert busiest() == 3, "those of the last ten seconds"
         ended(-1.5, -1.4)
         ended(-1.2, -0.9)
-        assert count_busiest_window(EndpointGroup.CREATE, WINDOW, NOW) == 5, "all that lie inside of ten seconds"
+        assert busiest() == 5, "all that lie inside of ten seconds"
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -83,8 +86,7 @@ def test_hung_calls_block_others_only_briefly(kind: str, tmp_path: Path) -> None
         now += timedelta(seconds=1)
         limiter.finish(refused.permit_id, CallOutcome.BUSY)
         now += timedelta(minutes=10)
-        taken = [limiter.acquire(EndpointGroup.UPLOAD, uuid4()) for _ in range(3)]
-        assert all(isinstance(one, Granted) for one in taken)
+        assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Granted)
         holder = uuid4()
         waits = limiter.acquire(EndpointGroup.UPLOAD, holder)
         assert isinstance(waits, Scheduled)
