@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from operator import itemgetter
 from typing import Any, Final
 
@@ -12,6 +13,7 @@ from domain.job.page_ranges import parse_target_pages
 
 LAST_PAGE: Final = 9_999_999
 """Stands for the end of a document whose length is unknown."""
+MAX_CACHED_CHARS: Final = 64
 
 
 @dataclass(frozen=True)
@@ -23,7 +25,9 @@ class PageSet:
     @classmethod
     def parse(cls, text: str | None) -> PageSet:
         """The pages of ``1,3,5-8``. No text means no pages."""
-        return cls.joining(parse_target_pages(text)) if text else cls()
+        if not text:
+            return EMPTY
+        return _parse_short(text) if len(text) <= MAX_CACHED_CHARS else cls.joining(parse_target_pages(text))
 
     @classmethod
     def of(cls, numbers: Iterable[int]) -> PageSet:
@@ -80,10 +84,21 @@ class PageSet:
         return self.joining(self.spans + other.spans)
 
     def __sub__(self, other: PageSet) -> PageSet:
-        return (self._complement() | other)._complement()
+        return self & other._complement() if other.spans else self
 
     def __and__(self, other: PageSet) -> PageSet:
-        return self - other._complement()
+        common = []
+        mine = theirs = 0
+        while mine < len(self.spans) and theirs < len(other.spans):
+            my_first, my_last = self.spans[mine]
+            their_first, their_last = other.spans[theirs]
+            if my_first <= their_last and their_first <= my_last:
+                common.append((max(my_first, their_first), min(my_last, their_last)))
+            if my_last < their_last:
+                mine += 1
+            else:
+                theirs += 1
+        return PageSet(tuple(common))
 
     def _complement(self) -> PageSet:
         starts = [1, *(last + 1 for _, last in self.spans)]
@@ -105,3 +120,9 @@ class PageSet:
 
 
 EMPTY: Final = PageSet()
+
+
+@lru_cache(maxsize=1024)
+def _parse_short(text: str) -> PageSet:
+    """Every step of a job parses its remaining pages, and each range those of the earlier ranges."""
+    return PageSet.joining(parse_target_pages(text))
