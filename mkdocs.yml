@@ -25,6 +25,7 @@ nav:
       - ids.md
       - python.md
       - sdk.md
+      - apps.md
       - file-types.md
       - results.md
       - callbacks.md

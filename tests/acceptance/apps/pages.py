@@ -1,0 +1,12 @@
+"""Pages that tests can tell apart. The simulator adds a header, a footer and a figure to the text of each."""
+
+FRUIT = ["Apple", "Banana", "Cherry"]
+
+
+def fruit_in(texts):
+    """Return the fruit that each text names."""
+    return [" ".join(name for name in FRUIT if name in text) for text in texts]
+
+
+def markdown_of(result):
+    return [page["markdown"] for page in result["pages"]]
