@@ -15,6 +15,7 @@ TYPES: Final[Mapping[str, str]] = {
     "dashboard.css": "text/css; charset=utf-8",
     "dashboard.js": "text/javascript; charset=utf-8",
     "reference.css": "text/css; charset=utf-8",
+    "home.css": "text/css; charset=utf-8",
     "job.css": "text/css; charset=utf-8",
     "job.js": "text/javascript; charset=utf-8",
     "forms.js": "text/javascript; charset=utf-8",

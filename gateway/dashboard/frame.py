@@ -11,6 +11,7 @@ import falcon.asgi
 from domain.wire.strict_json import check_text
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.navigation import visible_sections
 from gateway.dashboard.session import current_session
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
@@ -63,6 +64,7 @@ NOTICES: Final[Mapping[str, str]] = {
     "dropped": "Message dropped.",
     "budget": "Budget saved.",
     "budget_unused": "Budget saved, but no token or job has this name or id yet. Check the spelling.",
+    "explained": "Explanation saved.",
     "token_saved": "Token saved.",
     "token_revoked": "Token revoked.",
     "resent": "Event queued for delivery.",
@@ -76,7 +78,9 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
     bearer: Bearer = bearer_of(req)
     return {
         "path": req.path,
-        "counts": {"drifts": open_drifts},
+        "sections": visible_sections(is_admin=bearer.has_scope(TokenScope.ADMIN)),
+        "open_drifts": open_drifts,
+        "may_submit": bearer.has_scope(TokenScope.SUBMIT),
         "is_trial": is_trial(),
         "who": bearer.name,
         "sees_all": bearer.has_scope(TokenScope.ADMIN),

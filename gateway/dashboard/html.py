@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
@@ -12,6 +11,8 @@ import falcon.asgi
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from gateway.dashboard.assets import asset_url
+from gateway.dashboard.words.labels import counted, words
+from gateway.dashboard.words.reasons import describe_reason
 from gateway.http.urls import url
 
 HEADERS: Final[Mapping[str, str]] = {
@@ -32,28 +33,6 @@ HEADERS: Final[Mapping[str, str]] = {
 }
 
 
-@dataclass(frozen=True)
-class NavigationEntry:
-    """A navigation link. `badge` names a count to show beside it."""
-
-    title: str
-    path: str
-    badge: str | None = None
-    admin_only: bool = False
-
-
-NAVIGATION: Final = (
-    NavigationEntry("Money", "/dashboard"),
-    NavigationEntry("Discrepancies", "/dashboard#drifts", badge="drifts"),
-    NavigationEntry("Overview", "/dashboard/overview"),
-    NavigationEntry("Jobs", "/dashboard/jobs"),
-    NavigationEntry("Deliveries", "/dashboard/deliveries"),
-    NavigationEntry("Tokens", "/dashboard/tokens", admin_only=True),
-    NavigationEntry("Service", "/dashboard/service"),
-    NavigationEntry("Dead letters", "/dashboard/dead-letters", admin_only=True),
-    NavigationEntry("Webhooks", "/dashboard/webhooks", admin_only=True),
-)
-
 _TEMPLATES: Final = Environment(
     loader=FileSystemLoader(Path(__file__).parent / "templates"),
     autoescape=True,
@@ -62,7 +41,8 @@ _TEMPLATES: Final = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_TEMPLATES.globals.update(asset=asset_url, url=url, navigation=NAVIGATION)
+_TEMPLATES.globals.update(asset=asset_url, url=url)
+_TEMPLATES.filters.update(words=words, reason_words=describe_reason, counted=counted)
 
 
 def render(name: str, /, **context: Any) -> str:

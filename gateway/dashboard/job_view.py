@@ -8,9 +8,12 @@ from typing import Final
 from uuid import UUID
 
 from domain.job.coverage import shows_result
-from domain.job.states import JobState
+from domain.job.states import JobState, Provenance
 from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
+from gateway.dashboard.words.labels import words
+from models.jobs.unresolved import UNSUCCESSFUL
+from models.storage.completeness import completeness_by_job
 from models.tables import Job
 from models.trial.open_data import is_simulated
 
@@ -19,17 +22,19 @@ JOBS_PATH: Final = "/dashboard/jobs"
 
 @dataclass(frozen=True)
 class JobView:
-    """A job formatted for display. `message` says why it is waiting or why it failed."""
+    """A job formatted for display. `message` says why it is waiting or failed. `reason` is a failure's code."""
 
     job_id: UUID
     filename: str
     tenant: str
     state: JobState
     provenance: str | None
+    source: str | None
     tier: str
     pages: str
     cost: Amount
     submitted_at: str
+    reason: str | None
     message: str | None
     warnings: Sequence[str]
     lacks_pages: bool
@@ -37,23 +42,50 @@ class JobView:
 
     @classmethod
     def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
-        parsed = job.parsed_pages if shows_result(job) else None
-        page_count, is_estimate = job.pages if parsed is None else parsed, parsed is None and job.pages_guessed
-        pages = "" if page_count is None else f"at most {page_count}" if is_estimate else str(page_count)
-        if parsed is not None and job.remaining_pages and job.pages and not job.pages_guessed:
-            pages = f"{parsed} of {job.pages}"
         return cls(
             job.job_id,
             job.replaced_filename or job.document.filename,
             job.tenant,
             JobState(job.state),
             job.provenance if shows_result(job) else None,
+            _describe_source(job),
             job.tier,
-            pages,
+            _describe_pages(job),
             formatter.priced_for(job).amount(job.cost),
             formatter.time(job.created_at),
+            job.reason if job.state in UNSUCCESSFUL else None,
             job.message,
             completeness["warnings"],
             bool(completeness["truncated"] or completeness["failed_pages"]),
             is_simulated(job),
         )
+
+
+def job_views(jobs: Sequence[Job], formatter: Formatter) -> list[JobView]:
+    completeness = completeness_by_job(jobs)
+    return [JobView.from_job(job, formatter, completeness[job.job_id]) for job in jobs]
+
+
+def _describe_source(job: Job) -> str | None:
+    """Say where a result came from, unless the provider parsed all of it for this job."""
+    if not shows_result(job) or job.provenance in (None, Provenance.REAL):
+        return None
+    if job.provenance == Provenance.MIXED:
+        if job.fallback_pages is not None:
+            return "Partly fallback"
+        if job.local_pages:
+            return "Partly local"
+        return "Partly reused"
+    return words(str(job.provenance), "provenance")
+
+
+def _describe_pages(job: Job) -> str:
+    if job.parsed_pages is not None and shows_result(job):
+        if job.remaining_pages and job.pages and not job.pages_guessed:
+            return f"{job.parsed_pages} of {job.pages}"
+        return str(job.parsed_pages)
+    if job.pages is None:
+        return ""
+    if job.pages_guessed:
+        return f"at most {job.pages}"
+    return str(job.pages)

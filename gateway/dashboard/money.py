@@ -1,4 +1,4 @@
-"""Display data for the money page: today's budgets, spending by hour and tenant, and open discrepancies."""
+"""Display data for today's budgets, spending by hour and tenant, and open discrepancies."""
 
 from __future__ import annotations
 
@@ -25,6 +25,8 @@ from models.money.price_history import past_prices
 from models.money.settled_sums import spent_by_hour
 from models.tables import Drift, Job
 
+BUDGETS_PATH: Final = "/dashboard/budgets"
+DRIFTS_PATH: Final = "/dashboard/drifts"
 MAX_DRIFTS: Final = 100
 MAX_TENANTS: Final = 20
 DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
@@ -52,6 +54,7 @@ class BudgetView:
 
     Args:
         limit, remaining, percent: None if the budget is unlimited.
+        allowed: the limit with its temporary increase.
         extra: the temporary increase and its end, if any.
         spent_percent, reserved_percent: segment widths of a bar that ends at 100; None if unlimited.
         thresholds: the marks on that bar, in percent.
@@ -61,7 +64,9 @@ class BudgetView:
 
     key: str
     name: str
+    is_global: bool
     limit: Amount | None
+    allowed: Amount | None
     spent: Amount
     reserved: Amount
     remaining: Amount | None
@@ -74,6 +79,7 @@ class BudgetView:
     alert: str | None
     forecast: str
     ends: str
+    resets: str
 
 
 @dataclass(frozen=True)
@@ -102,6 +108,7 @@ class DriftView:
     drift_id: int
     kind: str
     job_id: UUID
+    filename: str | None
     tenant: str
     priced: Amount
     billed: Amount | None
@@ -115,12 +122,12 @@ class DriftView:
 
 @dataclass(frozen=True)
 class MoneyOverview:
-    """The content of the money page.
+    """Today's figures, for the home and budget pages.
 
     Args:
         audience: the tenants or user whose spending is shown.
         others: the number of tenants beyond those shown and their total, if any.
-        open_drifts: the total count; at most `MAX_DRIFTS` are listed.
+        open_drifts: the number of unexplained discrepancies.
     """
 
     day: str
@@ -135,7 +142,6 @@ class MoneyOverview:
     hours: Sequence[HourView]
     tenants: Sequence[TenantView]
     others: tuple[int, Amount] | None
-    drifts: Sequence[DriftView]
     open_drifts: int
     is_admin: bool
 
@@ -206,15 +212,13 @@ class Formatter:
 
 
 def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOverview:
-    """Load the money page's content as visible to a token."""
+    """Load today's figures as visible to a token."""
     viewer, zone = Viewer(bearer), settings.budget_timezone
     formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
     all_balances = list_balances(now, zone)
-    visible = [drift for drift in all_balances if viewer.can_see(drift)]
+    visible = [balance for balance in all_balances if viewer.can_see(balance)]
     by_budget = forecast_budgets(visible, now, zone)
     spent = spent_by_hour(day, tenant=bearer.visible_tenant, user_id=viewer.user_id)
-    open_drifts = drifts.list_drifts(MAX_DRIFTS, tenant=bearer.visible_tenant, user_id=viewer.user_id)
-    is_complete = len(open_drifts) < MAX_DRIFTS
     tenants, others = tenant_views(spent, formatter)
     return MoneyOverview(
         day=f"{now.astimezone(zone):%A} {int(day.name[-2:])} {day.starts_at.astimezone(zone):%B %Y}",
@@ -223,16 +227,13 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         at=f"{now.astimezone(zone):%H:%M:%S %Z}",
         is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
         rate=settings.prices_at(now).rate,
-        has_no_daily_budget=all(drift.key != GLOBAL_DAY for drift in all_balances),
-        budgets=[budget_view(drift, by_budget[drift.key], settings.thresholds, formatter) for drift in visible],
+        has_no_daily_budget=all(balance.key != GLOBAL_DAY for balance in all_balances),
+        budgets=[budget_view(each, by_budget[each.key], settings.thresholds, formatter) for each in visible],
         total=formatter.amount(sum(map(sum, spent.values()))),
         hours=hour_views(day, spent, formatter),
         tenants=tenants,
         others=others,
-        drifts=[drift_view(drift, formatter) for drift in open_drifts],
-        open_drifts=len(open_drifts)
-        if is_complete
-        else drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id),
+        open_drifts=drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id),
         is_admin=viewer.is_admin,
     )
 
@@ -251,12 +252,15 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
     is_full = limit is not None and used >= limit
     near = max((percent for percent in thresholds if percent < 100), default=100)
     spent_percent = _percent_of(balance.spent, limit)
+    base_limit = None if balance.amount is None else _format_limit(balance, balance.amount, formatter)
     return BudgetView(
         key=str(balance.key),
         name=balance.key.description.removeprefix("the ").capitalize()
         if not balance.key.subject
         else _budget_title(balance),
-        limit=None if balance.amount is None else _format_limit(balance, balance.amount, formatter),
+        is_global=balance.key.scope is BudgetScope.GLOBAL,
+        limit=base_limit,
+        allowed=formatter.amount(limit) if limit is not None and balance.extra else base_limit,
         spent=formatter.amount(balance.spent),
         reserved=formatter.amount(balance.reserved),
         remaining=None if balance.remaining is None else formatter.amount(balance.remaining),
@@ -271,6 +275,7 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
         alert=_format_alert(is_full, crossed, balance, formatter),
         forecast=_format_forecast(forecast, balance, formatter),
         ends=formatter.time(balance.window.ends_at),
+        resets="midnight" if balance.key.period is Period.DAY else "the end of the month",
     )
 
 
@@ -300,10 +305,10 @@ def _percent_of(amount: int, limit: int | None) -> float | None:
 
 def _format_alert(is_full: bool, crossed: Sequence[int], balance: Balance, formatter: Formatter) -> str | None:
     if is_full and not balance.amount:
-        return "Budget exhausted. Raise the limit to start new paid jobs."
+        return "Budget used up. Raise the limit to start new paid jobs."
     if is_full:
         ends_at = formatter.time(balance.window.ends_at)
-        return f"Budget exhausted until {ends_at}. Raise the limit to start paid jobs sooner."
+        return f"Budget used up until {ends_at}. Raise the limit to start paid jobs sooner."
     return f"Reached {max(crossed)}% of the limit." if crossed else None
 
 
@@ -348,14 +353,22 @@ def tenant_views(
     return shown, (len(rest), formatter.amount(sum(rest))) if rest else None
 
 
+def open_drift_views(viewer: Viewer, formatter: Formatter) -> list[DriftView]:
+    """Return the newest unexplained discrepancies that a viewer can see, at most `MAX_DRIFTS`."""
+    found = drifts.list_drifts(MAX_DRIFTS, tenant=viewer.bearer.visible_tenant, user_id=viewer.user_id)
+    return [drift_view(drift, formatter) for drift in found]
+
+
 def drift_view(drift: Drift, formatter: Formatter) -> DriftView:
     attempt = drift.attempt
     formatter = formatter.priced_at(drift.at)
     explained = drift.explained_at
+    document = attempt.job.document
     return DriftView(
         drift_id=drift.drift_id,
         kind=DRIFT_LABELS[DriftKind(drift.kind)],
         job_id=attempt.job_id,
+        filename=None if document.deleted_at else attempt.job.replaced_filename or document.filename,
         tenant=attempt.job.tenant,
         priced=formatter.amount(drift.priced),
         billed=None if drift.billed is None else formatter.amount(drift.billed),

@@ -1,4 +1,4 @@
-"""The overview of a period: jobs by state, spending by day, tenant and tier, and its CSV export."""
+"""The usage page: a period's spending, savings and jobs by state, and their CSV export."""
 
 from __future__ import annotations
 
@@ -13,24 +13,33 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.job.states import FINAL, JobState
-from domain.money.amounts import format_credits_with_unit, format_usd
 from domain.money.budgets import Period, Window, window_at
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page, text_params
-from gateway.dashboard.money import MAX_TENANTS, Amount, Formatter, Viewer
+from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.spending import (
+    GROUPINGS,
+    UNATTRIBUTED,
+    Grouped,
+    Savings,
+    SpendingView,
+    groupings_for,
+    parse_grouping,
+)
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.threads import run_in
 from gateway.resource import requires
-from gateway.v1.money.usage import CSV, MAX_CONCURRENT_REPORTS, to_csv
+from gateway.v1.money.usage import CSV, to_csv
 from models.admin.tokens import TokenScope
 from models.jobs.counts import count_by_state
-from models.money.usage import Calendar, GroupBy, UsageFilter, UsageRow, spending_breakdown, usage_report
+from models.money.usage import Calendar, GroupBy, UsageFilter, spending_breakdown, usage_report
 
 DEFAULT_DAYS: Final = 7
 MAX_DAYS: Final = 731
 YEARS: Final = range(2000, 3000)
-PARAMETERS: Final = ("since", "until", "tenant")
+PARAMETERS: Final = ("since", "until", "tenant", "by")
+MAX_ROWS: Final = 20
 
 
 @dataclass(frozen=True)
@@ -61,31 +70,12 @@ class Days:
         return first if first == last else f"{first} to {last}"
 
 
-@dataclass(frozen=True)
-class SpendingView:
-    """A row of spending formatted for display. `percent` is its share of the total."""
-
-    name: str
-    spent: Amount
-    saved: Amount
-    usd: float
-    percent: int
-    routing_saved: str | None
-
-    @classmethod
-    def from_row(cls, row: UsageRow, total: UsageRow) -> SpendingView:
-        spent = Amount(format_usd(row.usd), format_credits_with_unit(row.billed))
-        saved = Amount(format_usd(row.saved_usd), format_credits_with_unit(row.saved))
-        by_routing = format_credits_with_unit(row.routing_saved) if row.routing_saved else None
-        return cls(row.key, spent, saved, float(row.usd), round(row.billed * 100 / (total.billed or 1)), by_routing)
-
-
 class OverviewPage(Page):
-    """``GET /dashboard/overview?since=&until=&tenant=``. With ``csv=day``, ``tenant`` or ``tier``, it is a download."""
+    """``GET /dashboard/overview?since=&until=&tenant=&by=``. With a grouping in ``csv``, it is a download."""
 
-    def __init__(self, dependencies: Dependencies) -> None:
+    def __init__(self, dependencies: Dependencies, reports: asyncio.Semaphore) -> None:
         super().__init__(dependencies)
-        self._reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
+        self._reports = reports
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -109,6 +99,8 @@ class OverviewPage(Page):
         by, zone = parse_choice("Parameter csv", params["csv"], GroupBy), self._settings.budget_timezone
         days = Days.parse(params, self._clock().astimezone(zone).date())
         report = usage_report(by, _usage_filter(days.windows(zone), params, viewer), self._calendar())
+        for row in report.rows:
+            row.key = UNATTRIBUTED.get((by, row.key), row.key)
         return f"usage-by-{by}-{days.first}-to-{days.last}.csv", to_csv(report, by, for_excel=True)
 
     def _load(self, params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
@@ -118,15 +110,22 @@ class OverviewPage(Page):
         spending = spending_breakdown(windows, filters, self._calendar())
         counts = count_by_state(windows[0].starts_at, windows[-1].ends_at, filters.tenant, filters.user_id)
         total = spending.total
+        by = parse_grouping(params["by"], viewer)
+        if by is GroupBy.TENANT:
+            grouped = Grouped.from_rows(by, spending.tenants, total, MAX_ROWS)
+        else:
+            report = usage_report(by, filters, self._calendar())
+            grouped = Grouped.from_rows(by, report.rows, report.total, MAX_ROWS, report.omitted)
         return _form({**params, "since": str(days.first), "until": str(days.last)}, viewer, formatter) | {
             "period": days.description,
             "total": SpendingView.from_row(total, total),
+            "savings": Savings.from_total(total, formatter),
             "jobs": sum(counts.values()),
             "states": {state: counts.get(state, 0) for state in JobState if state in FINAL or state in counts},
             "days": [SpendingView.from_row(row, total) for row in spending.days],
-            "tenants": [SpendingView.from_row(row, total) for row in spending.tenants[:MAX_TENANTS]],
-            "more_tenants": len(spending.tenants[MAX_TENANTS:]),
-            "tiers": [SpendingView.from_row(row, total) for row in spending.tiers],
+            "grouped": grouped,
+            "groupings": groupings_for(viewer),
+            "tiers": Grouped.from_rows(GroupBy.TIER, spending.tiers, total, MAX_ROWS),
         }
 
 
@@ -137,6 +136,7 @@ def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> di
     tenant = params["tenant"] if viewer.is_admin else ""
     return {
         "query": {"since": params["since"], "until": params["until"], "tenant": tenant},
+        "by": params["by"] if params["by"] in GROUPINGS else "",
         "presets": {
             "Today": Days(today, today),
             "7 days": Days(today - timedelta(days=6), today),

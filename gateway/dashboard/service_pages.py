@@ -10,13 +10,15 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.job.price_fields import refuse_ignored
-from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page, redirect
+from gateway.dashboard.home.dead_letter_count import DeadLetterCount
 from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.service_limits import LimitView
 from gateway.dashboard.session import current_session, read_form
+from gateway.dashboard.words.reasons import REASONS
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.loose_fields import query_fields
@@ -30,6 +32,7 @@ from gateway.webhooks.rejections import RejectionLog
 from models.admin.rejected_webhooks import count_rejections, latest_rejections
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
+from models.jobs.listing import JobFilter, list_jobs
 from models.ratelimit.breakers import list_breakers
 from models.ratelimit.status import list_limits, list_waiting_jobs
 
@@ -37,9 +40,9 @@ MAX_WAITING: Final = 50
 MAX_LETTERS: Final = 100
 MAX_REJECTED: Final = 100
 MODES: Final[Mapping[Mode, str]] = {
-    Mode.REAL: "LlamaParse parses every document",
-    Mode.HYBRID: "LlamaParse, with the local parser as a fallback during outages",
-    Mode.MOCK: "the local parser only, at no cost",
+    Mode.REAL: "Documents go to LlamaParse, and wait if it is unavailable.",
+    Mode.HYBRID: "Documents go to LlamaParse. During an outage, the local parser stands in.",
+    Mode.MOCK: "Nothing is sent to LlamaParse, and nothing is billed.",
 }
 
 
@@ -75,37 +78,33 @@ class ServicePage(Page):
         redirect(resp, f"/dashboard/service?done={done}")
 
     def _load(self, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-        mode, now = self._mode.show(), server_now()
+        now = server_now()
+        waiting = list_waiting_jobs(MAX_WAITING, tenant=viewer.bearer.visible_tenant)
+        visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting], user_id=viewer.user_id), MAX_WAITING)
+        filenames = {job.job_id: job.document.filename for job in visible}
         return {
-            "mode": mode,
+            "mode": self._mode.show(),
             "modes": MODES,
-            "used": BREAKER_LABELS,
             "endpoints": [
                 (view, formatter.time(view.breaker.opened_at) if view.breaker.opened_at is not None else None)
                 for view in list_breakers(now)
             ],
-            "limits": list_limits(configured_limits(self._settings), now),
+            "limits": [LimitView.from_status(each) for each in list_limits(configured_limits(self._settings), now)],
             "waiting": [
-                (job, "" if job.at is None else formatter.time(job.at))
-                for job in list_waiting_jobs(MAX_WAITING, tenant=viewer.bearer.visible_tenant)
+                (each, filenames[each.job_id], "" if each.at is None else formatter.time(each.at))
+                for each in waiting
+                if each.job_id in filenames
             ],
-            "is_admin": viewer.is_admin,
         }
-
-
-BREAKER_LABELS: Final = {
-    BreakerState.CLOSED: "available",
-    BreakerState.HALF_OPEN: "testing recovery",
-    BreakerState.OPEN: "stopped",
-}
 
 
 class DeadLettersPage(Page):
     """``/dashboard/dead-letters``."""
 
-    def __init__(self, dependencies: Dependencies) -> None:
+    def __init__(self, dependencies: Dependencies, count: DeadLetterCount) -> None:
         super().__init__(dependencies)
         self._dead_letters = DeadLetterService(dependencies)
+        self._count = count
 
     @requires(TokenScope.ADMIN)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -116,7 +115,8 @@ class DeadLettersPage(Page):
             return {
                 "letters": [letter.to_json() for letter in listing.items],
                 "times": {letter.id: formatter.time(letter.at) for letter in listing.items if letter.at is not None},
-                "totals": listing.counts,
+                "headings": {letter.id: _split_reason(letter.reason) for letter in listing.items},
+                "total": sum(listing.counts.values()),
                 "has_broker": self._has_exchange,
             }
 
@@ -132,7 +132,16 @@ class DeadLettersPage(Page):
         if fields["do"] == "replay":
             refuse_ignored([*query_fields(req), *fields.items()], {}, REPLAY_IS_UNCHANGED)
         await run_in(self._pool, action, fields.get("letter", ""), bearer_of(req))
+        self._count.forget()
         redirect(resp, f"/dashboard/dead-letters?done={'replayed' if fields['do'] == 'replay' else 'dropped'}")
+
+
+def _split_reason(reason: str) -> tuple[str, str]:
+    """Return a heading and an explanation. Another publisher's reason may not start with a known code."""
+    code, _, explanation = reason.partition(": ")
+    if code in REASONS:
+        return REASONS[code], explanation
+    return reason, ""
 
 
 class WebhooksPage(Page):

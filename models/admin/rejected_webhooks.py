@@ -79,6 +79,13 @@ def count_rejections() -> Mapping[str, int]:
         return {row.reason: row.count for row in RejectionCount.select().order_by(RejectionCount.reason)}
 
 
+def count_recent_rejections(reason: str, since: datetime) -> int:
+    """Count the kept rejections with one reason from `since` on."""
+    recent = RejectedWebhook.select().where(RejectedWebhook.reason == reason, RejectedWebhook.at >= since)
+    with reading():
+        return int(recent.count())
+
+
 def latest_rejections(limit: int) -> Sequence[RejectedWebhook]:
     """Return the latest rejections, newest first."""
     with reading():

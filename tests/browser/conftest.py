@@ -95,8 +95,14 @@ def gateway(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Gateway]
         state_of("sqlite", tmp_path),
         running_gateway(tmp_path / "store", settings=settings, clock=lambda: NOON) as running,
     ):
-        seed_day()
+        if "empty" not in request.fixturenames:
+            seed_day()
         yield running
+
+
+@pytest.fixture
+def empty() -> None:
+    """Makes `gateway` a new installation, without budgets or jobs."""
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from domain.errors import DocumentRefused
+from domain.ids import internal_id
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, applicable_budgets
 from domain.money.pricing import TIERS
@@ -34,6 +35,18 @@ USER: Final = UUID("5d1f2a34-8c1b-4f6e-a1b2-3c4d5e6f7081")
 HOURS: Final = (0, 0, 0, 0, 0, 120, 340, 610, 480, 720, 350, 810, 560, 240)
 """Credits settled in each hour of the day so far."""
 SHARES: Final = (("northlight", 0.55), ("harbour-claims", 0.30), ("default", 0.15))
+LONG_NAME: Final = "Harbour_Claims_2026-Q3_consolidated_loss_adjuster_report_with_appendices_FINAL_signed_v12.docx"
+FILENAMES: Final = (
+    "invoice-{}.pdf",
+    "Policy schedule {}.pdf",
+    "claim-form-{}.pdf",
+    "scan_{}.tiff",
+    LONG_NAME,
+    "{}.pdf",
+)
+USERS: Final = ("maria", "jonas", "maria", "priya", None)
+TOKENS: Final = ("claims-import", "web-app", None)
+TAGS: Final = (["claims"], ["invoices"], ["claims", "backfill"], [])
 
 
 def spend(
@@ -86,13 +99,13 @@ def failed_job(now: datetime = NOON, *, pages: int | None = 4, **job_fields: Any
     """A job that the provider could not parse. `pages` is None if they were never counted."""
     job = create_job(now, **job_fields)
     Job.update(pages=pages).where(Job.job_id == job.job_id).execute()
-    arrange.fail(job, DocumentRefused("The PDF is protected by a password.", reason="pdf_is_protected"), now=now)
+    arrange.fail(job, DocumentRefused("The PDF is protected by a password.", reason="PDF_IS_PROTECTED"), now=now)
     return job
 
 
 def delivery(job: Job, url: str, now: datetime = NOON, *, error: str | None = None) -> UUID:
     """An event that was delivered, or given up with `error`."""
-    [delivery_id] = add_deliveries(EventSubject(job.tenant, job.job_id), "document.completed", {url: "{}"}, now)
+    [delivery_id] = add_deliveries(EventSubject(job.tenant, job.job_id), "document.parsed", {url: "{}"}, now)
     if error is None:
         mark_delivered(delivery_id, now)
     else:
@@ -105,6 +118,7 @@ def seed_activity(now: datetime = NOON) -> None:
     for number, attempt in enumerate(list(Attempt.select().where(Attempt.billed.is_null(False)))):
         tier = ("cost_effective", "agentic", "cost_effective", "fast")[number % 4]
         columns = {"cost": attempt.billed, "tier": tier, "parsed_pages": attempt.billed // 1000 // TIERS[tier]}
+        columns |= {"token": TOKENS[number % 3], "tags": TAGS[number % 4]}
         ended = {
             "state": "completed",
             "provenance": "real",
@@ -113,9 +127,13 @@ def seed_activity(now: datetime = NOON) -> None:
             "finished_at": attempt.created_at,
         }
         Job.update(columns | ended).where(Job.job_id == attempt.job_id).execute()
-        Document.update(filename=f"invoice-{2040 + number}.pdf").where(
-            Document.document_id == attempt.job.document_id
-        ).execute()
+        described = {"filename": FILENAMES[number % len(FILENAMES)].format(2040 + number)}
+        if user := USERS[number % 5]:
+            described |= {"external_user_id": user, "user_id": internal_id(attempt.job.tenant, user)}
+        Document.update(described).where(Document.document_id == attempt.job.document_id).execute()
+        if number % 4 == 1:
+            routed = {"provenance": "mixed", "local_pages": 12, "routing_saved": attempt.billed // 2}
+            Job.update(routed).where(Job.job_id == attempt.job_id).execute()
         if number % 5 == 2 and number > 4:
             copy = create_job(attempt.created_at, tenant=attempt.job.tenant, tier=tier, filename="invoice-copy.pdf")
             add_attempt(copy, 0, attempt.created_at, billed=0)

@@ -25,10 +25,12 @@ def open_forms(page: Page, base_url: str) -> Iterator[str]:
     page.get_by_role("link", name="uploads").click()
     page.get_by_text("Revoke this token").click()
     yield "token"
-    page.goto(f"{base_url}/dashboard/jobs?state=failed")
-    page.locator("#order summary").click()
-    page.get_by_label("Select all").check()
+    page.get_by_role("link", name="Upload", exact=True).click()
+    page.wait_for_selector("#drop")
     yield "upload"
+    page.goto(f"{base_url}/dashboard/jobs?state=unresolved")
+    page.get_by_label("Select all").check()
+    yield "selection"
     page.get_by_role("button", name="Retry selected").click()
     page.wait_for_selector("#cost")
     yield "retry"

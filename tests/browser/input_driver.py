@@ -25,6 +25,16 @@ class InputDriver:
         else:
             what.click()
 
+    def navigate(self, section: str, tab: str | None = None) -> None:
+        """Open a section of the dashboard, and then one of its tabs."""
+        self._follow(self.page.get_by_role("navigation", name="Dashboard").get_by_role("link", name=section))
+        if tab is not None:
+            self._follow(self.page.get_by_role("navigation", name=section).get_by_role("link", name=tab))
+
+    def _follow(self, link: Locator) -> None:
+        with self.page.expect_navigation():
+            self.press(link)
+
     def tick(self, box: Locator) -> None:
         """Toggle a checkbox."""
         if self.keys:

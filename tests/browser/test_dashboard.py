@@ -16,6 +16,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from domain.money.settlement import DriftKind
+from gateway.dashboard.frame import NOTICES
 from gateway.dashboard.money import DRIFT_LABELS
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
@@ -37,13 +38,13 @@ BOTH_WAYS: Final = pytest.mark.parametrize(
 
 
 def total(page: Page) -> str:
-    return page.locator("#hours-title + p .credits").inner_text()
+    return page.locator("#spent .headline .credits").inner_text()
 
 
 @BOTH_WAYS
 def test_log_in_and_out(visit: Visit) -> None:
     page = visit.log_in()
-    expect(page.get_by_role("heading", name="Money today", level=1)).to_be_visible()
+    expect(page.get_by_role("heading", name="Home", level=1)).to_be_visible()
     expect(page.get_by_text("Tuesday 24 November 2026", exact=True)).to_be_visible()
     assert visit.context.cookies()[0].get("httpOnly") is True
     assert page.evaluate("document.cookie") == ""
@@ -68,17 +69,19 @@ def test_login_rejects_wrong_token_then_returns_to_requested_page(visit: Visit) 
 
 
 def test_settlements_appear_without_a_reload(visit: Visit) -> None:
-    """Totals, table, badge and chart update; focus and expanded sections are preserved."""
+    """Totals, table, problems and chart update; focus, expanded sections and the month's report are preserved."""
     page = visit.log_in()
+    month = page.locator("#saved, #grouped").all_inner_texts()
     assert total(page) == "4,305 credits"
     page.locator("#hours-details summary").click()
     page.get_by_role("button", name="Log out").focus()
     page.evaluate("window.sameDocument = true")
     before = page.locator("#chart canvas").screenshot()
     spend(695, NOON, tenant="default")
-    expect(page.locator("#hours-title + p .credits")).to_have_text("5,000 credits", timeout=SOON_MS)
+    expect(page.locator("#spent .headline .credits")).to_have_text("5,000 credits", timeout=SOON_MS)
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5)
-    expect(page.locator("#badge-drifts")).to_have_text(re.compile("3"), timeout=SOON_MS)
+    expect(page.locator("#drifts")).to_contain_text("3 unexpected", timeout=SOON_MS)
+    assert page.locator("#saved, #grouped").all_inner_texts() == month
     expect(page.get_by_role("row", name="14:00")).to_contain_text("$")
     expect(page.locator("#hours-details")).to_have_attribute("open", "")
     expect(page.get_by_role("button", name="Log out")).to_be_focused()
@@ -99,7 +102,7 @@ def test_lost_connection_is_shown_and_recovers(visit: Visit) -> None:
     assert answered.value.status == 503
     expect(page.locator("#connection")).to_be_visible()
     expect(page.get_by_text("busy")).to_have_count(0)
-    expect(page.get_by_role("heading", name="Budgets")).to_be_visible()
+    expect(page.get_by_role("heading", name="Spent today")).to_be_visible()
     page.unroute("**/dashboard/money")
     expect(page.locator("#connection")).to_be_hidden(timeout=SOON_MS)
 
@@ -115,7 +118,8 @@ def test_a_drift_is_explained(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in()
     user = visit.driver(page)
-    expect(page.get_by_role("row", name=f"{DRIFT_LABELS[DriftKind.UNEXPLAINED_ZERO]} assumed")).to_be_visible()
+    user.press(page.get_by_role("link", name="Review charges"))
+    expect(page.get_by_role("row", name=f"{DRIFT_LABELS[DriftKind.UNEXPLAINED_ZERO]} Cost assumed")).to_be_visible()
     user.press(page.get_by_role("link", name="Explain discrepancy 1"))
     user.write(page.get_by_role("textbox", name="Explanation"), f"As agreed {HOSTILE}")
     user.write(page.get_by_label("Actual cost in credits"), "some")
@@ -124,7 +128,7 @@ def test_a_drift_is_explained(visit: Visit) -> None:
     expect(page.get_by_role("textbox", name="Explanation")).to_have_value(f"As agreed {HOSTILE}")
     user.write(page.get_by_label("Actual cost in credits"), "12.5")
     user.press(page.get_by_role("button", name="Save"))
-    expect(page.get_by_role("status").first).to_contain_text("1")
+    expect(page.get_by_role("status").first).to_have_text(NOTICES["explained"])
     expect(page.locator("#badge-drifts")).to_have_text(re.compile("1"))
     assert (drifts.get_drift(1).explanation, drifts.get_drift(1).attempt.billed) == (f"As agreed {HOSTILE}", 12_500)
     page.goto(f"{visit.gateway.url}/dashboard/drifts/1")
@@ -138,6 +142,8 @@ def test_a_drift_is_explained(visit: Visit) -> None:
 
 def test_read_only_token_sees_no_form(visit: Visit) -> None:
     page = visit.log_in(TokenScope.READ, "northlight")
+    expect(page.get_by_text("harbour-claims")).to_have_count(0)
+    page.get_by_role("link", name="Review charges").click()
     expect(page.get_by_text(DRIFT_LABELS[DriftKind.OVER_RESERVATION])).to_be_visible()
     assert page.get_by_role("link", name=re.compile("Explain")).count() == 0
     expect(page.get_by_text("harbour-claims")).to_have_count(0)
@@ -168,20 +174,22 @@ def test_each_link_leads_where_it_says(visit: Visit, dead_queues: DeadLetterQueu
         user.press(page.get_by_role("link", name=name).first)
         page.wait_for_url(f"{home}{path}")
 
-    for name, path in (("Jobs", "/jobs"), ("Service", "/service"), ("Webhooks", "/webhooks")):
-        follow(re.compile(f"^{name}"), path)
-    follow(re.compile("^Dead letters"), "/dead-letters")
-    follow(re.compile("^Discrepancies"), "#drifts")
+    follow("Service", "/service")
+    follow("Rejected webhooks", "/webhooks")
+    follow("Dead letters", "/dead-letters")
+    follow("Spending", "/overview")
+    follow("Budgets", "/budgets")
+    follow("Discrepancies", "/drifts")
     for back in ("Back to discrepancies", "Cancel"):
         follow("Explain discrepancy 2", "/drifts/2")
-        follow(back, "#drifts")
+        follow(back, "/drifts")
     follow("Parsegate", "")
     page.goto(f"{home}/nowhere")
     follow("Back to the dashboard", "")
     follow(re.compile("^Jobs"), "/jobs")
     [job] = list_jobs(JobFilter(), 1)
     follow(job.document.filename, f"/jobs/{job.job_id}")
-    follow(re.compile("^Money"), "")
+    follow("Home", "")
 
 
 def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
@@ -192,41 +200,34 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
     page.keyboard.press("Enter")
     page.wait_for_url(f"{visit.gateway.url}/dashboard")
     order = []
-    for _ in range(23):
+    for _ in range(11):
         page.keyboard.press("Tab")
         order.append(focused(page))
     assert order == [
         "Skip to content",
         "Parsegate",
-        "Money",
-        "Discrepancies 2 open",
-        *("Overview", "Jobs", "Deliveries", "Tokens"),
-        "Service",
-        "Dead letters",
-        "Webhooks",
+        *("Home", "Jobs", "Spending", "Developers", "Service"),
         "Log out",
-        "New budget",
-        *(f"Edit {name}" for name in page.locator(".budget h3").all_inner_texts()),
-        "Show as a table",
-        "Table of tenants",
-        "Table of discrepancies",
-        "Explain discrepancy 2",
-        "Explain discrepancy 1",
+        "upload",
+        "All budgets",
+        "View usage",
     ]
     page.get_by_role("link", name="Skip to content").focus()
     page.keyboard.press("Enter")
     page.keyboard.press("Tab")
-    assert focused(page) == "New budget"
+    assert focused(page) == "All budgets"
     page.get_by_text("Show as a table").focus()
     page.keyboard.press("Enter")
     expect(page.locator("#hours-details")).to_have_attribute("open", "")
+    page.get_by_role("link", name="Review charges").focus()
+    page.keyboard.press("Enter")
     page.get_by_role("link", name="Explain discrepancy 2").focus()
     page.keyboard.press("Enter")
     page.get_by_role("textbox", name="Explanation").focus()
     page.keyboard.type("By keyboard")
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
-    expect(page.get_by_role("status").first).to_contain_text("2")
+    expect(page.get_by_role("status").first).to_have_text(NOTICES["explained"])
     assert drifts.get_drift(2).explanation == "By keyboard"
 
 
@@ -246,7 +247,8 @@ def pages_of(visit: Visit, dead_queues: DeadLetterQueues) -> Iterator[Page]:
     work = ("/dashboard/jobs", f"/dashboard/jobs/{job.job_id}", "/dashboard/service", "/dashboard/dead-letters")
     lists = ("/dashboard/webhooks", "/dashboard/overview", "/dashboard/deliveries", "/dashboard/tokens")
     page = visit.page()
-    for path in (*work, *lists, "/dashboard/drifts/1", "/dashboard/nowhere"):
+    spending = ("/dashboard?by=tag", "/dashboard/budgets", "/dashboard/drifts")
+    for path in (*work, *lists, *spending, "/dashboard/drifts/1", "/dashboard/nowhere"):
         page.goto(f"{visit.gateway.url}{path}")
         yield page
     for _ in open_forms(page, visit.gateway.url):
@@ -305,10 +307,11 @@ def test_everything_but_live_updates_works_without_javascript(visit: Visit) -> N
     assert total(page) == "4,305 credits"
     page.locator("#hours-details summary").click()
     expect(page.get_by_role("row", name="11:00")).to_contain_text("$1.01")
+    page.get_by_role("link", name="Review charges").click()
     page.get_by_role("link", name="Explain discrepancy 1").click()
     page.get_by_role("textbox", name="Explanation").fill("Without a script")
     page.get_by_role("button", name="Save").click()
-    expect(page.locator(".notice")).to_contain_text("1")
+    expect(page.locator(".notice")).to_have_text(NOTICES["explained"])
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_label("Token")).to_be_visible()
 
@@ -316,7 +319,7 @@ def test_everything_but_live_updates_works_without_javascript(visit: Visit) -> N
 def test_the_chart_shows_what_the_table_says(visit: Visit) -> None:
     """It is drawn from the table; moving over it reads an hour out."""
     page = visit.log_in()
-    page.mouse.wheel(0, 400)
+    page.locator("#chart").scroll_into_view_if_needed()
     area = page.locator("#chart .u-over").bounding_box()
     assert area is not None
     hour = 11
@@ -328,6 +331,7 @@ def test_html_in_tenant_name_is_escaped(visit: Visit) -> None:
     page = visit.log_in()
     spend(5, NOON, tenant=HOSTILE)
     drifted(NOON - timedelta(minutes=1), DriftKind.OVER_PRICE, 4, 5, HOSTILE)
-    expect(page.locator(".tenants")).to_contain_text(HOSTILE, timeout=SOON_MS)
-    expect(page.locator(".drifts")).to_contain_text(HOSTILE)
-    assert page.locator("main img").count() == 0
+    for path, table in (("", "#by-tenant"), ("/budgets", ".tenants"), ("/drifts", ".drifts")):
+        page.goto(f"{visit.gateway.url}/dashboard{path}")
+        expect(page.locator(table)).to_contain_text(HOSTILE)
+        assert page.locator("main img").count() == 0

@@ -1,51 +1,74 @@
-"""Screenshots of every page. ``--screenshots FOLDER`` keeps them, which is how the README's is made."""
+"""Screenshots of every page, with data and empty. ``--screenshots FOLDER`` keeps them for `scripts/screenshots`."""
 
 from __future__ import annotations
 
 from io import BytesIO
-from pathlib import Path
 from typing import Final
 
 import pytest
 from PIL import Image
 
-from tests.browser.conftest import NARROW, WIDE, Visit
-from tests.browser.day import seed_activity, seed_failures
+from domain.settings import Mode
+from models.admin.runtime_settings import set_mode
+from tests.browser.conftest import NARROW, WIDE
+from tests.browser.day import NOON, seed_activity, seed_failures
 from tests.browser.forms import open_forms
-from tests.support.dead_letters import DeadLetterQueues
 
 LOOKS: Final = [
     pytest.param({"viewport": size, "color_scheme": scheme}, id=f"{name}-{scheme}")
     for name, size in (("wide", WIDE), ("narrow", NARROW))
     for scheme in ("light", "dark")
 ]
+PAGES: Final = ("overview", "budgets", "drifts", "deliveries", "tokens", "service", "dead-letters", "webhooks", "jobs")
+
+
+@pytest.fixture
+def capture(request):
+    """Takes a page's screenshot, after checking that the page has content and fits its window."""
+    folder = request.config.getoption("--screenshots")
+
+    def capture(page, name, *, whole=True):
+        picture = page.screenshot(full_page=whole)
+        assert len(picture) > 10_000
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), name
+        if folder is not None:
+            folder.mkdir(parents=True, exist_ok=True)
+            # Few colours keep the manual's pictures small.
+            small = Image.open(BytesIO(picture)).convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE)
+            small.save(folder / f"{name}-{request.node.callspec.id}.png", optimize=True)
+
+    return capture
 
 
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)
-def test_every_page_can_be_seen(visit: Visit, dead_queues: DeadLetterQueues, request: pytest.FixtureRequest) -> None:
-    """Whole pages, not empty ones, in both widths and both colours."""
-    folder: Path | None = request.config.getoption("--screenshots")
-    look = request.node.callspec.id
+def test_every_page_can_be_seen(visit, dead_queues, capture):
     seed_failures(dead_queues)
     seed_activity()
+    set_mode(Mode.REAL, Mode.MOCK, who="operator", now=NOON)
+    dashboard = f"{visit.gateway.url}/dashboard"
     log_in = visit.page()
-    log_in.goto(f"{visit.gateway.url}/dashboard")
+    log_in.goto(dashboard)
+    capture(log_in, "log-in")
     page = visit.log_in()
+    page.goto(f"{dashboard}?by=user")
     page.wait_for_selector("#chart canvas")
-    pictures = {f"dashboard-{look}": page.screenshot(full_page=True), f"log-in-{look}": log_in.screenshot()}
-    page.get_by_role("link", name="Explain discrepancy 2").click()
-    pictures[f"drift-{look}"] = page.screenshot(full_page=True)
-    for name in ("overview", "deliveries", "tokens", "jobs", "service", "dead-letters", "webhooks"):
+    capture(page, "dashboard")
+    page.goto(f"{dashboard}/drifts/2")
+    capture(page, "drift")
+    for name in PAGES:
+        page.goto(f"{dashboard}/{name}")
+        capture(page, name, whole=name != "jobs")
+    page.get_by_role("link", name="payroll.pdf").click()
+    page.locator("#timeline summary").click()
+    capture(page, "job")
+    for name in open_forms(page, visit.gateway.url):
+        capture(page, name)
+
+
+@pytest.mark.parametrize("visit", LOOKS, indirect=True)
+def test_every_page_of_a_new_installation_can_be_seen(empty, visit, capture):
+    page = visit.log_in()
+    capture(page, "empty-dashboard")
+    for name in PAGES:
         page.goto(f"{visit.gateway.url}/dashboard/{name}")
-        pictures[f"{name}-{look}"] = page.screenshot(full_page=name != "jobs")
-        if name == "jobs":
-            page.locator(".jobs a").first.click()
-            pictures[f"job-{look}"] = page.screenshot(full_page=True)
-    pictures |= {f"{name}-{look}": page.screenshot(full_page=True) for name in open_forms(page, visit.gateway.url)}
-    for name, picture in pictures.items():
-        assert len(picture) > 10_000
-        if folder is not None:
-            folder.mkdir(parents=True, exist_ok=True)
-            # Few colours: a picture in the README is to be small.
-            small = Image.open(BytesIO(picture)).convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE)
-            small.save(folder / f"{name}.png", optimize=True)
+        capture(page, f"empty-{name}")

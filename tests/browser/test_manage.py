@@ -30,10 +30,10 @@ def test_overview_exports_csv_and_leads_to_the_jobs_of_a_state(visit: Visit) -> 
     seed_activity()
     page = visit.log_in()
     user = visit.driver(page)
-    user.press(page.get_by_role("link", name="Overview"))
+    user.navigate("Spending")
     expect(page.locator("#chart canvas")).to_be_visible()
     user.press(page.get_by_role("link", name="Today"))
-    expect(page.locator("#spent .credits")).to_have_text("4,305 credits")
+    expect(page.locator("#spent > .credits")).to_have_text("4,305 credits")
     with page.expect_download() as download:
         user.press(page.get_by_role("link", name="Export CSV by tenant"))
     assert download.value.suggested_filename == "usage-by-tenant-2026-11-24-to-2026-11-24.csv"
@@ -48,6 +48,7 @@ def test_budget_is_created_increased_and_removed(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in()
     user = visit.driver(page)
+    user.navigate("Spending", "Budgets")
     user.press(page.get_by_role("link", name="New budget"))
     user.pick(page.get_by_label("One user"))
     user.write(page.get_by_label("Name or id"), "auth0|a/b")
@@ -75,7 +76,7 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
     visit.context.grant_permissions(["clipboard-read", "clipboard-write"])
     page = visit.log_in()
     user = visit.driver(page)
-    user.press(page.get_by_role("link", name="Tokens"))
+    user.navigate("Developers")
     user.press(page.get_by_role("link", name="New token"))
     user.write(page.get_by_label("Name"), "ci <b>")
     user.press(page.get_by_role("button", name="Create token"))
@@ -85,7 +86,7 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
     assert find_bearer(secret, NOON).scope is TokenScope.SUBMIT
     user.press(page.get_by_role("link", name="Done"))
     user.press(page.get_by_role("link", name="ci <b>"))
-    user.pick(page.get_by_label("read:"))
+    user.pick(page.get_by_label("Read only:"))
     assert secret not in page.content()
     user.press(page.get_by_role("button", name="Save"))
     expect(page.locator(".notice")).to_have_text(NOTICES["token_saved"])
@@ -93,7 +94,7 @@ def test_token_is_shown_once_then_narrowed_and_revoked(visit: Visit) -> None:
     user.press(page.get_by_role("link", name="ci <b>"))
     user.press(page.get_by_text("Revoke this token"))
     user.press(page.get_by_role("button", name="Revoke"))
-    expect(page.get_by_role("row", name="ci <b>")).to_contain_text("revoked")
+    expect(page.get_by_role("row", name="ci <b>")).to_contain_text("Revoked")
     assert find_bearer(secret, NOON) is None
 
 
@@ -103,12 +104,12 @@ def test_failed_delivery_is_resent(visit: Visit) -> None:
     failed = delivery(create_job(NOON), "https://b.example/hook", error=HOSTILE)
     page = visit.log_in(TokenScope.SUBMIT)
     user = visit.driver(page)
-    user.press(page.get_by_role("link", name="Deliveries"))
+    user.navigate("Developers")
     user.press(page.get_by_role("link", name="Failed"))
     expect(page.locator(".deliveries tbody tr")).to_have_count(1)
     expect(page.locator(".deliveries")).to_contain_text(HOSTILE)
     user.press(page.get_by_role("button", name="Resend"))
-    expect(page.locator(f"#delivery-{failed} .tag")).to_have_text("pending")
+    expect(page.locator(f"#delivery-{failed} .tag")).to_have_text("Pending")
 
 
 @BOTH_WAYS
@@ -160,18 +161,17 @@ def test_dropped_files_become_jobs_despite_a_bad_one(visit: Visit) -> None:
     expect(page.locator("#chosen")).to_have_text("one.txt, empty.txt, zwei ü.txt")
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", level=1)).to_have_text("2 of 3 files submitted")
-    expect(page.get_by_role("row", name="empty.txt")).to_contain_text(re.compile("skipped.*empty"))
+    expect(page.get_by_role("row", name="empty.txt")).to_contain_text(re.compile("Skipped.*empty"))
     assert {job.document.filename for job in list_jobs(JobFilter("acme"), 9)} == {"one.txt", "zwei ü.txt"}
 
 
 @pytest.mark.parametrize("visit", [pytest.param({"java_script_enabled": False}, id="no-script")], indirect=True)
 def test_several_files_are_submitted_and_cancelled_without_javascript(visit: Visit) -> None:
     page = visit.log_in(TokenScope.SUBMIT, "acme")
-    page.get_by_role("link", name="Jobs", exact=True).click()
-    page.locator("#order summary").click()
+    page.get_by_role("link", name="Upload", exact=True).click()
     files = [{"name": name, "mimeType": "text/plain", "buffer": b"A letter"} for name in ("a.txt", "b.txt")]
     page.get_by_label("Files").set_input_files(files)
-    page.get_by_role("button", name="Submit", exact=True).click()
+    page.get_by_role("button", name="Upload and parse").click()
     page.get_by_role("link", name="Follow their progress").click()
     page.get_by_label("Select all").check()
     page.get_by_role("button", name="Cancel selected").click()

@@ -132,10 +132,9 @@ def test_session_cookie_is_secure_and_ends_with_logout(site, page):
 @pytest.mark.parametrize("site", [{}], ids=["shipped"], indirect=True)
 def test_browser_submits_a_document_and_opens_every_page(site, page):
     base = site.front.url
-    page.get_by_role("link", name="Jobs", exact=True).click()
-    page.locator("#order summary").click()
+    page.get_by_role("link", name="Upload", exact=True).click()
     page.get_by_label("Files").set_input_files({"name": "a.pdf", "mimeType": "application/pdf", "buffer": pdf("Hi")})
-    page.get_by_role("button", name="Submit", exact=True).click()
+    page.get_by_role("button", name="Upload and parse").click()
     expect(page.locator("#figures .tag.completed").first).to_be_visible(timeout=60_000)
 
     seen, waiting = set(), [page.url]

@@ -32,23 +32,25 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
             page.screenshot(path=folder / f"routing-{name}.png")
 
     page, dashboard = visit.log_in(TokenScope.SUBMIT), f"{site.gateway.url}/dashboard"
-    page.goto(f"{dashboard}/jobs")
-    page.get_by_text("Submit documents").click()
+    page.get_by_role("link", name="Upload", exact=True).click()
     page.get_by_label("Files").set_input_files(REPORT)
     page.get_by_label("Pay for").select_option("auto")
     screenshot("upload")
-    page.get_by_role("button", name="Submit", exact=True).click()
+    page.get_by_role("button", name="Upload and parse").click()
     page.wait_for_url("**/jobs/*done=ordered")
     address = page.url.partition("?")[0]
     page.goto(dashboard)  # The job's page would reload itself.
     run(site, address.rpartition("/")[2])
     page.goto(address)
-    expect(page.locator(".origin")).to_have_text(["local", "local", "local", "provider", "local", "local"])
-    expect(page.locator("#page-4 .reason")).to_have_text("picture")
+    expect(page.locator(".origin")).to_have_text(
+        ["Local parser", "Local parser", "Local parser", "LlamaParse", "Local parser", "Local parser"]
+    )
+    expect(page.locator("#page-4 .reason")).to_have_text("Has a picture")
     expect(page.locator("#saved")).to_contain_text("15 credits")
     screenshot("job")
-    page.goto(f"{dashboard}/overview")
-    expect(page.locator("#saved")).to_contain_text("15 credits by routing")
+    for path in ("", "/overview"):
+        page.goto(f"{dashboard}{path}")
+        expect(page.locator(".savings div", has_text="parsed locally")).to_contain_text("15 credits")
     screenshot("overview")
 
     daily_budget(site, 2)
@@ -59,5 +61,5 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
     page.goto(f"{dashboard}/jobs/{job_id}")
     expect(page.locator("#progress")).to_contain_text("4-5")
     expect(page.locator(".summary")).to_contain_text("3 of 5")
-    expect(page.locator(".origin")).to_have_text(["provider", "local", "provider"])
+    expect(page.locator(".origin")).to_have_text(["LlamaParse", "Local parser", "LlamaParse"])
     screenshot("split")

@@ -11,12 +11,10 @@ from playwright.sync_api import expect
 
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
-from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode
 from domain.wire.messages import Message
 from gateway.dashboard.frame import NOTICES
-from gateway.dashboard.service_pages import BREAKER_LABELS
 from models.admin.rejected_webhooks import Rejection, record_rejections
 from models.admin.runtime_settings import set_mode
 from models.admin.tokens import TokenScope
@@ -39,11 +37,10 @@ LETTER: Path = sample_path(SAMPLES[0])
 def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     page = visit.log_in(TokenScope.SUBMIT)
     user = visit.driver(page)
-    user.press(page.get_by_role("link", name="Jobs", exact=True))
-    user.press(page.locator("#order summary"))
+    user.press(page.get_by_role("link", name="Upload", exact=True))
     page.get_by_label("Files").set_input_files(LETTER)
-    user.choose(page.get_by_label("Tier"), "agentic")
-    user.press(page.get_by_role("button", name="Submit", exact=True))
+    user.choose(page.get_by_label("Tier"), "Agentic, $0.01 a page")
+    user.press(page.get_by_role("button", name="Upload and parse"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["ordered"])
     expect(page.get_by_role("heading", level=1)).to_have_text(LETTER.name)
     [job] = list_jobs(JobFilter(text=LETTER.name), 2)
@@ -59,11 +56,11 @@ def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
         assert shown in download.value.path().read_text()
     user.press(page.get_by_role("link", name="Back to jobs"))
     user.write(page.get_by_label("Name or id"), "POLICY")
-    user.choose(page.get_by_label("State"), "completed")
+    user.press(page.get_by_text("Filters"))
+    user.choose(page.get_by_label("State"), "Completed")
     user.press(page.get_by_role("button", name="Search"))
     expect(page.locator(".jobs tbody tr")).to_have_count(1)
-    user.choose(page.get_by_label("State"), "failed")
-    user.press(page.get_by_role("button", name="Search"))
+    user.press(page.get_by_role("link", name="Failed"))
     expect(page.locator("#figures .empty")).to_be_visible()
 
 
@@ -74,14 +71,15 @@ def test_job_list_paginates_and_filters_by_tenant(visit: Visit) -> None:
     page = visit.log_in()
     user = visit.driver(page)
     user.press(page.get_by_role("link", name="Jobs", exact=True))
+    user.press(page.get_by_text("Filters"))
     user.write(page.get_by_label("Tenant"), "harbour-claims")
     user.press(page.get_by_role("button", name="Search"))
-    expect(page.locator(".jobs tbody")).to_contain_text("tenant harbour-claims")
-    expect(page.locator(".jobs tbody")).not_to_contain_text("tenant northlight")
+    expect(page.locator(".jobs tbody")).to_contain_text("harbour-claims")
+    expect(page.locator(".jobs tbody")).not_to_contain_text("northlight")
     first = page.locator(".jobs tbody tr").first.get_attribute("id")
     user.press(page.get_by_role("link", name="Older jobs"))
     expect(page.locator(f"#{first}")).to_have_count(0)
-    expect(page.locator(".jobs tbody")).to_contain_text("tenant harbour-claims")
+    expect(page.locator(".jobs tbody")).to_contain_text("harbour-claims")
     user.press(page.get_by_role("link", name="Newest jobs"))
     expect(page.locator(f"#{first}")).to_be_visible()
     expect(page.get_by_label("Tenant")).to_have_value("harbour-claims")
@@ -91,9 +89,9 @@ def test_rejected_submission_shows_an_error_on_the_form(visit: Visit) -> None:
     visit.expected.append("status of 422")
     page = visit.log_in(TokenScope.SUBMIT)
     page.goto(f"{visit.gateway.url}/dashboard/jobs")
-    page.locator("#order summary").click()
+    page.get_by_role("link", name="Upload", exact=True).click()
     page.get_by_label("Files").set_input_files({"name": "empty.pdf", "mimeType": "application/pdf", "buffer": b""})
-    page.get_by_role("button", name="Submit", exact=True).click()
+    page.get_by_role("button", name="Upload and parse").click()
     expect(page.get_by_role("alert")).to_contain_text("empty")
 
 
@@ -118,17 +116,17 @@ def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     page = visit.log_in()
     user = visit.driver(page)
     user.press(page.get_by_role("link", name="Service"))
-    expect(page.locator("#figures .lead strong")).to_have_text("real")
-    user.pick(page.get_by_label("hybrid"))
-    user.press(page.get_by_role("button", name="Switch"))
+    expect(page.locator("#mode")).to_have_text("LlamaParse")
+    user.pick(page.get_by_label("LlamaParse with fallback"))
+    user.press(page.get_by_role("button", name="Save mode"))
     expect(page.get_by_role("alert")).to_contain_text("LLAMA_CLOUD_API_KEY")
-    user.pick(page.get_by_label("mock"))
-    user.press(page.get_by_role("button", name="Switch"))
+    user.pick(page.get_by_label("Local parser only"))
+    user.press(page.get_by_role("button", name="Save mode"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
-    expect(page.locator("#figures .lead strong")).to_have_text("mock")
-    user.write(page.get_by_label("Calls/seconds"), "10/2")
+    expect(page.locator("#mode")).to_have_text("Local parser only")
+    user.write(page.get_by_label("Requests/seconds"), "10/2")
     user.press(page.get_by_role("button", name="Set"))
-    expect(page.locator(".limits tbody tr", has_text=re.compile("^parse"))).to_contain_text("10/2")
+    expect(page.locator("#limit-parse")).to_contain_text("10 per 2 seconds")
 
 
 @BOTH_WAYS
@@ -139,12 +137,12 @@ def test_open_breaker_is_shown_and_closes_on_switch_to_hybrid(visit: Visit) -> N
     user = visit.driver(page)
     user.press(page.get_by_role("link", name="Service"))
     upload = page.locator(".endpoints li", has_text="upload")
-    expect(upload).to_contain_text(re.compile(rf"upload: {BREAKER_LABELS[BreakerState.OPEN]} .*\d\d:\d\d.*: .*3"))
-    user.pick(page.get_by_label("hybrid"))
-    user.press(page.get_by_role("button", name="Switch"))
+    expect(upload).to_contain_text(re.compile(r"Stopped\s+Since .*\d\d:\d\d.*: .*3"))
+    user.pick(page.get_by_label("LlamaParse with fallback"))
+    user.press(page.get_by_role("button", name="Save mode"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["mode"])
-    expect(page.locator("#figures .lead strong")).to_have_text("hybrid")
-    expect(upload).to_have_text(f"upload: {BREAKER_LABELS[BreakerState.CLOSED]}")
+    expect(page.locator("#mode")).to_have_text("LlamaParse with fallback")
+    expect(upload).to_have_text("File uploads Available")
 
 
 @BOTH_WAYS
@@ -154,11 +152,11 @@ def test_dead_letters_are_sent_again_and_dropped(visit: Visit, dead_queues: Dead
     dead_queues.add_dead_letter("parse", b"not json", f"refused {HOSTILE}")
     page = visit.log_in()
     user = visit.driver(page)
-    user.press(page.get_by_role("link", name="Dead letters"))
+    user.navigate("Service", "Dead letters")
     expect(page.locator(".letters li")).to_have_count(2)
     expect(page.locator(".letters .cost")).to_have_count(2)
     expect(page.get_by_role("heading", name=f"refused {HOSTILE}")).to_be_visible()
-    user.press(page.get_by_role("button", name="Replay (store_unavailable"))
+    user.press(page.get_by_role("button", name="Replay (Database"))
     expect(page.locator(".letters li")).to_have_count(1)
     user.press(page.get_by_role("button", name="Drop (refused"))
     expect(page.locator("#no-letters")).to_be_visible()
@@ -173,14 +171,14 @@ def test_rejected_webhooks_are_shown_as_text(visit: Visit) -> None:
     )
     page = visit.log_in()
     user = visit.driver(page)
-    user.press(page.get_by_role("link", name="Webhooks"))
+    user.navigate("Service", "Rejected webhooks")
     row = page.locator(".rejected tbody tr")
-    expect(row).to_contain_text("bad signature")
-    expect(row.locator("td").nth(2)).to_have_text(HOSTILE)
+    expect(row).to_contain_text("Invalid signature")
+    expect(row.locator("td").nth(1)).to_have_text(HOSTILE)
     user.press(row.locator("summary"))
     expect(row.get_by_text(f"User-Agent: {HOSTILE}")).to_be_visible()
     assert page.locator("main img").count() == 0
-    user.press(page.get_by_role("link", name="Dead letters"))
+    user.navigate("Service", "Dead letters")
     expect(page.locator("#no-broker")).to_be_visible()
 
 
@@ -192,12 +190,12 @@ def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> No
     page.get_by_role("link", name="Jobs", exact=True).click()
     expect(page.locator(f"#job-{own.job_id}")).to_be_visible()
     expect(page.locator(f"#job-{foreign.job_id}")).to_have_count(0)
-    assert page.locator("#order summary").count() == 0
+    assert page.locator("#upload, #order").count() == 0
     page.locator(f"#job-{own.job_id} a").click()
     expect(page.get_by_role("heading", name="Details")).to_be_visible()
     assert page.get_by_role("button", name="Retry").count() == 0
     page.get_by_role("link", name="Service").click()
-    expect(page.get_by_role("heading", name="Service", exact=True)).to_be_visible()
-    assert page.get_by_role("button", name="Switch").count() == 0
+    expect(page.get_by_role("heading", name="Status", exact=True)).to_be_visible()
+    assert page.get_by_role("button", name="Save mode").count() == 0
     page.goto(f"{visit.gateway.url}/dashboard/dead-letters")
     expect(page.get_by_role("heading", name="Forbidden")).to_be_visible()

@@ -16,8 +16,8 @@ from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, par
 from domain.wire.strict_json import check_text
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
 from gateway.dashboard.frame import Page, PageLoader, redirect, single_param, text_params
-from gateway.dashboard.money import Formatter, Viewer, budget_view
-from gateway.dashboard.session import HOME, current_session, read_form
+from gateway.dashboard.money import BUDGETS_PATH, Formatter, Viewer, budget_view
+from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.problems import capitalize_detail
@@ -55,7 +55,8 @@ class _BudgetForm(Page, ABC):
             load = self._loader(req, fields)
             await self._render_page(req, resp, self.template, load, form_error=capitalize_detail(str(error)))
             return
-        redirect(resp, f"{HOME}?done={'budget' if await run_in(pool, is_known_subject, key) else 'budget_unused'}")
+        done = "budget" if await run_in(pool, is_known_subject, key) else "budget_unused"
+        redirect(resp, f"{BUDGETS_PATH}?done={done}")
 
     @abstractmethod
     def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
@@ -81,7 +82,7 @@ class NewBudgetPage(_BudgetForm):
         if any(
             found.amount not in {None, wanted} for found in find_balances([key], now, self._settings.budget_timezone)
         ):
-            raise RequestRejected(f"{key.description} already has a limit. Edit it on the Money page.")
+            raise RequestRejected(f"{key.description} already has a limit. Edit it in the list of budgets.")
         return _amount_body(key, "limit", limit)
 
 

@@ -13,6 +13,8 @@ from domain.money.budgets import parse_budget_key
 from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import ACTORS
 from gateway.dashboard.money import Formatter
+from gateway.dashboard.words.labels import words
+from gateway.dashboard.words.reasons import describe_reason
 from models.admin.rejected_webhooks import rejections_for_job
 from models.jobs.attempts import for_job
 from models.jobs.message_log import MessageOutcome, messages_of
@@ -69,9 +71,9 @@ def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list
     for event in events:
         timeline += _delivery_entries(event, "RabbitMQ" if event.target == EVENTS else redact_query(urls[event.target]))
     if is_admin:
-        timeline += [
-            TimelineEntry(row.at, "webhook", f"Webhook rejected: {row.reason}") for row in rejections_for_job(job_id)
-        ]
+        for row in rejections_for_job(job_id):
+            description = f"Webhook rejected: {describe_reason(row.reason)} ({row.reason})"
+            timeline.append(TimelineEntry(row.at, "webhook", description))
     return sorted(timeline, key=lambda item: item.at)
 
 
@@ -79,18 +81,20 @@ def _message_entries(job_id: UUID, formatter: Formatter) -> Iterator[TimelineEnt
     for row in messages_of(job_id):
         repeats = f" ({row.times:,} times, last at {formatter.precise_time(row.last_at)})" if row.times > 1 else ""
         # The row may name an actor from another version.
-        queue = f" (queue {ACTORS[row.actor].queue})" if row.actor in ACTORS else ""
-        yield TimelineEntry(
-            row.first_at, "message", f"{row.actor}{queue} {OUTCOME_LABELS.get(row.fate, row.fate)}{repeats}"
-        )
+        queue = f", queue {ACTORS[row.actor].queue}" if row.actor in ACTORS else ""
+        outcome = OUTCOME_LABELS.get(row.fate, row.fate)
+        description = f"{words(row.actor, 'actor')} ({row.actor}{queue}): {outcome}{repeats}"
+        yield TimelineEntry(row.first_at, "message", description)
 
 
 def _history_entries(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[TimelineEntry]:
     numbers = {attempt.attempt_id: attempt.number for attempt in attempts}
     for step in history(job_id):
-        prefix = "" if step.attempt_id is None else f"attempt {numbers.get(step.attempt_id, '?')} "
-        change = f"{prefix}{step.after}" if step.before is None else f"{prefix}{step.before} → {step.after}"
-        yield TimelineEntry(step.at, "step", f"{change[:1].upper()}{change[1:]}: {step.why}", step.who)
+        kind = "state" if step.attempt_id is None else "attempt"
+        change = " → ".join(words(state, kind) for state in (step.before, step.after) if state is not None)
+        if step.attempt_id is not None:
+            change = f"Attempt {numbers.get(step.attempt_id, '?')}, {change}"
+        yield TimelineEntry(step.at, "step", f"{change}: {step.why}", step.who)
 
 
 def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:
@@ -101,7 +105,8 @@ def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:
             continue
         outcome = "no response yet"
         if call.done_at is not None:
-            outcome = f"{call.outcome or 'ok'} after {(call.done_at - call.used_at).total_seconds():.2f} s"
+            duration_s = (call.done_at - call.used_at).total_seconds()
+            outcome = f"{words(call.outcome or 'ok', 'call')} after {duration_s:.2f} s"
         yield TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.group)]}: {outcome}")
 
 

@@ -1,4 +1,4 @@
-"""The job list, and the form on it that submits files."""
+"""The job list, and the form that submits files."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.job.states import JobState
-from domain.money.pricing import DEFAULT_TIER, TIERS
+from domain.money.pricing import DEFAULT_TIER
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
-from gateway.dashboard.job_view import JOBS_PATH, JobView
+from gateway.dashboard.job_view import JOBS_PATH, job_views
 from gateway.dashboard.joblist.outcomes import ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
 from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
@@ -24,9 +24,9 @@ from gateway.http.forms import Fields
 from gateway.http.problems import capitalize_detail
 from gateway.resource import requires
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
+from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import TokenScope
 from models.jobs.listing import list_jobs
-from models.storage.completeness import completeness_by_job
 
 PAGE_SIZE: Final = 50
 
@@ -37,12 +37,28 @@ class JobsPage(Page):
     def __init__(self, dependencies: Dependencies, searches: asyncio.Semaphore) -> None:
         super().__init__(dependencies)
         self._files = FileSubmitter(dependencies)
+        self._upload_page = UploadPage(dependencies)
         self._searches = searches
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """List the jobs that match the search, newest first."""
-        await self._list(req, resp)
+        search, after = text_params(req, PARAMETERS), decode_cursor(single_param(req, "cursor") or "")
+
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            jobs = list_jobs(job_filter(search, viewer, formatter), PAGE_SIZE + 1, after)
+            return {
+                "jobs": job_views(jobs[:PAGE_SIZE], formatter),
+                "more": encode_cursor(jobs[PAGE_SIZE - 1]) if len(jobs) > PAGE_SIZE else None,
+                "is_later": after is not None,
+                "filters": search,
+                "states": list(JobState),
+                "whose": viewer.description,
+                "upload": _upload_form({}, formatter),
+            }
+
+        async with self._searches if search["q"] else nullcontext():
+            await self._render_page(req, resp, "joblist/jobs.html", load)
 
     @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -50,49 +66,44 @@ class JobsPage(Page):
         try:
             fields, outcomes = await self._files.submit(req)
         except RequestRejected as error:
-            await self._list(req, resp, capitalize_detail(str(error)))
+            await self._upload_page.show(req, resp, {}, capitalize_detail(str(error)))
             return
         if len(outcomes) > 1:
             await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: _summary(outcomes))
         elif outcomes[0].problem is None:
             redirect(resp, f"{JOBS_PATH}/{outcomes[0].job_id}?done=ordered")
         else:
-            await self._list(req, resp, outcomes[0].problem, fields)
+            await self._upload_page.show(req, resp, fields, outcomes[0].problem)
 
-    async def _list(
-        self,
-        req: falcon.asgi.Request,
-        resp: falcon.asgi.Response,
-        form_error: str | None = None,
-        chosen: Fields | None = None,
+
+class UploadPage(Page):
+    """``GET /dashboard/upload``. Its form is sent to the job list's address."""
+
+    @requires(TokenScope.SUBMIT)
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        await self.show(req, resp, {})
+
+    async def show(
+        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, chosen: Fields, form_error: str | None = None
     ) -> None:
-        search, after = text_params(req, PARAMETERS), decode_cursor(single_param(req, "cursor") or "")
-        chosen = chosen or {}
+        """Show the form with the options that were `chosen`."""
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            jobs = list_jobs(job_filter(search, viewer, formatter), PAGE_SIZE + 1, after)
-            completeness = completeness_by_job(jobs)
-            return {
-                "jobs": [JobView.from_job(job, formatter, completeness[job.job_id]) for job in jobs[:PAGE_SIZE]],
-                "reasons": {
-                    job.job_id: job.reason for job in jobs if job.state in {JobState.FAILED, JobState.REJECTED}
-                },
-                "more": encode_cursor(jobs[PAGE_SIZE - 1]) if len(jobs) > PAGE_SIZE else None,
-                "is_later": after is not None,
-                "filters": search,
-                "new_id": uuid4(),  # a form that is sent twice creates each job once
-                "states": list(JobState),
-                "tiers": list(TIERS),
-                "tier": chosen.get("tier", [DEFAULT_TIER])[0],
-                "routing": chosen.get("routing", [self._settings.routing])[0],
-                "max_files": MAX_FILES,
-                "whose": viewer.description,
-                "is_admin": viewer.is_admin,
-                "may_order": viewer.bearer.has_scope(TokenScope.SUBMIT),
-            }
+            mode = effective_mode(self._dependencies.configured_mode).mode
+            return {"upload": _upload_form(chosen, formatter), "mode": mode}
 
-        async with self._searches if search["q"] else nullcontext():
-            await self._render_page(req, resp, "joblist/jobs.html", load, form_error=form_error)
+        await self._render_page(req, resp, "joblist/upload.html", load, form_error=form_error)
+
+
+def _upload_form(chosen: Fields, formatter: Formatter) -> dict[str, Any]:
+    page_prices = formatter.settings.prices_at(formatter.now).tiers
+    return {
+        "new_id": uuid4(),  # a form that is sent twice creates each job once
+        "tiers": {tier: formatter.amount(price) for tier, price in page_prices.items()},
+        "tier": chosen.get("tier", [DEFAULT_TIER])[0],
+        "routing": chosen.get("routing", [formatter.settings.routing])[0],
+        "max_files": MAX_FILES,
+    }
 
 
 def search_limit() -> asyncio.Semaphore:

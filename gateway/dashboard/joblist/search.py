@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -12,24 +12,34 @@ from domain.time_ranges import BOUND_HINT, parse_bound
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.http.problems import Problem
 from models.jobs.listing import JobFilter
+from models.jobs.unresolved import UNSUCCESSFUL
 
 PARAMETERS: Final = ("q", "state", "tenant", "since", "until")
+UNRESOLVED: Final = "unresolved"
+"""In place of a state: the failed and rejected jobs that were not retried."""
 
 
 def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> JobFilter:
     """Return the jobs that match a search and that the session can see. Raise a 400 `Problem` for an invalid search."""
-    state = canonical_name(search["state"], JobState)
-    if state and state not in set(JobState):
-        raise Problem(400, "bad_parameter", f"Unknown state {state[:40]!r}. Use one of {', '.join(JobState)}.")
     until = _bound(search, "until", formatter)
     return JobFilter(
         tenant=viewer.tenant(search["tenant"]),
-        states=[JobState(state)] if state else None,
+        states=_states(search["state"]),
+        latest=search["state"] == UNRESOLVED,
         text=search["q"] or None,
         user_id=viewer.user_id,
         since=_bound(search, "since", formatter),
         until=None if until is None else until - timedelta(microseconds=1),
     )
+
+
+def _states(text: str) -> Sequence[JobState] | None:
+    if text == UNRESOLVED:
+        return UNSUCCESSFUL
+    state = canonical_name(text, JobState)
+    if state and state not in set(JobState):
+        raise Problem(400, "bad_parameter", f"Unknown state {state[:40]!r}. Use one of {', '.join(JobState)}.")
+    return [JobState(state)] if state else None
 
 
 def _bound(search: Mapping[str, str], name: str, formatter: Formatter) -> datetime | None:

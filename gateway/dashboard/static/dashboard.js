@@ -3,7 +3,7 @@
 (() => {
   const chart = document.getElementById("chart");
   const connection = document.getElementById("connection");
-  const HEIGHT = 220;
+  const HEIGHT = 200;
   // Above a cent, labels have two decimals, so the axis needs steps of whole cents.
   const STEPS = Array.from({ length: 14 }, (_, power) => [1, 2, 5].map((digit) => Number(`${digit}e${power - 6}`))).flat();
   let plot = null;

@@ -28,7 +28,7 @@
     document.addEventListener(name, (event) => ticked() && event.preventDefault());
   }
 
-  // Dropping files anywhere on the job list adds them to the upload form.
+  // Dropping files anywhere on the job list or the upload page adds them to the upload form.
   const input = byId("file");
   if (input) {
     const MAX_NAMES = 10;
@@ -43,7 +43,7 @@
     document.addEventListener("dragover", (event) => {
       if (!hasFiles(event)) return;
       event.preventDefault();
-      byId("order").open = true;
+      byId("order").hidden = false;
       byId("drop").classList.add("over");
     });
     document.addEventListener("dragleave", () => byId("drop").classList.remove("over"));
@@ -57,7 +57,7 @@
       [...input.files, ...dropped].forEach((file) => files.items.add(file));
       input.files = files.files;
       describe(dropped.length < items.length ? "(Folders were left out. Drop the files in them.)" : "");
-      byId("order").open = true;
+      byId("order").hidden = false;
       byId("drop").classList.remove("over");
       input.form.querySelector("button").focus();
     });

@@ -25,10 +25,10 @@ class Reason:
     by: str
 
 
-def reasons() -> dict[str, Reason]:
+def reasons(folders: tuple[str, ...] = FOLDERS) -> dict[str, Reason]:
     """Each reason that is given somewhere."""
     found: dict[str, Reason] = {}
-    for folder in FOLDERS:
+    for folder in folders:
         for path in sorted((ROOT / folder).rglob("*.py")):
             tree = ast.parse(path.read_text())
             for reason, entry in (*_calls_in(tree), *_classes_in(tree)):

@@ -100,7 +100,7 @@ def test_every_interface_reports_what_the_result_lacks(site, hooks, fault, trunc
         visitor.log_in(site.sdk.api_key)
         assert warning in unescape(visitor.http.get(f"/dashboard/jobs/{job_id}").text)
         label = "incomplete" if truncated or failed_pages else "warning"
-        assert f'class="tag incomplete">{label}<' in visitor.http.get("/dashboard/jobs").text
+        assert f'class="tag incomplete">{label.capitalize()}<' in visitor.http.get("/dashboard/jobs").text
 
 
 def test_an_unverified_local_page_has_a_warning_but_is_not_incomplete(site):

@@ -21,6 +21,7 @@ from domain.errors import StoreUnavailable
 from domain.money.budgets import GLOBAL_DAY
 from gateway.app import routes
 from gateway.dashboard.assets import ASSETS
+from gateway.dashboard.frame import NOTICES
 from gateway.dashboard.session import COOKIE, FailedLogins
 from gateway.dependencies import Dependencies, host_now
 from gateway.http.auth import CACHE_S
@@ -351,7 +352,7 @@ def test_static_file_urls_contain_a_content_hash(gateway: Gateway, visitor: Visi
     visitor.log_in(gateway.token(TokenScope.READ))
     page += visitor.http.get("/dashboard").text
     found = set(re.findall(r'(?:src|href)="(/dashboard/static/[^"]+)"', page))
-    assert len(found) == 7
+    assert len(found) == 8
     for path in found:
         answer = visitor.http.get(path)
         assert answer.status_code == 200
@@ -382,11 +383,11 @@ def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: C
     """The form has the same effect as the API on the ledger, the drift and the audit log."""
     drift_id = drift_of(assumed())
     visitor.log_in(create_token("operator", TokenScope.ADMIN, now=clocks.now))
-    page = visitor.http.get("/dashboard").text
+    page = visitor.http.get("/dashboard/drifts").text
     assert f'href="/dashboard/drifts/{drift_id}"' in page
     form = {"form_key": visitor.form_key(), "explanation": " free of charge ", "billed_credits": "0"}
     answer = visitor.post(f"/dashboard/drifts/{drift_id}", form)
-    assert (answer.status_code, answer.headers["location"]) == (303, f"/dashboard?explained={drift_id}#drifts")
+    assert (answer.status_code, answer.headers["location"]) == (303, "/dashboard/drifts?done=explained")
     found = drifts.get_drift(drift_id)
     assert (found.explanation, found.explained_by, found.attempt.billed) == ("free of charge", "operator", 0)
     assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
@@ -394,7 +395,7 @@ def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: C
     assert (change.who, change.subject, change.after) == ("operator", str(drift_id), "free of charge")
     assert ledger_check.find_ledger_inconsistencies() == []
     page = visitor.http.get(answer.headers["location"]).text
-    assert str(drift_id) in notice_of(page)
+    assert notice_of(page) == NOTICES["explained"]
     assert f'id="drift-{drift_id}"' not in page
 
 
@@ -428,7 +429,7 @@ def test_invalid_form_is_returned_with_its_values(
 def test_non_admins_see_their_own_drifts_without_the_form(gateway: Gateway, visitor: Visitor) -> None:
     mine, foreign = drift_of(assumed()), drift_of(assumed("other"))
     visitor.log_in(gateway.token(TokenScope.SUBMIT))
-    page = visitor.http.get("/dashboard").text
+    page = visitor.http.get("/dashboard/drifts").text
     assert f'id="drift-{mine}"' in page
     assert f'id="drift-{foreign}"' not in page
     assert "/dashboard/drifts/" not in page
@@ -443,7 +444,7 @@ def test_user_input_is_escaped(gateway: Gateway, visitor: Visitor, clocks: Clock
     form = {"form_key": visitor.form_key(), "explanation": HOSTILE, "billed_credits": HOSTILE}
     back = visitor.post(f"/dashboard/drifts/{drift_id}", form)
     assert back.status_code == 422
-    pages = [back.text, visitor.http.get("/dashboard").text]
+    pages = [back.text, *(visitor.http.get(f"/dashboard{path}").text for path in ("", "/budgets", "/drifts"))]
     visitor.post(f"/dashboard/drifts/{drift_id}", form | {"billed_credits": ""})
     pages.append(visitor.http.get(f"/dashboard/drifts/{drift_id}").text)
     assert drifts.get_drift(drift_id).explanation == HOSTILE

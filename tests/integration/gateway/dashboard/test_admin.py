@@ -38,7 +38,7 @@ def test_every_kind_of_budget_is_created_and_audited(site):
     ):
         answer = admin.send("budgets/new", **fields)
         is_unused = key.startswith(("tenant", "user"))
-        assert answer.headers["location"] == f"/dashboard?done=budget{'_unused' * is_unused}"
+        assert answer.headers["location"] == f"/dashboard/budgets?done=budget{'_unused' * is_unused}"
         [change] = list_changes(1)
         assert (balance(key).amount, change.what, change.subject, change.who) == (amount, "budget.limit", key, "ops")
         shown_limit = re.search(r'name="limit" value="([^"]*)"', admin.get("budgets/edit", budget=key).text)[1]

@@ -116,7 +116,7 @@ def test_refused_upload_leaves_no_files_and_keeps_the_tier(site, monkeypatch):
     user, files = site.log_in(TokenScope.SUBMIT), [("a.txt", b"One"), ("b.txt", b"Two")]
     assert send_files(user, files, form_key="another session's").status_code == 403
     assert "more than 2 files" in detail_of(send_files(user, files * 2))
-    assert "<option selected>agentic<" in send_files(user, [("a.txt", b"")], tier="agentic").text
+    assert '<option value="agentic" selected>' in send_files(user, [("a.txt", b"")], tier="agentic").text
     assert (Job.select().count(), site.gateway.files()) == (0, set())
 
 

@@ -18,7 +18,16 @@ from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, hou
 from domain.money.settlement import DriftKind
 from domain.settings import Settings
 from gateway.dashboard.money import DRIFT_LABELS as KIND_LABELS
-from gateway.dashboard.money import MAX_DRIFTS, MAX_TENANTS, BudgetView, MoneyOverview, Viewer, load_overview
+from gateway.dashboard.money import (
+    MAX_DRIFTS,
+    MAX_TENANTS,
+    BudgetView,
+    Formatter,
+    MoneyOverview,
+    Viewer,
+    load_overview,
+    open_drift_views,
+)
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.money.budgets import grant_extra, set_budget
@@ -57,6 +66,10 @@ def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETT
     return load_overview(bearer, now, settings)
 
 
+def open_drifts(bearer=ADMIN):
+    return open_drift_views(Viewer(bearer), Formatter.at(NOON, SETTINGS))
+
+
 def only(found: MoneyOverview) -> BudgetView:
     (one,) = found.budgets
     return one
@@ -70,7 +83,7 @@ def settled(found: MoneyOverview) -> dict[str, str]:
 def test_without_a_daily_budget_it_says_so() -> None:
     found = seen()
     assert found.has_no_daily_budget
-    assert (found.budgets, found.tenants, found.drifts, found.open_drifts) == ([], [], [], 0)
+    assert (found.budgets, found.tenants, open_drifts(), found.open_drifts) == ([], [], [], 0)
     assert len(found.hours) == 24
     assert (found.total.usd, found.total.credits) == ("$0.00", "0 credits")
     set_limit(GLOBAL_DAY, None)
@@ -243,7 +256,7 @@ def test_an_admin_sees_all() -> None:
         ("acme", "32 credits", 49),
     ]
     assert found.total.credits == "65 credits"
-    assert (len(found.drifts), found.open_drifts, found.is_admin) == (2, 2, True)
+    assert (len(open_drifts()), found.open_drifts, found.is_admin) == (2, 2, True)
 
 
 @pytest.mark.usefixtures("everybodys")
@@ -253,7 +266,7 @@ def test_others_see_their_tenants() -> None:
     assert [one.name for one in found.budgets] == ["Daily budget", "Daily budget of tenant acme"]
     assert [(one.name, one.amount.credits) for one in found.tenants] == [("acme", "32 credits")]
     assert (found.total.credits, settled(found)) == ("32 credits", {"12:00": "32 credits"})
-    assert [one.tenant for one in found.drifts] == ["acme"]
+    assert [one.tenant for one in open_drifts(READER)] == ["acme"]
     assert (found.open_drifts, found.is_admin) == (1, False)
     assert "tenant other" not in str(found)
 
@@ -265,10 +278,10 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
     assert [one.name for one in found.budgets] == [f"Daily budget of user {USER}"]
     assert only(found).spent.credits == "10 credits"
     assert (found.total.credits, settled(found)) == ("10 credits", {"12:00": "10 credits"})
-    assert (found.drifts, found.open_drifts, found.is_admin) == ([], 0, False)
+    assert (open_drifts(BOUND), found.open_drifts, found.is_admin) == ([], 0, False)
     drifted(NOON, DriftKind.OVER_PRICE, 4, 5, "acme", user_id=USER)
     found = seen(BOUND)
-    assert (found.total.credits, len(found.drifts), found.open_drifts) == ("15 credits", 1, 1)
+    assert (found.total.credits, len(open_drifts(BOUND)), found.open_drifts) == ("15 credits", 1, 1)
     assert Viewer(Bearer(UUID(int=4), "root", TokenScope.ADMIN, "acme", USER)).user_id is None
 
 
@@ -276,7 +289,7 @@ def test_a_token_that_is_bound_to_a_user_sees_that_users() -> None:
 def test_a_drift_says_what_is_known() -> None:
     reported = drifted(NOON - 2 * HOUR, DriftKind.OVER_RESERVATION, 40, 45, "acme")
     never = drifted(NOON - 30 * HOUR, DriftKind.NEVER_REPORTED, 8, None)
-    second, first = seen().drifts
+    second, first = open_drifts()
     assert (first.job_id, second.job_id) == (reported.job_id, never.job_id)
     assert first.kind == KIND_LABELS[DriftKind.OVER_RESERVATION]
     assert (first.priced.credits, first.tenant) == ("40 credits", "acme")
@@ -296,7 +309,7 @@ def test_of_many_drifts_and_tenants_the_rest_is_counted() -> None:
         for number in range(MAX_DRIFTS + 2):
             drifted(NOON, DriftKind.UNDER_PRICE, 2, 1, f"tenant-{number:03}")
     found = seen()
-    assert (len(found.drifts), found.open_drifts) == (MAX_DRIFTS, MAX_DRIFTS + 2)
+    assert (len(open_drifts()), found.open_drifts) == (MAX_DRIFTS, MAX_DRIFTS + 2)
     assert len(found.tenants) == MAX_TENANTS
     assert found.others is not None
     assert (found.others[0], found.others[1].credits) == (82, "82 credits")

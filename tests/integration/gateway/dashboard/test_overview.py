@@ -9,9 +9,13 @@ from html import unescape
 
 import pytest
 
+from domain.job.submission import NO_USER
 from domain.money.budgets import GLOBAL_DAY
+from gateway.dashboard.spending import GROUPINGS
+from gateway.dashboard.words.labels import LABELS
 from models.admin.tokens import TokenScope
 from models.money.budgets import set_budget
+from models.money.usage import NO_TAG, NO_TOKEN
 from tests.browser.day import BERLIN, NOON, failed_job, seed_activity, seed_day, spend
 from tests.integration.gateway.dashboard.test_access import detail_of
 from tests.integration.gateway.dashboard.test_pages import shown
@@ -36,11 +40,18 @@ def test_figures_agree_with_the_usage_api(site):
     seed_day()
     seed_activity()
     period = {"since": "2026-11-21", "until": "2026-11-24"}
-    page = site.log_in().get("overview", **period).text
+    admin = site.log_in()
     api = site.gateway.client(TokenScope.ADMIN)
-    for by in ("day", "tenant", "tier"):
+    names = {
+        str(NO_USER): "No user given",
+        NO_TOKEN: "Submitted without a token",
+        NO_TAG: "Not tagged",
+        **LABELS["tier"],
+    }
+    for by in ("day", "tier", "tenant", "user", "token", "tag"):
+        page = admin.get("overview", **period, by=by if by in GROUPINGS else "").text
         report = api.get("/v1/usage", params={"by": by, **period}).json()
-        assert credits_by(page, by) == {row["key"]: row["credits"] for row in report["rows"]}
+        assert credits_by(page, by) == {names.get(row["key"], row["key"]): row["credits"] for row in report["rows"]}
     assert tile(page, "spent") == report["credits"] > 0
     exported = csv.DictReader(site.log_in().get("overview", csv="day", **period).text.splitlines())
     assert tile(page, "saved") == sum(float(row["saved_credits"]) for row in exported) > 0
@@ -84,6 +95,12 @@ def test_export_has_a_byte_order_mark_and_no_formulas(site):
     assert names == ["tenant", '\'=HYPERLINK("x","y")', "Müller, Söhne"]
 
 
+def test_export_names_unattributed_spending_in_words(site):
+    spend(1, NOON, user_id=NO_USER)
+    [row] = csv.reader(site.log_in().get("overview", csv="user").text.splitlines()[1:])
+    assert row[0] == "No user given"
+
+
 def test_invalid_period_is_explained(site):
     admin = site.log_in()
     for since, until in (("2026-11-25", "2026-11-24"), ("soon", ""), ("", "0001-01-01"), ("2020-01-01", "")):
@@ -91,6 +108,7 @@ def test_invalid_period_is_explained(site):
         assert (answer.status_code, f'value="{since}"' in answer.text) == (422, True)
         assert detail_of(answer)
         assert admin.get("overview", since=since, until=until, csv="day").status_code == 422
+    assert admin.get("overview", by="colour").status_code == 422
     assert admin.get("overview", csv="colour").status_code == 422
     assert admin.get("overview", tenant="a\0b").status_code == 400
     assert admin.get("jobs", since="soon").status_code == 400

@@ -88,7 +88,7 @@ def test_page_shows_why_an_upload_was_rejected(gateway: Gateway, visitor: Visito
     ):
         assert answer.status_code == 422
         assert words in detail_of(answer)
-        assert '<details id="order" open>' in answer.text
+        assert '<input id="file"' in answer.text
     assert Job.select().count() == 1
 
 
@@ -149,8 +149,8 @@ def test_an_admin_switches_the_mode_and_sets_a_limit(gateway: Gateway, visitor: 
 
     assert notice_of(done(mode="mock")) == NOTICES["mode"]
     assert effective_mode(Mode.REAL).mode == Mode.MOCK
-    assert ">10/2<br>" in done(limit="parse", value=" 10/2 ")
-    assert "10/2" not in done(limit="parse", value="")
+    assert ">10 per 2 seconds<" in done(limit="parse", value=" 10/2 ")
+    assert "10 per 2 seconds" not in done(limit="parse", value="")
     assert [change.what for change in audit_log.list_changes(3)] == ["limit", "limit", "mode"]
 
 
@@ -181,7 +181,7 @@ def test_a_forged_webhook_is_on_the_page_at_once(gateway: Gateway, visitor: Visi
     visitor.log_in(gateway.token(TokenScope.ADMIN))
     page = visitor.http.get("/dashboard/webhooks").text
     assert f"<code>{job_id}</code>" in page
-    assert "<dt>signature wrong</dt><dd>1</dd>" in page
+    assert "<dt>Wrong signature</dt><dd>1</dd>" in page
 
 
 def test_dead_letter_form_accepts_only_replay_and_drop(gateway: Gateway, visitor: Visitor) -> None:
@@ -196,6 +196,6 @@ def test_money_fragment_has_figures_without_navigation(gateway: Gateway, visitor
     visitor.log_in(gateway.token(TokenScope.READ))
     reserve_credits(7)
     part = visitor.http.get("/dashboard/money").text
-    assert "7 credits" in part
+    assert "$0.00875 reserved" in part
     assert "<nav" not in part
     assert "<nav" in visitor.http.get("/dashboard").text

@@ -1,0 +1,1 @@
+"""The first page: spending against the budget, savings, and what needs attention."""

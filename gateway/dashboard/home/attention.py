@@ -1,0 +1,148 @@
+"""What needs a viewer's attention, most urgent first. The home page polls this, so every query must be cheap."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Final
+
+from domain.ratelimit.breaker import BreakerState
+from domain.settings import Mode
+from gateway.dashboard.job_view import JOBS_PATH
+from gateway.dashboard.joblist.search import UNRESOLVED
+from gateway.dashboard.money import BUDGETS_PATH, DRIFTS_PATH, Formatter, MoneyOverview, Viewer
+from gateway.dashboard.words.labels import counted, words
+from gateway.http.urls import url
+from gateway.v1.admin.operations import ModeResponse
+from models.admin.gauges import overdue_s
+from models.admin.rejected_webhooks import count_recent_rejections
+from models.admin.runtime_settings import read_flags
+from models.jobs.unresolved import count_deferred, count_unresolved
+from models.money.usage import recent_days
+from models.outbox.endpoints import list_endpoints
+
+MAX_COUNT: Final = 1000
+MAX_BUDGETS: Final = 3
+FAILURE_DAYS: Final = 7
+OVERDUE_AFTER_S: Final = 300
+SERVICE_PATH: Final = "/dashboard/service"
+
+
+@dataclass(frozen=True)
+class Item:
+    """A problem, and a link to where it is fixed. An urgent one keeps documents from being parsed now."""
+
+    name: str
+    title: str
+    detail: str
+    action: str
+    link: str
+    is_urgent: bool = False
+
+
+def attention_items(
+    viewer: Viewer, formatter: Formatter, today: MoneyOverview, mode: ModeResponse, dead_letters: int | None
+) -> list[Item]:
+    """List a viewer's items. `dead_letters` is their number, or None if they could not be counted."""
+    items = [
+        *_provider_items(mode, formatter),
+        *_budget_items(today, mode.mode),
+        *_job_items(viewer, formatter),
+        *_billing_items(today),
+        *_receiver_items(viewer),
+    ]
+    if viewer.is_admin:
+        items += _operator_items(formatter, dead_letters)
+    return sorted(items, key=lambda item: not item.is_urgent)
+
+
+def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
+    if mode.mode is Mode.MOCK:
+        return
+    if read_flags().is_frozen:
+        detail = "The database was restored. Parsing resumes once it has been compared with LlamaParse's jobs."
+        yield Item("restored", "Paid parsing is paused", detail, "View status", url(SERVICE_PATH), is_urgent=True)
+    if mode.out_of_credits_until is not None:
+        detail = f"Add credits in LlamaCloud. Parsegate tries again at {formatter.time(mode.out_of_credits_until)}."
+        title = "The LlamaParse account is out of credits"
+        yield Item("credits", title, detail, "View status", url(SERVICE_PATH), is_urgent=True)
+    stopped = [words(each.endpoint, "endpoint") for each in mode.endpoints if each.state is not BreakerState.CLOSED]
+    if stopped:
+        detail = f"Paused until a test call succeeds: {', '.join(stopped).lower()}."
+        yield Item("provider", "Calls to LlamaParse are failing", detail, "See why", url(SERVICE_PATH), is_urgent=True)
+
+
+def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
+    if today.has_no_daily_budget and mode is not Mode.MOCK:
+        title, detail = "No daily budget is set", "No documents are sent to LlamaParse until an admin sets one."
+        if today.is_admin:
+            link = url(BUDGETS_PATH, "new", scope="global")
+            yield Item("no-budget", title, detail, "Set a budget", link, is_urgent=True)
+        else:
+            yield Item("no-budget", title, detail, "View budgets", url(BUDGETS_PATH), is_urgent=True)
+    low = [budget for level in ("full", "near") for budget in today.budgets if budget.level == level]
+    for number, budget in enumerate(low[:MAX_BUDGETS], start=1):
+        assert budget.remaining is not None
+        is_full = budget.level == "full"
+        yield Item(
+            name=f"budget-{number}",
+            title=f"{budget.name} is used up" if is_full else f"{budget.name} is {budget.percent} used",
+            detail=f"{budget.remaining.usd} left until {budget.resets}.",
+            action="Raise the limit" if today.is_admin else "View budgets",
+            link=url(BUDGETS_PATH, "edit", budget=budget.key) if today.is_admin else url(BUDGETS_PATH),
+            is_urgent=is_full,
+        )
+    if others := low[MAX_BUDGETS:]:
+        title = f"{counted(len(others), 'more budget')} running low"
+        yield Item("budgets", title, "Each is close to its limit or used up.", "View budgets", url(BUDGETS_PATH))
+
+
+def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
+    tenant = viewer.bearer.visible_tenant
+    if deferred := count_deferred(tenant, viewer.user_id, MAX_COUNT + 1):
+        detail = "They start when their budget resets or is raised."
+        link = url(JOBS_PATH, state="deferred")
+        yield Item("deferred", f"{_jobs(deferred)} waiting for budget", detail, "View jobs", link)
+    first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
+    if failed := count_unresolved(first_day.starts_at, tenant, viewer.user_id, MAX_COUNT + 1):
+        detail = f"Submitted in the last {FAILURE_DAYS} days, and not retried."
+        link = url(JOBS_PATH, state=UNRESOLVED, since=first_day.name)
+        yield Item("failed", f"{_jobs(failed)} failed", detail, "Review jobs", link)
+
+
+def _jobs(count: int) -> str:
+    return f"More than {MAX_COUNT:,} jobs" if count > MAX_COUNT else counted(count, "job")
+
+
+def _billing_items(today: MoneyOverview) -> Iterator[Item]:
+    if today.open_drifts:
+        title = counted(today.open_drifts, "unexpected charge")
+        detail = "LlamaParse's bill differs from the expected price."
+        yield Item("drifts", title, detail, "Review charges", url(DRIFTS_PATH))
+
+
+def _receiver_items(viewer: Viewer) -> Iterator[Item]:
+    if viewer.user_id is None and list_endpoints(viewer.bearer.visible_tenant, 1):
+        detail = "A callback URL is failing or was disabled."
+        yield Item(
+            "receivers", "Events are not being delivered", detail, "View deliveries", url("/dashboard/deliveries")
+        )
+
+
+def _operator_items(formatter: Formatter, dead_letters: int | None) -> Iterator[Item]:
+    late_s = overdue_s(formatter.now)
+    if late_s > OVERDUE_AFTER_S:
+        title = f"Work is {counted(int(late_s // 60), 'minute')} overdue"
+        detail = "Check that the scheduler and a worker are running."
+        yield Item("overdue", title, detail, "View status", url(SERVICE_PATH), is_urgent=True)
+    letters_link = url("/dashboard/dead-letters")
+    if dead_letters is None:
+        yield Item("letters", "Dead letters cannot be read", "RabbitMQ may be unavailable.", "See why", letters_link)
+    elif dead_letters:
+        title = f"{counted(dead_letters, 'message')} could not be processed"
+        yield Item("letters", title, "They are kept as dead letters.", "Replay or drop", letters_link)
+    # Anybody can send an unsigned request. A wrong signature may be a key that differs between processes.
+    if count_recent_rejections("signature_wrong", formatter.now - timedelta(days=1)):
+        detail = "Seen in the last 24 hours. Check that all processes have the same secret key."
+        yield Item("webhooks", "Webhooks had a wrong signature", detail, "View webhooks", url("/dashboard/webhooks"))

@@ -1,0 +1,102 @@
+"""Spending and savings of a period, grouped by tenant, user, token or tag, for the home and usage pages."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from domain.errors import RequestRejected
+from domain.job.submission import NO_USER
+from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
+from gateway.dashboard.money import Amount, Formatter, Viewer
+from models.money.usage import NO_TAG, NO_TOKEN, GroupBy, UsageRow
+
+GROUPINGS: Final = (GroupBy.TENANT, GroupBy.USER, GroupBy.TOKEN, GroupBy.TAG)
+UNATTRIBUTED: Final = {
+    (GroupBy.USER, str(NO_USER)): "No user given",
+    (GroupBy.TOKEN, NO_TOKEN): "Submitted without a token",
+    (GroupBy.TAG, NO_TAG): "Not tagged",
+}
+
+
+@dataclass(frozen=True)
+class SpendingView:
+    """A row of spending formatted for display. `percent` is its share of the total."""
+
+    name: str
+    is_unattributed: bool
+    spent: Amount
+    saved: Amount
+    usd: float
+    percent: int
+
+    @classmethod
+    def from_row(cls, row: UsageRow, total: UsageRow, by: GroupBy | None = None) -> SpendingView:
+        unattributed = None if by is None else UNATTRIBUTED.get((by, row.key))
+        return cls(
+            name=unattributed or row.key,
+            is_unattributed=unattributed is not None,
+            spent=Amount(format_usd(row.usd), format_credits_with_unit(row.billed)),
+            saved=Amount(format_usd(row.saved_usd), format_credits_with_unit(row.saved)),
+            usd=float(row.usd),
+            percent=round(row.billed * 100 / (total.billed or 1)),
+        )
+
+
+@dataclass(frozen=True)
+class Grouped:
+    """The most expensive rows of one grouping. `more` counts the others."""
+
+    by: GroupBy
+    rows: Sequence[SpendingView]
+    more: int
+
+    @classmethod
+    def from_rows(cls, by: GroupBy, rows: Sequence[UsageRow], total: UsageRow, limit: int, omitted: int = 0) -> Grouped:
+        shown = [SpendingView.from_row(row, total, by) for row in rows[:limit]]
+        return cls(by, shown, len(rows) - len(shown) + omitted)
+
+
+@dataclass(frozen=True)
+class Savings:
+    """What reused and routed pages would have cost. `percent` is their share of the bill that would have been."""
+
+    total: Amount
+    reused: Amount
+    routed: Amount
+    percent: int
+    has_any: bool
+
+    @classmethod
+    def from_total(cls, total: UsageRow, formatter: Formatter) -> Savings:
+        # Reports give the two parts in credits only. After a price change, today's price would misstate them.
+        has_one_price = to_usd(total.saved, formatter.usd_per_credit) == total.saved_usd
+
+        def part(millicredits: int) -> Amount:
+            amount = formatter.amount(millicredits)
+            return amount if has_one_price else Amount("", amount.credits)
+
+        return cls(
+            total=Amount(format_usd(total.saved_usd), format_credits_with_unit(total.saved)),
+            reused=part(total.saved - total.routing_saved),
+            routed=part(total.routing_saved),
+            percent=total.saved * 100 // ((total.saved + total.billed) or 1),
+            has_any=total.saved > 0,
+        )
+
+
+def groupings_for(viewer: Viewer) -> Sequence[GroupBy]:
+    """Return the groupings that can have more than one row for a viewer. The first is the default."""
+    if viewer.is_admin:
+        return GROUPINGS
+    return GROUPINGS[1:] if viewer.user_id is None else GROUPINGS[2:]
+
+
+def parse_grouping(text: str, viewer: Viewer) -> GroupBy:
+    """Read the parameter `by`. Raises `RequestRejected`."""
+    if not text:
+        return groupings_for(viewer)[0]
+    if text not in GROUPINGS:
+        raise RequestRejected(f"Spending can be grouped by {', '.join(GROUPINGS)}, not by {text[:40]!r}.")
+    return GroupBy(text)

@@ -1,0 +1,1 @@
+"""The words that the dashboard shows instead of codes."""
