@@ -61,6 +61,7 @@ REASONS: Final[Mapping[str, str]] = {
     "nothing_to_retry": "Nothing to retry",
     "order_conflict": "Id already used",
     "order_refused": "Invalid request",
+    "token_name_taken": "Token name already used",
     "unknown_limit": "Unknown rate limit",
     # Parsegate
     "bad_setting": "Invalid setting",
