@@ -120,7 +120,7 @@ def test_an_upload_that_breaks_off_is_not_parsed(site):
         connection.send(head, b"5\r\nwords\r\n")
         until(site.staged_files)
     until(lambda: not site.staged_files())
-    assert not Job.select().exists()
+    assert site.gateway.files() == set()
 
 
 def test_another_tenant_cannot_use_a_file_its_link_or_its_result(site):
