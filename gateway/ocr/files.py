@@ -85,7 +85,7 @@ class OcrFiles(Resource):
         Uploading is free. Pass the file's id or its URL to `POST /v1/ocr`.
         """
         async with self._uploads.receive(req) as upload:
-            given = {name: values[0] for name, values in upload.fields.items() if values[0]}
+            given = {name: values[0] for name, values in upload.fields.items()}
             fields = validate_object(OcrFileFields, given)
             file = await run_in(self._pool, self._files.save, upload, bearer_of(req), fields.purpose)
         resp.media = OcrFileResponse(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Annotated, Any, Final, Literal
 
-from pydantic import BaseModel, Field, StrictInt
+from pydantic import BaseModel, Field, StrictBool, StrictInt
 
 from domain.job.page_sets import LAST_PAGE, PageSet
 from gateway.http.bodies import validate_object
@@ -56,13 +56,13 @@ class OcrRequest(BaseModel, extra="forbid"):
     pages: Annotated[list[_Index], Field(min_length=1, fail_fast=True)] | str | None = Field(
         None, description="The pages to parse, counted from 0: a list, or text such as `0,2-4`. Default: all."
     )
-    include_blocks: bool | None = Field(True, description="Return each page's blocks with their boxes.")
-    include_image_base64: bool | None = Field(None, description="Return each image's content as a data URL.")
+    include_blocks: StrictBool | None = Field(True, description="Return each page's blocks with their boxes.")
+    include_image_base64: StrictBool | None = Field(None, description="Return each image's content as a data URL.")
     image_limit: _Count | None = Field(None, description="The maximum number of images to return.")
     image_min_size: _Count | None = Field(None, description="Leave out images that are narrower or lower than this.")
     table_format: TableFormat | None = Field(None, description="Move tables to `tables`, in this format.")
-    extract_header: bool | None = Field(None, description="Move each page's header from `markdown` to `header`.")
-    extract_footer: bool | None = Field(None, description="Move each page's footer from `markdown` to `footer`.")
+    extract_header: StrictBool | None = Field(None, description="Move each page's header from `markdown` to `header`.")
+    extract_footer: StrictBool | None = Field(None, description="Move each page's footer from `markdown` to `footer`.")
     id: str | None = Field(None, description="Has no effect.")
     bbox_annotation_format: None = None
     document_annotation_format: None = None

@@ -40,6 +40,12 @@ EXPECTED_OUTPUT = {
     "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
     "images": ["| several at a time |", "| one by one |"],
+    "ocr": [
+        "- Reached: every request gets its own pages",
+        "- Reached: waiting requests hold no thread",
+        "- Reached: a shutdown answers every request",
+        "- Reached: an inline file is not held in memory",
+    ],
     "ranges": ["| text and items |", "| with screenshots |"],
     "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
     "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],

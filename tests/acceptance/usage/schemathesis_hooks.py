@@ -38,10 +38,12 @@ class Signed(AuthBase):
 
 @schemathesis.hook
 def before_call(context: Any, case: Any, kwargs: dict[str, Any]) -> None:
-    """Sign valid cases only, so that negative cases stay invalid."""
+    """Sign valid cases only, so that negative cases stay invalid. Give valid OCR requests a document."""
     is_right = case.meta is not None and case.meta.generation.mode.is_positive
     if is_right and case.operation.path.startswith(("/webhook", "/api/v1/webhooks")):
         kwargs["auth"] = Signed((case.path_parameters or {}).get("job_id"))
+    if is_right and case.operation.path == "/v1/ocr":
+        case.body |= {"model": None, "document": {"document_url": "data:text/plain;base64,QSBub3RlLg=="}}
 
 
 @schemathesis.hook

@@ -7,8 +7,10 @@ import os
 import re
 import subprocess
 import sysconfig
+import threading
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -25,8 +27,9 @@ from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import DriftKind
 from domain.result.artifacts import IMAGE, IMAGES_PART, Artifact
 from gateway.dependencies import host_now
+from gateway.ocr.jobs import WITH_FIGURES
 from models.admin.tokens import TokenScope
-from models.db.database import transaction
+from models.db.database import close_connection, transaction
 from models.jobs.records import get_job
 from models.money import drifts
 from models.outbox import deliveries, endpoints
@@ -68,6 +71,26 @@ def dead(fresh_amqp_url: str) -> None:
     with dead_letter_queues(fresh_amqp_url) as dead_queues:
         for number in range(40):
             dead_queues.add_dead_letter("notify", f"{number}".encode(), "the body is not a JSON object")
+
+
+@pytest.fixture
+def ocr_worker(gateway: Gateway) -> Iterator[None]:
+    """Complete the jobs of the OCR routes, whose requests wait for them. No real worker runs here."""
+    stop = threading.Event()
+
+    def work() -> None:
+        while not stop.wait(0.1):
+            for job in list(Job.select().where(Job.state == JobState.RECEIVED)):
+                if job.mode == "mock" or job.options.get("output_options") == WITH_FIGURES["output_options"]:
+                    with suppress(AssertionError):  # Another request has ended the job.
+                        complete(gateway, str(job.job_id), PAGES)
+        close_connection()
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    yield
+    stop.set()
+    thread.join()
 
 
 def submit(http: httpx.Client, tier: str = "agentic") -> str:
@@ -119,6 +142,7 @@ def known_values(gateway: Gateway, http: httpx.Client) -> dict[str, list[Any]]:
         "deliveries": completed_deliveries(http),
         "endpoints": failing(),
         "files": files[1:],
+        "ocr_files": [http.post("/v1/files", files={"file": b"A text."}).json()["id"] for _ in range(3)],
         "drifts": drifted(),
         "tokens": [
             http.post("/v1/tokens", json={"name": f"spare-{number}", "scope": "read"}).json()["token_id"]
@@ -183,7 +207,7 @@ def run(gateway: Gateway, token: str, values: dict[str, list[Any]], folder: Path
     known = "\n".join(f"[dictionaries.{name}]\nvalues = {json.dumps(each)}\n" for name, each in values.items())
     (folder / "schemathesis.toml").write_text(f"{CONFIGURATION.read_text()}\n{known}")
     (folder / "openapi.json").write_text(
-        json.dumps(forbid_extra_fields(httpx.get(f"{gateway.url}/openapi.json").json()))
+        json.dumps(forbid_extra_fields(httpx.get(f"{gateway.url}/openapi.json", timeout=60).json()))
     )
     command = Path(sysconfig.get_path("scripts")) / "schemathesis"
     return subprocess.run(
@@ -197,7 +221,7 @@ def run(gateway: Gateway, token: str, values: dict[str, list[Any]], folder: Path
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.usefixtures("dead")
+@pytest.mark.usefixtures("dead", "ocr_worker")
 def test_schemathesis_finds_nothing(gateway: Gateway, tmp_path: Path) -> None:
     """In at least 2,000 requests, right ones and wrong ones, to every operation."""
     token = gateway.token(TokenScope.ADMIN)

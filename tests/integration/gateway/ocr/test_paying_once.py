@@ -6,6 +6,7 @@ from io import BytesIO
 import pytest
 from PIL import Image
 
+from actors.scheduler.retention import apply_retention
 from domain.money.budgets import GLOBAL_DAY
 from gateway.ocr import waiting
 from models.tables import Document, Job
@@ -93,6 +94,15 @@ def test_deleting_the_document_removes_the_result(site):
     again = site.ocr(inline(pdf))
     assert len(pages_of(again)) == 3
     assert again.headers["Parsegate-Job-Id"] != first
+
+
+def test_retention_removes_the_result_and_a_forgotten_upload(simulator, tmp_path):
+    with ocr_site(simulator, tmp_path, PARSEGATE_RETENTION_DAYS="3") as site:
+        pages_of(site.ocr({"file_id": site.upload(site.pdf(1))}))
+        site.world.ahead += timedelta(days=4)
+        apply_retention(site.world.services)
+        site.world.drain()
+        assert site.gateway.files() == set()
 
 
 def test_a_repeat_is_a_new_job_after_the_reuse_period(simulator, tmp_path):
