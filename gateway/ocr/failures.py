@@ -27,7 +27,8 @@ def check_completed(job: Job) -> None:
         raise Problem(410, "document_deleted", "The document was deleted while it was being parsed.")
     if job.state != JobState.COMPLETED:
         reason = job.reason or "failed"
-        raise Problem(_status(job, reason), reason, f"{(job.message or reason).rstrip('.')}. (Job {job.job_id})")
+        message = (job.message or reason).replace(", set split", "")  # These routes have no such option.
+        raise Problem(_status(job, reason), reason, f"{message.rstrip('.')}. (Job {job.job_id})")
 
 
 def _status(job: Job, reason: str) -> int:

@@ -134,7 +134,9 @@ def test_a_job_whose_caller_got_a_budget_error_never_pays_later(simulator, tmp_p
 
 def test_a_document_that_exceeds_the_whole_budget_is_402(site):
     limit(GLOBAL_DAY, 5)
-    assert error_of(site.ocr(inline(site.pdf()))) == (402, "over_a_whole_window")
+    response = site.ocr(inline(site.pdf()))
+    assert error_of(response) == (402, "over_a_whole_window")
+    assert "split" not in response.json()["message"]
 
 
 def test_an_account_without_credits_is_402(site):
