@@ -67,12 +67,18 @@ class Account:
         )
         return learned.safe_rate(now, trusted=trusted)
 
+    def expects_429(self, group: EndpointGroup, now: datetime) -> bool:
+        """As in `Gate`."""
+        learned = self.learned[group]
+        return learned.refused_at is not None and learned.held_rate(now) is None
+
     def gate(self, group: EndpointGroup, calls: Calls, all_calls: Calls, now: datetime) -> Gate:
         """What the rates demand of a group's next call."""
         return Gate(
             calls=calls,
             windows=self.windows(group, now),
             safe_rate=self.safe_rate(group, now),
+            expects_429=self.expects_429(group, now),
             all_calls=all_calls,
             hourly=self.shared_windows(now),
         )

@@ -148,6 +148,7 @@ class Gate:
     Args:
         windows: each rate with its description.
         safe_rate: above this rate only a few calls may run at once. None if the configured limit is trusted.
+        expects_429: a 429 is being confirmed, or a learned limit tested, so even fewer may.
         paused_until: the end of a pause that the provider requested.
         breaker_opening: the next probe, if the circuit breaker is open.
         all_calls: the calls of all groups, for `hourly`.
@@ -163,6 +164,7 @@ class Gate:
     all_calls: Calls | None = None
     hourly: Sequence[Rate] = ()
     in_flight_remaining: int | None = None
+    expects_429: bool = False
 
 
 def opens_at(gate: Gate, now: datetime) -> Opening:
@@ -204,14 +206,14 @@ def _window_opens_at(rate: Rate, calls: Calls, now: datetime) -> datetime | None
     return None if ended_at is None else ended_at + timedelta(seconds=rate.seconds)
 
 
-def probe_concurrency(safe_rate: Rate, call_duration: timedelta = timedelta()) -> int:
+def probe_concurrency(safe_rate: Rate, call_duration: timedelta = timedelta(), *, expects_429: bool) -> int:
     """How many calls may be in progress above the rate that is known to be safe.
 
     However long calls take, it is enough for twice that rate. Otherwise slow calls could never find a higher one.
     """
     for_twice_the_rate = ceil(2 * safe_rate.count * call_duration.total_seconds() / safe_rate.seconds)
     # Only a 429 makes the rate lower than the initial one, and three more would be a large share of such a limit.
-    minimum = 1 if safe_rate.count < INITIAL_SAFE_COUNT else MIN_PROBE_CONCURRENCY
+    minimum = 1 if expects_429 or safe_rate.count < INITIAL_SAFE_COUNT else MIN_PROBE_CONCURRENCY
     return max(minimum, safe_rate.count // SAFE_CALLS_PER_PROBE, for_twice_the_rate)
 
 
@@ -220,12 +222,12 @@ def _probe_opens_at(gate: Gate, safe_rate: Rate, now: datetime) -> datetime | No
     # A caller may overtake permits whose messages have not arrived yet, or the slowest would set the rate. The windows
     # still reserve room for them. Stalled calls may never end, so they count only against the windows.
     active = calls.in_progress - calls.stalled
-    if active < probe_concurrency(safe_rate):
+    if active < probe_concurrency(safe_rate, expects_429=gate.expects_429):
         return None
     free_at = _window_opens_at(safe_rate, calls, now)
     if free_at is None or free_at <= now:
         return None
-    concurrency = probe_concurrency(safe_rate, calls.typical_duration)
+    concurrency = probe_concurrency(safe_rate, calls.typical_duration, expects_429=gate.expects_429)
     if active < concurrency:
         return None
     return min(free_at, now + calls.typical_duration * max(1, (calls.ahead + calls.in_progress) // concurrency))

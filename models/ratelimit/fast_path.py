@@ -71,7 +71,7 @@ class Quota:
     """A process's copy of a group's limits. Until `revision` changes they can only become looser, so it stays safe.
 
     Args:
-        safe_rate: as in `Gate`.
+        safe_rate, expects_429: as in `Gate`.
         is_complete: False if the hourly or the in-flight limit applies. Those need the limiter's lock.
         room_until: the windows have room while the group's `acquisitions` are below this. Any value that was ever
             returned stays true, so threads may overwrite each other's.
@@ -81,6 +81,7 @@ class Quota:
     revision: str
     windows: tuple[Rate, ...]
     safe_rate: Rate | None
+    expects_429: bool
     is_complete: bool
     room_until: int = field(default=0, compare=False)
 
@@ -105,7 +106,8 @@ def try_grant(
     durations = {"grace": GRACE, "spacing": MAX_SPACING, "slow": slow, "min_interval": min_interval}
     rates = {f"window{number}": rate for number, rate in enumerate(quota.windows)}
     if quota.safe_rate is not None:
-        rates["safe"], values["concurrency"] = quota.safe_rate, probe_concurrency(quota.safe_rate)
+        rates["safe"] = quota.safe_rate
+        values["concurrency"] = probe_concurrency(quota.safe_rate, expects_429=quota.expects_429)
     for name, rate in rates.items():
         durations[name], values[f"{name}_count"] = timedelta(seconds=rate.seconds), rate.count
     statements = _grant_statements(tuple(rates), bool(min_interval), is_postgres())

@@ -318,7 +318,8 @@ class RateLimiter:
         windows = tuple(rate for rate, _ in account.windows(group, now))
         has_in_flight_limit = group is EndpointGroup.CREATE and account.limits.in_flight is not None
         is_complete = not account.shared_windows(now) and not has_in_flight_limit
-        return Quota(group, rows[group].revision, windows, account.safe_rate(group, now), is_complete)
+        safe_rate = account.safe_rate(group, now)
+        return Quota(group, rows[group].revision, windows, safe_rate, account.expects_429(group, now), is_complete)
 
     def _refresh_quota(self, group: EndpointGroup, rows: Rows, now: datetime) -> None:
         """Replace the copy of a group's limits. An unchanged one is kept, with the room that it has counted."""

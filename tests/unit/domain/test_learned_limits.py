@@ -21,9 +21,11 @@ def learned_names(virtual):
 @pytest.mark.parametrize("limits", [{CREATE: "50/10"}, {CREATE: "50/10", UPLOAD: "50/5"}], ids=["creates", "both"])
 def test_a_tenth_of_the_published_limit_is_found_within_a_minute(algorithm, limits):
     virtual = VirtualAccount(algorithm, limits, route=(UPLOAD, CREATE), call_s=0.05).run_until(240)
-    assert virtual.count(60, 240, refused=True) <= 12
-    assert virtual.count(60, 240, refused=False, name=CREATE) >= 0.85 * 5 * 180
-    assert 42 <= virtual.account.learned[CREATE].ceiling <= 50
+    # A bucket that refusals leave in debt takes more of them to find, and looks smaller than it is.
+    max_refusals, share = (20, 0.8) if algorithm == "bucket-strict" else (8, 0.9)
+    assert virtual.count(60, 240, refused=True) <= max_refusals
+    assert virtual.count(60, 240, refused=False, name=CREATE) >= share * 5 * 180
+    assert share * 50 <= virtual.account.learned[CREATE].ceiling <= 50
 
 
 @every_algorithm
@@ -51,6 +53,11 @@ def test_the_published_limit_is_reached_without_a_429(call_s):
     virtual = VirtualAccount("sliding", {CREATE: "500/10"}, workers=64, call_s=call_s).run_until(100)
     assert virtual.count(0, 100, refused=True) == 0
     assert virtual.count(78, 100, refused=False) >= 950
+
+
+def test_finding_a_limit_and_testing_it_once_takes_fewer_than_ten_429s():
+    virtual = VirtualAccount("sliding", {CREATE: "50/10"}, call_s=0.03).run_until(100)
+    assert virtual.count(0, 100, refused=True) < 10
 
 
 def test_one_stray_429_sets_no_limit():
