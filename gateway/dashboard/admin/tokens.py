@@ -26,6 +26,7 @@ from models.admin.tokens import (
     IMPLIED_SCOPES,
     Bearer,
     TokenScope,
+    check_grant,
     create_token,
     find_bearer_by_id,
     get_token,
@@ -120,7 +121,7 @@ class NewTokenPage(Page):
         user = parse_user("The user id", given["user"]) if "user" in given else None
         expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
         budget = parse_money("Daily budget", given.get("budget", "unlimited"))
-        _check_grant(bearer, expires_at, None if user is None else internal_id(tenant, user))
+        check_grant(bearer, expires_at, None if user is None else internal_id(tenant, user))
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget is not None:
@@ -166,7 +167,7 @@ class TokenPage(Page):
         else:
             expires_at = _parse_expiry(text, formatter)
         if _outlives(expires_at, token.expires_at):
-            _check_grant(bearer, expires_at, token.user_id)
+            check_grant(bearer, expires_at, token.user_id)
         update_token(token_id, scope, expires_at, now=formatter.now, who=bearer.name)
         return "token_saved"
 
@@ -176,18 +177,6 @@ def _check_still_admin(bearer: Bearer, now: datetime) -> None:
     current = find_bearer_by_id(bearer.token_id, now)
     if current is None or not current.has_scope(TokenScope.ADMIN):
         raise Problem(403, "scope_missing", "This request requires a token with the 'admin' scope.")
-
-
-def _check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:
-    """Keep a token from escaping its own expiry or user through a token that it creates or extends."""
-    own = get_token(bearer.token_id)
-    if _outlives(expires_at, own.expires_at):
-        raise RequestRejected(
-            f"Your token expires at {own.expires_at:%Y-%m-%d %H:%M} UTC and cannot grant access beyond that. "
-            "Enter an earlier expiry, or use 'parsegate token create'."
-        )
-    if own.user_id not in {None, user_id}:
-        raise RequestRejected(f"Your token is bound to user {own.given_user_id}, so this one must be bound to it too.")
 
 
 def _outlives(expires_at: datetime | None, other: datetime | None) -> bool:

@@ -25,6 +25,7 @@ from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.integration.gateway.dashboard.test_access import Visitor, detail_of, notice_of, visit
+from tests.integration.models.ratelimit.test_learned_limits import Installation
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, settings_of
 from tests.support.money import create_job, limit, reserve_credits
@@ -173,6 +174,16 @@ def test_invalid_service_setting_shows_error_and_changes_nothing(
     assert answer.status_code == 422
     assert words in detail_of(answer)
     assert len(audit_log.list_changes(10)) == before
+
+
+def test_status_page_shows_a_learned_limit_beside_the_configured_one(gateway: Gateway, visitor: Visitor) -> None:
+    visitor.log_in(gateway.token(TokenScope.READ))
+    assert "accepted only" not in visitor.http.get("/dashboard/service").text
+    Installation("5/10").call_until(1)
+    page = visitor.http.get("/dashboard/service").text
+    (row,) = re.findall(r'<tr id="limit-parse">.*?</tr>', page, re.DOTALL)
+    assert "500 per 10 seconds" in row
+    assert "accepted only 5 per 10 seconds" in row
 
 
 def test_a_forged_webhook_is_on_the_page_at_once(gateway: Gateway, visitor: Visitor) -> None:
