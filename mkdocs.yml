@@ -16,63 +16,60 @@ plugins: []
 markdown_extensions: [tables, fenced_code, toc]
 nav:
   - Home: index.md
-  - Get started:
-      - tutorial.md
-      - go-live.md
-  - Parse documents:
-      - parse.md
-      - submit.md
-      - ids.md
-      - python.md
-      - sdk.md
-      - apps.md
-      - file-types.md
+  - Guides:
+      - guides/tutorial.md
+      - guides/parse-files.md
+      - guides/submit.md
+      - guides/apps.md
+      - guides/spending.md
+      - guides/routing.md
+      - guides/without-a-key.md
+      - guides/go-live.md
+  - "Reference: documents and money":
+      - submissions.md
       - results.md
       - callbacks.md
+      - file-types.md
       - deletion.md
-      - pipeline-003.md
-  - Control spending:
-      - budgets.md
-      - money.md
-      - page-ranges.md
+      - billing.md
       - routing.md
-      - compare.md
-      - rate-limits.md
-      - modes.md
-      - local-parser.md
+      - page-ranges.md
       - tenants.md
-  - Deploy:
+      - trials.md
+  - "Reference: interfaces":
+      - commands.md
+      - parse.md
+      - Command options: reference/options.md
+      - python.md
+      - compatibility.md
+      - OCR API: reference/ocr.md
+      - dashboard.md
+      - Routes: reference/routes.md
+      - Request fields: reference/orders.md
+      - Events: reference/events.md
+      - Errors: reference/errors.md
+      - Job states: reference/states.md
+      - pipeline-003.md
+      - '"003" payloads': reference/003.md
+      - public-interface.md
+  - "Reference: operation":
+      - settings.md
+      - limits.md
+      - rate-limits.md
       - deployment.md
       - proxies.md
       - storage.md
       - rabbitmq.md
       - scale.md
       - security.md
-  - Operate:
       - runbook.md
       - monitoring.md
-      - dashboard.md
+      - Metrics: reference/metrics.md
       - dead-letters.md
       - backup.md
       - upgrade.md
       - secrets.md
-  - Reference:
-      - settings.md
-      - commands.md
-      - Command options: reference/options.md
-      - limits.md
-      - Routes: reference/routes.md
-      - Request fields: reference/orders.md
-      - OCR API: reference/ocr.md
-      - Events: reference/events.md
-      - Errors: reference/errors.md
-      - Job states: reference/states.md
-      - Metrics: reference/metrics.md
-      - '"003" payloads': reference/003.md
-      - compatibility.md
-      - public-interface.md
-      - simulator.md
-  - Design:
+  - For contributors:
       - architecture.md
       - failure-modes.md
       - benchmarks.md

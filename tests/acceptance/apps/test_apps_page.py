@@ -1,4 +1,4 @@
-"""Runs the Python examples of docs/apps.md, and compares the versions that it names with those that are tested."""
+"""Runs the Python examples of docs/guides/apps.md, and compares the versions that it names with the tested ones."""
 
 import os
 import re
@@ -12,7 +12,7 @@ from tests.support.system.servers import ROOT
 
 pytestmark = pytest.mark.timeout(900)  # the first test may install the clients
 
-PAGE = Path("docs/apps.md")
+PAGE = Path("docs/guides/apps.md")
 EXAMPLES = [text for _, kind, text in blocks_of(PAGE) if kind == "python"]
 RISK = "Flooding remains our largest risk."
 """On page 5 of the sample that the examples read."""

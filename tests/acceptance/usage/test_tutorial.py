@@ -37,7 +37,7 @@ def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
     """On ports that are free."""
     checkout(tmp_path)
     port, own_port = str(free_port()), str(free_port())
-    text = (ROOT / "docs" / "tutorial.md").read_text().replace("scripts/demo", ".venv/bin/parsegate demo")
+    text = (ROOT / "docs" / "guides" / "tutorial.md").read_text().replace("scripts/demo", ".venv/bin/parsegate demo")
     text = text.replace(ADDRESS, f"127.0.0.1:{port}").replace("127.0.0.1:8001", f"127.0.0.1:{own_port}")
     blocks = BLOCK.findall(text)
     assert sorted(kind for kind, _ in blocks if kind not in {"", "fails"}) == ["service", "up"]
@@ -61,7 +61,9 @@ def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
                 until(partial(page_contains, job, "HH-204-7781"), 30)
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/submit.md", "docs/sdk.md", "docs/budgets.md"])
+@pytest.mark.parametrize(
+    "page", ["README.md", *(f"docs/guides/{name}.md" for name in ("submit", "spending", "routing"))]
+)
 def test_examples_work_against_a_local_trial(page: str, tmp_path: Path) -> None:
     """LlamaIndex's reader needs an environment of its own, so its example is left out."""
     checkout(tmp_path)

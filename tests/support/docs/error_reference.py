@@ -90,7 +90,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     "budget_exhausted": "Raise the budget, or wait for the next day or month.",
     "over_a_whole_window": "Raise the budget, or request fewer pages or a cheaper tier.",
     "idempotency_key_reused": "Use a new key, or a new `document_id`.",
-    "differs": "Follow the advice in the message. See [Go live](../go-live.md).",
+    "differs": "Follow the advice in the message. See [Go live](../guides/go-live.md).",
     "too_soon": "Wait until the time given in the message.",
 }
 """Advice for reasons that need more than their error class's."""

@@ -36,7 +36,7 @@ def events_page() -> str:
     return (
         f"{NOTE}# Events\n\nEvents are published as CloudEvents 1.0 JSON on the topic exchange `{EVENTS_EXCHANGE}`. "
         "Document events are also signed and sent to the request's `callback_url`, and budget events to "
-        "[`PARSEGATE_BUDGET_ALERT_URL`](../budgets.md#alerts). An event's `data` has the fields "
+        "[`PARSEGATE_BUDGET_ALERT_URL`](../guides/spending.md#alerts). An event's `data` has the fields "
         "below and a `correlation_id`. The message headers also carry the job, tenant and correlation id. "
         f"[asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
         f"{rows}{''.join(map(_fields_of, forms))}"
@@ -75,7 +75,7 @@ def orders_page() -> str:
     return (
         f"{NOTE}# Request fields\n\nThese fields are the JSON of a message to the `{SUBMIT_EXCHANGE}` exchange, "
         "or the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
-        "replaced by `source_url` or a `file` part. [Submit documents](../submit.md) shows a "
+        "replaced by `source_url` or a `file` part. [Submissions](../submissions.md#messages-on-rabbitmq) shows a "
         "complete message, and [asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
         f"{table(('Field', 'Type', 'Default', 'Description'), *rows)}"
     )

@@ -45,7 +45,7 @@ def reader_python() -> str:
 
 @pytest.fixture(scope="session")
 def apps_python() -> str:
-    """Path of a Python with the clients and libraries of docs/apps.md. Of Open WebUI, only its loaders can run."""
+    """Path of a Python with the packages of docs/guides/apps.md. Of Open WebUI, only its loaders can run."""
     return python_with("apps", REQUIREMENTS / "apps.txt", REQUIREMENTS / "open-webui.txt")
 
 
