@@ -17,6 +17,7 @@ import httpx
 from dramatiq import Broker, Middleware
 from dramatiq.worker import WorkerThread
 
+from actors.admission.work_keys import upgrade_old_work_keys
 from actors.backlog import Backlog
 from actors.broker import EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
@@ -33,7 +34,6 @@ from llamaparse.client import LlamaParseClient
 from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
 from models.db.startup import configure_budget, store_url, wait_for
-from models.jobs.old_work_keys import upgrade_work_keys
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
@@ -67,8 +67,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         limiter.close_breakers(unless_key=provider.key_id)
     flags = Cached(read_flags)
     store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S)
-    upgrade_work_keys(settings, store, clock())
-    return Context(
+    context = Context(
         settings=settings,
         clock=clock,
         store=store,
@@ -85,6 +84,8 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         random=Random(),  # noqa: S311 - only for jitter
         backlog=Backlog(broker.unattended_messages),
     )
+    upgrade_old_work_keys(context)
+    return context
 
 
 def store_configured_mode(context: Context) -> None:

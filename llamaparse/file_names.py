@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import PurePosixPath
 from typing import Final
 
@@ -22,6 +23,11 @@ _EXTENSIONS: Final = frozenset(f"{_DOCUMENTED} {_UNDOCUMENTED}".split())
 def has_document_extension(filename: str) -> bool:
     """False for names such as ``contract``, ``Report v1.2`` and ``download.bin``."""
     return PurePosixPath(filename).suffix[1:].lower() in _EXTENSIONS
+
+
+def upload_name(filename: str, detect_extension: Callable[[], str | None]) -> str:
+    """A document's name, with the extension of its content if it has none that the provider could go by."""
+    return filename if has_document_extension(filename) else with_extension(filename, detect_extension())
 
 
 def with_extension(filename: str, extension: str | None) -> str:

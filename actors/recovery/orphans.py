@@ -12,10 +12,12 @@ from typing import Final
 from uuid import UUID
 
 from actors.admission.reservations import page_limits_of, reservation_for
+from actors.admission.work_keys import upload_name_of
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, created_event, record_surplus
 from actors.recovery.search import is_in_doubt
 from actors.transitions import apply
+from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.coverage import (
     awaits_earlier_pages,
@@ -94,6 +96,7 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
     tags = provider_job.tags
     if tags.attempt_id is None or _find_attempt(tags) is not None:
         return False
+    upload_name = _upload_name(context, job_id)  # No file is read under the lock.
     with locked(job_id) as snapshot:
         job = snapshot.job
         if tags.fingerprint is not None and job_fingerprint(job) not in {None, tags.fingerprint}:
@@ -108,10 +111,19 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
             # Without the tag, the lost attempt asked for the whole document, up to an unknown limit.
             limit, target = (count, str(tags.pages)) if tags.pages else (None, None)
             priced, empty = (replace(one, pages=limit, target_pages=target) for one in (priced, empty))
-        outcome = _adopt(context, snapshot, provider_job, priced)
+        work_key = work_key_of(job, context.settings, upload_name)
+        outcome = _adopt(context, snapshot, provider_job, priced, work_key)
         if outcome.refusal is not None:
-            outcome = _adopt(context, snapshot, provider_job, empty)
+            outcome = _adopt(context, snapshot, provider_job, empty, work_key)
     return bool(outcome)
+
+
+def _upload_name(context: Context, job_id: UUID) -> str:
+    document = records.get_job(job_id).document
+    try:
+        return document.filename if document.raw_sha256 is None else upload_name_of(context, document)
+    except ParsegateError:
+        return document.filename  # The paid result is adopted even if its file cannot be read now.
 
 
 def _lacks_first_pages(job: Job) -> bool:
@@ -121,13 +133,16 @@ def _lacks_first_pages(job: Job) -> bool:
 
 
 def _adopt(
-    context: Context, snapshot: Snapshot, provider_job: ProviderJob, reservation: events.Reservation | None = None
+    context: Context,
+    snapshot: Snapshot,
+    provider_job: ProviderJob,
+    reservation: events.Reservation | None = None,
+    work_key: str | None = None,
 ) -> Outcome:
     provider, attempt_id = context.provider, provider_job.tags.attempt_id
     assert provider is not None, "it has reported the job"
     assert attempt_id is not None
     created = created_event(attempt_id, provider_job, context.after(1.0))
-    work_key = None if reservation is None else work_key_of(snapshot.job, context.settings)
     outcome = apply(
         context,
         snapshot,

@@ -14,6 +14,7 @@ from uuid import UUID
 
 from actors.admission.admit import admit_after, admit_if_waiting
 from actors.admission.reservations import begin_submission, follow_duplicate, plan_again, plan_before_paying
+from actors.admission.work_keys import upload_name_of
 from actors.context import Context, log
 from actors.permits import take_permit
 from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
@@ -49,7 +50,6 @@ from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.learning import DEFAULT_PAUSE_S
 from domain.settings import Mode
 from domain.wire.signatures import EVENT_ROUTE, job_secret
-from llamaparse.file_names import has_document_extension, with_extension
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob, Tags
 from models.admin.runtime_settings import read_flags
 from models.jobs import attempts, records
@@ -152,7 +152,7 @@ def _is_uploaded(attempt: Attempt, provider: Provider) -> bool:
 
 def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id: UUID) -> Snapshot:
     document = snapshot.job.document
-    filename = _upload_name(context, snapshot.job)
+    filename = upload_name_of(context, document)
     # Outlast the upload, so that the scheduler does not start a second one.
     started = apply(
         context,
@@ -175,15 +175,6 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
         # If the document was deleted during the upload, this file must be deleted too.
         erasures.reopen_erasure(document.document_id, context.clock())
     return uploaded
-
-
-def _upload_name(context: Context, job: Job) -> str:
-    """The document's name, with the extension of its content if it has none that the provider could go by."""
-    document = job.document
-    if has_document_extension(document.filename):
-        return document.filename
-    with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
-        return with_extension(document.filename, context.parsers.detect_extension(content))
 
 
 def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache: bool = False) -> JobRequest:

@@ -12,6 +12,8 @@ from domain.settings import Settings
 
 _DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_cache", None), ("disable_cache", False))
 """Values that mean the same as omitting the option. The official SDK always sends a version."""
+_USUAL_SPELLINGS: Final = {"jpeg": "jpg", "tif": "tiff", "heif": "heic", "htm": "html"}
+"""Extensions that name the same type."""
 
 
 def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -29,15 +31,15 @@ def work_key(
 ) -> str | None:
     """A hash of the content and `work_options`, as 64 hex digits; None if the submission disables the cache.
 
-    It includes the file extension, from which the provider detects the file type.
-
     Args:
+        filename: the name under which the provider gets the file. Its extension decides the file type.
         base_url: the provider's address, so that a simulator's results are never reused for the real provider.
         tenant: None if tenants share results.
     """
     if options.get("disable_cache"):
         return None
-    return _digest(content_sha256, extension(filename), tier, work_options(options), base_url, tenant)
+    file_type = _USUAL_SPELLINGS.get(extension(filename), extension(filename))
+    return _digest(content_sha256, file_type, tier, work_options(options), base_url, tenant)
 
 
 def old_work_keys(

@@ -79,7 +79,7 @@ class BudgetPrecheck(Service):
             self._settings,
             self._clock(),
             sha256=upload.content.sha256,
-            filename=submission.display_name,
+            filename=counted.upload_name,
             tier=submission.tier,
             options=submission.options,
             tenant=submission.tenant,

@@ -45,12 +45,12 @@ class Duplicates(NamedTuple):
     may_have_abandoned: bool = False
 
 
-def work_key_of(job: Job, settings: Settings) -> str | None:
+def work_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
     """A job's work key; None if reuse is off or the document is not fetched yet."""
     document = job.document
     if document.raw_sha256 is None:
         return None
-    return work_key_for(settings, document.raw_sha256, document.filename, job.tier, job.options, job.tenant)
+    return work_key_for(settings, document.raw_sha256, upload_name, job.tier, job.options, job.tenant)
 
 
 def job_fingerprint(job: Job) -> str | None:

@@ -5,11 +5,12 @@ A migration cannot do that, because a work key is a hash that depends on the set
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
-from domain.errors import ResultLost, StoreUnavailable
+from domain.errors import NotFound, ParsegateError, ResultLost
 from domain.job.coverage import has_parts, is_spreadsheet, needed_pages, pages_from, wanted_pages
 from domain.job.duplicates import old_work_keys, work_key_for
 from domain.job.page_sets import EMPTY, PageSet
@@ -25,46 +26,51 @@ from models.tables import Document, Job
 BATCH_SIZE: Final = 500
 
 
-def upgrade_work_keys(settings: Settings, store: Store, now: datetime) -> None:
+def upgrade_work_keys(
+    settings: Settings, store: Store, now: datetime, upload_name_of: Callable[[Document], str]
+) -> None:
     """Give the marked jobs today's work key, and record their own pages. Several processes may run it at once.
 
-    If the store is unavailable, the rest is left for the next start.
+    If the store or the parser is unavailable, the rest is left for the next start.
     """
     expired = Job.finished_at < now - timedelta(seconds=settings.reuse_seconds)
     with writing():
         Job.update(has_old_work_key=False).where(Job.has_old_work_key, expired).execute()
     marked = Job.select(Job, Document).join(Document).where(Job.has_old_work_key).limit(BATCH_SIZE)
-    with suppress(StoreUnavailable):
+    with suppress(ParsegateError):
         while True:
             with reading():
                 jobs = list(marked.clone())
             if not jobs:
                 return
             for job in jobs:
-                _upgrade(settings, store, job)
+                _upgrade(store, job, _new_key(settings, job, upload_name_of))
 
 
-def _upgrade(settings: Settings, store: Store, job: Job) -> None:
+def _upgrade(store: Store, job: Job, work_key: str | None) -> None:
     own = _own_pages(store, job)
     absent_from = None
     if own and job.pages_guessed and not job.truncated and not job.fallback_pages and not needed_pages(job):
         absent_from = own.last + 1
-    update = Job.update(
-        work_key=_new_key(settings, job), own_pages=str(own), absent_from=absent_from, has_old_work_key=False
-    )
+    update = Job.update(work_key=work_key, own_pages=str(own), absent_from=absent_from, has_old_work_key=False)
     # A job that has changed meanwhile stays marked, and is read again.
     same_key = Job.work_key.is_null() if job.work_key is None else Job.work_key == job.work_key
     with writing():
         update.where(Job.job_id == job.job_id, Job.version == job.version, same_key).execute()
 
 
-def _new_key(settings: Settings, job: Job) -> str | None:
+def _new_key(settings: Settings, job: Job, upload_name_of: Callable[[Document], str]) -> str | None:
     """A key that was made for another provider, or under other settings, stays as it is."""
     content_sha256, extension = file_of(job)
     if content_sha256 is None:
         return job.work_key
-    work = (settings, content_sha256, f"file.{extension}", job.tier, job.options, job.tenant)
-    return work_key_for(*work) if job.work_key in old_work_keys(*work) else job.work_key
+    name = f"file.{extension}"
+    if job.work_key not in old_work_keys(settings, content_sha256, name, job.tier, job.options, job.tenant):
+        return job.work_key
+    if job.replaced_by is None:  # Otherwise the document has another file now.
+        with suppress(NotFound):
+            name = upload_name_of(job.document)
+    return work_key_for(settings, content_sha256, name, job.tier, job.options, job.tenant)
 
 
 def _own_pages(store: Store, job: Job) -> PageSet:

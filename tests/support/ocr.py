@@ -8,6 +8,8 @@ from datetime import timedelta
 from urllib.parse import quote
 
 import httpx
+from fpdf import FPDF
+from PIL import Image
 
 from actors.scheduler.loop import sweep
 from models.tables import Job
@@ -19,6 +21,17 @@ PAGE_CREDITS = 3
 
 def inline(content, media_type="application/pdf"):
     return {"type": "document_url", "document_url": f"data:{media_type};base64,{b64encode(content).decode()}"}
+
+
+def illustrated_pdf(pages):
+    """A PDF with a line of text and a picture on each page."""
+    pdf = FPDF()
+    pdf.set_font("Helvetica", size=12)
+    for number in range(1, pages + 1):
+        pdf.add_page()
+        pdf.cell(text=f"Page number {number} has some words.")
+        pdf.image(Image.new("RGB", (60, 80), "grey"), x=10, y=40, w=100)
+    return bytes(pdf.output())
 
 
 def error_of(response):

@@ -14,6 +14,7 @@ from typing import Any
 
 import httpx
 
+from actors.admission.work_keys import upgrade_old_work_keys
 from actors.backlog import Backlog
 from actors.context import Context
 from actors.registry import run_actor
@@ -36,7 +37,6 @@ from llamaparse.simulator import RunningSimulator
 from models.db.startup import configure_budget
 from models.jobs import records
 from models.jobs.cancel import cancel_job
-from models.jobs.old_work_keys import upgrade_work_keys
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
 from models.tables import Job
@@ -206,7 +206,7 @@ def world_of(
         parsers=shared_parsers(),
         backlog=Backlog(lambda queue: sum(message.queue_name == queue for message in world.queue)),
     )
-    upgrade_work_keys(settings, world.services.store, world.now())
+    upgrade_old_work_keys(world.services)
     try:
         yield world
     finally:

@@ -7,8 +7,8 @@ import time
 from collections.abc import AsyncIterable, AsyncIterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
-from dataclasses import dataclass, field
-from typing import IO, Annotated, Final
+from dataclasses import dataclass, field, replace
+from typing import IO, Annotated, BinaryIO, Final
 from uuid import UUID
 
 import falcon.asgi
@@ -27,6 +27,7 @@ from gateway.http.problems import Problem
 from gateway.http.spool import Spool
 from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
+from llamaparse.file_names import upload_name
 from models.storage.store import CHUNK_BYTES, Store
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
@@ -113,6 +114,7 @@ class Counted:
         routing_note: why it is not.
         easy: which pages those are, if the document was classified.
         sha256: of its content, if that was uploaded.
+        upload_name: the name under which the provider would get it, if it was uploaded.
         reused_pages: how many pages its job would copy from other jobs.
     """
 
@@ -124,6 +126,7 @@ class Counted:
     easy: PageSet = EMPTY
     sha256: str | None = None
     reused_pages: int = 0
+    upload_name: str = ""
 
 
 @dataclass(frozen=True)
@@ -210,7 +213,7 @@ class PageCounter:
         """
         counts = CountedForm(tenant, remaining_s=self._form_s)
         async with self._permit(counts) as limit_s:
-            return Counted(filename, await run_in(self._pool, self._count_in, store, path, filename, limit_s))
+            return await run_in(self._pool, self._count_in, store, path, filename, limit_s)
 
     async def detect_extension(self, store: Store, path: str, tenant: str, wait_s: float) -> str | None:
         """Return the extension that a stored document's content calls for. Raises as `count_stored` does."""
@@ -222,9 +225,14 @@ class PageCounter:
         async with self._counts.permit(tenant, wait_s=wait_s):
             return await run_in(self._pool, detect)
 
-    def _count_in(self, store: Store, path: str, filename: str, limit_s: float) -> PageCount:
+    def _count_in(self, store: Store, path: str, filename: str, limit_s: float) -> Counted:
         with store.open(path) as content:
-            return self._parsers.count(content, filename, limit_s=limit_s)
+            return self._count_content(content, filename, limit_s)
+
+    def _count_content(self, content: BinaryIO, filename: str, limit_s: float) -> Counted:
+        pages = self._parsers.count(content, filename, limit_s=limit_s)
+        name = upload_name(filename, lambda: self._parsers.detect_extension(content))
+        return Counted(filename, pages, upload_name=name)
 
     async def _count_part(
         self,
@@ -242,14 +250,14 @@ class PageCounter:
                 copy = await spooled.enter_async_context(self._spool.write(content, filename, token_id))
                 size = copy.tell()
                 async with self._permit(counts) as limit_s:
-                    pages = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
+                    counted = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
                 sha256 = await run_in(self._pool, _hash_of, copy)
-                if keep is None or pages.kind != "pdf" or not self._can_keep(size):
-                    return Counted(filename, pages, sha256=sha256)
+                if keep is None or counted.pages.kind != "pdf" or not self._can_keep(size):
+                    return replace(counted, sha256=sha256)
                 self._kept_sizes.append(size)
                 keep.callback(self._kept_sizes.remove, size)
                 keep.push_async_exit(spooled.pop_all())
-                return Counted(filename, pages, copy, sha256=sha256)
+                return replace(counted, copy=copy, sha256=sha256)
         except RequestRejected as error:
             if error.reason not in UNPRICEABLE:
                 raise
@@ -271,9 +279,9 @@ class PageCounter:
             finally:
                 counts.remaining_s = remaining_s - (time.monotonic() - started)
 
-    def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> PageCount:
+    def _count_copy(self, copy: IO[bytes], filename: str, limit_s: float) -> Counted:
         copy.flush()
-        return self._parsers.count(copy, filename, limit_s=limit_s)  # type: ignore[arg-type]
+        return self._count_content(copy, filename, limit_s)  # type: ignore[arg-type]
 
 
 def _hash_of(file: IO[bytes]) -> str:

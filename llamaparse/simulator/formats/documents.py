@@ -167,7 +167,7 @@ def _pdf_page(document: Any, number: int) -> Page:
                 raw: str = textpage.get_text_range()
             finally:
                 textpage.close()
-            has_objects = any(True for _ in page.get_objects(max_depth=1))
+            object_types = {item.type for item in page.get_objects(max_depth=1)}
         finally:
             page.close()
     except pypdfium2.PdfiumError as error:
@@ -175,9 +175,10 @@ def _pdf_page(document: Any, number: int) -> Page:
     # U+FFFE is how PDFium reports a hyphen at the end of a line.
     lines = [line.rstrip() for line in raw.replace("\ufffe", "-").replace("\x00", "").splitlines()]
     text = "\n".join(lines).strip("\n")
-    if has_objects and not text:  # an empty page is blank, not failed
+    if object_types and not text:  # an empty page is blank, not failed
         return Page(number, error=NO_TEXT_LAYER, width=width, height=height)
-    return Page(number, text=text, markdown=text, width=width, height=height)
+    has_figure = pypdfium2.raw.FPDF_PAGEOBJ_IMAGE in object_types
+    return Page(number, text=text, markdown=text, width=width, height=height, has_figure=has_figure)
 
 
 def _decode(raw: bytes) -> str:

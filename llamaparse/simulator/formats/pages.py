@@ -47,6 +47,7 @@ class Page:
     header: str | None = None
     footer: str | None = None
     speaker_notes: str | None = None
+    has_figure: bool = False
     cells: int = 0
     """Non-empty cells, if the page is a sheet."""
 

@@ -72,9 +72,13 @@ class Outputs:
 
     @cached_property
     def images(self) -> dict[str, Image]:
-        """By file name."""
-        categories = [category for category in IMAGE_NAMES if category in (self._options.images_to_save or ())]
-        pairs = ((category, page) for page in self._result.document.pages for category in categories)
+        """By file name. Without `images_to_save`, the figures that the Markdown links to are saved."""
+        pages, requested = self._result.document.pages, self._options.images_to_save
+        pairs: list[tuple[ImageCategory, Page]]
+        if requested is None:
+            pairs = [("layout", page) for page in pages if page.has_figure]
+        else:
+            pairs = [(category, page) for page in pages for category in IMAGE_NAMES if category in requested]
         return {image.name: image for image in (Image(index, *pair) for index, pair in enumerate(pairs))}
 
     @cached_property

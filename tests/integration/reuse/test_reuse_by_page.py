@@ -7,12 +7,12 @@ from hashlib import sha256
 
 import pytest
 
+from actors.admission.work_keys import upgrade_old_work_keys
 from domain.job.states import JobState
 from domain.job.submission import result_paths
 from domain.money.amounts import Millicredits
 from domain.money.budgets import applicable_budgets
 from domain.settings import OnExhausted
-from models.jobs.old_work_keys import upgrade_work_keys
 from models.jobs.records import get_job
 from models.jobs.snapshot import get_snapshot
 from models.money.budgets import set_budget
@@ -237,9 +237,25 @@ def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, f
     work = [old.document.raw_sha256, "pdf", "agentic", keyed, services.settings.base_url, old.tenant]
     old_key = sha256(json.dumps(work, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
     Job.update(work_key=old_key, own_pages="", has_old_work_key=True).execute()
-    upgrade_work_keys(services.settings, services.store, site.world.now())
+    upgrade_old_work_keys(services)
     run(site, submit(site, content, tier="agentic"))
     assert asked == ["2", "1,3"]
+
+
+@pytest.mark.parametrize(("name", "extension"), [("download", "bin"), ("Report v1.2", "2")])
+def test_an_old_result_of_a_file_without_an_extension_is_reused_under_any_name(site, name, extension):
+    def upload(filename):
+        response = site.http.post("/v1/documents", files={"file": (filename, content)}, data={"tier": "fast"})
+        return get_job(uuid_of(run(site, response.json()["job_id"])["job_id"]))
+
+    content = pdf(2)
+    old = upload(name)
+    work = [old.document.raw_sha256, extension, "fast", {}, site.world.services.settings.base_url, old.tenant]
+    old_key = sha256(json.dumps(work, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
+    Job.update(work_key=old_key, own_pages="", has_old_work_key=True).execute()
+    upgrade_old_work_keys(site.world.services)
+    assert [upload(filename).reused_from for filename in (name, "a.pdf")] == [old.job_id] * 2
+    assert billed(site) == 2
 
 
 def test_a_fallback_keeps_the_paid_pages_and_its_own_are_never_copied(site):
