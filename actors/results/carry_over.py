@@ -95,13 +95,15 @@ def _parse_again(
     routed = pages_from(stored.pages, Provenance.REAL, Provenance.LOCAL)
     easy, reasons = classify_pages(context, job, routed) if routed else ((), {})
     pages = list(easy)
+    warnings: tuple[str, ...] = ()
     fallbacks = pages_from(stored.pages, Provenance.REAL, Provenance.MOCK)
     reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
     if to_parse := fallbacks - remaining:
         with suppress(DocumentRefused):
             parsed = parse_pages(context, job, str(to_parse), LEASE.total_seconds())
             pages += (replace(page, provenance=Provenance.MOCK) for page in parsed.pages)
-    return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number))), reasons
+            warnings = parsed.warnings
+    return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number)), warnings=warnings), reasons
 
 
 def _with_tier(parsed: ParsedDocument, tier: str) -> ParsedDocument:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import Mode
@@ -104,3 +105,17 @@ def test_a_retry_renews_a_complete_but_outdated_result_for_free(site, asked, ear
     assert (job["state"], job["credits"], asked) == ("completed", 0, paid)
     assert (is_wrong(site, job["job_id"]), is_wrong(site, old)) == (False, False)
     assert site.http.post(f"/v1/documents/{job['job_id']}/retry").status_code == 409
+
+
+def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warning(site, earlier_release):
+    daily_budget(site, 2)
+    with earlier_release():
+        old = run(site, submit(site, 4, split="true"))["job_id"]
+        site.world.mode = Mode.MOCK
+        daily_budget(site, None)
+        assert run(site, old)["state"] == "completed"
+    settings = site.world.services.settings.model_copy(update={"verify_pages": False})
+    site.world.services = replace(site.world.services, settings=settings)
+    job = run(site, retry(site, old))
+    assert (job["state"], job["credits"], is_wrong(site, job["job_id"])) == ("completed", 0, False)
+    assert UNVERIFIED_WARNING in job["warnings"]
