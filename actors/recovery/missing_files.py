@@ -78,7 +78,11 @@ def _complete_archive(context: Context, job: Job, follow_up: FollowUp) -> bool:
         if not knows_origins(archive):
             return not _refetch_whole(context, follow_up) and _give_up(job, files)
         renew_lease = lease_renewer(context, lambda until: follow_ups.postpone(follow_up, until))
-        downloads = DownloadPass(sources.open, archive, renew_lease, download_threads_for(context, job))
+        downloads = DownloadPass(sources.open, archive, renew_lease)
+        # Threads would share the original's archive: on S3 each would break off the others' read, and the `zipfile` of
+        # Python 3.12 before 3.12.9 would lose its position.
+        if sources.original is None:
+            downloads.submit = download_threads_for(context, job)
         staged = downloads.stage(
             context.store,
             job.job_id,

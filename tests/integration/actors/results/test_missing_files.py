@@ -1,6 +1,7 @@
 """Files that could not be downloaded are fetched in the background, and no byte that has arrived is fetched again."""
 
 import re
+import threading
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from itertools import pairwise
@@ -8,7 +9,7 @@ from itertools import pairwise
 import pytest
 
 from actors.recovery.refetch import refetch_result
-from actors.results import fetch
+from actors.results import downloads, fetch
 from domain.job.states import JobState
 from domain.job.submission import NO_USER
 from domain.money.amounts import Millicredits
@@ -190,6 +191,21 @@ def test_duplicates_get_the_file_from_the_original(files):
     recover(files)
     assert (files.stored(copy), get_job(copy.job_id).warnings, len(files.requests)) == (COMPLETE, [], 1)
     assert FollowUp.select().count() == 0
+
+
+def test_the_originals_archive_is_read_by_one_thread(files, monkeypatch):
+    incomplete(files)
+    copy = incomplete(files)
+    readers, iter_artifact = set(), archive_format.ResultArchive.iter_artifact
+
+    def note_reader(archive, name):
+        readers.add(threading.current_thread())
+        yield from iter_artifact(archive, name)
+
+    monkeypatch.setattr(archive_format.ResultArchive, "iter_artifact", note_reader)
+    monkeypatch.setattr(downloads, "FEW_FILES", 0)
+    recover(files)
+    assert (files.stored(copy), readers) == (COMPLETE, {threading.current_thread()})
 
 
 @pytest.mark.parametrize("files", KINDS, indirect=True)
