@@ -131,10 +131,11 @@ class _Grid(HTMLParser):
         super().__init__()
         self._room = max_size
         self.outside: list[str] = []
-        """Text that is in no cell, such as the caption."""
+        """Text that is in no row, such as the caption."""
         self._cells: dict[tuple[int, int], list[str]] = {}
         self._text = self.outside
         self._depth = 0
+        self._in_row = False
         self._row = -1
         self._column = 0
 
@@ -158,29 +159,38 @@ class _Grid(HTMLParser):
         if tag == "table":
             self._depth += 1
         elif tag == "tr" and self._depth == 1:
+            self._in_row = True
             self._row += 1
             self._column = 0
         elif tag in {"td", "th"} and self._depth == 1:
             self._begin_cell(_span(attributes.get("rowspan")), _span(attributes.get("colspan")))
         elif tag in {"br", "sup", "sub"}:
-            self._text.append(f"<{tag}>")
+            self._append(f"<{tag}>")
         elif tag == "img":
-            self._text.append(f"![{attributes.get('alt') or ''}]({attributes.get('src') or ''})")
+            self._append(f"![{attributes.get('alt') or ''}]({attributes.get('src') or ''})")
         elif tag not in {"a", "span"}:
-            self._text.append(_INLINE_TAGS.get(tag, " "))
+            self._append(_INLINE_TAGS.get(tag, " "))
 
     def handle_endtag(self, tag: str) -> None:
         if tag == "table":
             self._depth -= 1
         elif tag in {"td", "th", "tr"} and self._depth == 1:
             self._text = self.outside
+            if tag == "tr":
+                self._in_row = False
         elif tag in {"sup", "sub"}:
             self._text.append(f"</{tag}>")
         elif tag in _INLINE_TAGS:
             self._text.append(_INLINE_TAGS[tag])
 
     def handle_data(self, data: str) -> None:
-        self._text.append(data.replace("<", "&lt;"))
+        self._append(data.replace("<", "&lt;"))
+
+    def _append(self, text: str) -> None:
+        # The provider sometimes leaves out a cell's tags, for example around a list.
+        if self._in_row and self._text is self.outside and text.strip():
+            self._begin_cell(1, 1)
+        self._text.append(text)
 
     def _begin_cell(self, height: int, width: int) -> None:
         self._use(height * width)

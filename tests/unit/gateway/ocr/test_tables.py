@@ -53,3 +53,17 @@ def test_merged_cells_are_repeated_so_that_columns_stay_aligned():
 def test_a_table_that_would_become_huge_stays_html(cell):
     table = f"<table><tr>{cell}</table>"
     assert convert_table(table, "markdown") == table
+
+
+def test_text_in_a_row_without_a_cell_stays_in_that_row():
+    table = (
+        "<table><tr><th>Area</th><th>Aims</th></tr>"
+        "<tr><td>Soil</td> <ul><li><b>Dig</b> it</li><li>Feed it</li></ul> </tr>"
+        "<tr><td>Seeds</td>Sow them</tr></table>"
+    )
+    assert convert_table(table, "markdown").split("\n") == [
+        "| Area | Aims |",
+        "| --- | --- |",
+        "| Soil | **Dig** it Feed it |",
+        "| Seeds | Sow them |",
+    ]
