@@ -31,7 +31,7 @@ from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import Bearer
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.records import accept_submission, get_job, latest_job
-from models.jobs.redo import create_retry
+from models.jobs.redo import LOCAL_ONLY_TAG, create_retry
 from models.jobs.snapshot import get_snapshot
 from models.jobs.waiting_callers import NO_BUDGET, has_whole_result
 from models.tables import Job
@@ -118,7 +118,8 @@ class OcrJobs(Service):
         submission = self._validator.validate(req, fields)
         if work.model == Model.LOCAL:
             # Choosing a mode takes an admin token elsewhere, but this one can only save money.
-            return submission.model_copy(update={"mode": Mode.MOCK, "routing": Routing.PROVIDER})
+            local_only = {"mode": Mode.MOCK, "routing": Routing.PROVIDER, "tags": (LOCAL_ONLY_TAG,)}
+            return submission.model_copy(update=local_only)
         return submission
 
     def _output_options(self, work: Work, tier: str, tenant: str, now: datetime) -> dict[str, Any]:

@@ -26,6 +26,8 @@ from models.lifecycle import Environment
 from models.tables import Job
 
 POLL_INTERVAL_S: Final = 0.2
+HEADROOM_INTERVAL_S: Final = 1.0
+"""Between two looks at a job that waits for other jobs' headroom. Each takes several queries."""
 MAX_WAIT_S: Final = 900.0
 """Longer than any client's timeout. Open WebUI's external loader has none."""
 RETRY_HEADERS: Final = {"Retry-After": str(RETRY_AFTER_S)}
@@ -53,6 +55,8 @@ class JobWaiter(Service):
             await self._wait_for_news(req, job.job_id, deadline)
             if not self._dependencies.stopping.is_set():
                 job = await run_in(self._pool, self._reload, job.job_id, bearer_of(req).name)
+                if waits_for_budget(job):
+                    await asyncio.sleep(HEADROOM_INTERVAL_S)
         return job
 
     async def _wait_for_news(self, req: falcon.asgi.Request, job_id: UUID, deadline: float) -> None:
@@ -104,5 +108,6 @@ class JobWaiter(Service):
         if not waits_for_budget(job):
             return job
         now = self._clock()
-        give_up_if_deferred(job_id, who=who, environment=Environment(now, instance_id(now), self._has_exchange))
+        environment = Environment(now, instance_id(now), self._has_exchange)
+        give_up_if_deferred(job_id, who=who, environment=environment, zone=self._settings.budget_timezone)
         return get_job(job_id)

@@ -41,6 +41,8 @@ _INHERITED: Final = (
 )
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
+LOCAL_ONLY_TAG: Final = "local-only"
+"""Marks a job in mode mock whose result is what its caller wanted, and not a stand-in for LlamaParse's."""
 
 
 def find_fallback_jobs(limit: int) -> Sequence[Job]:
@@ -52,6 +54,8 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
         later.created_at > Job.created_at,
         later.state.not_in(WITHOUT_RESULT) | fn.EXISTS(may_be_paid),
     )
+    is_mock_by_choice = fn.coalesce(Job.mode, "") == Mode.MOCK
+    is_local_only = is_mock_by_choice & Job.tags.cast("TEXT").contains(f'"{LOCAL_ONLY_TAG}"')
     query = (
         Job.select(Job, Document)
         .join(Document)
@@ -59,6 +63,7 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
             Job.state == JobState.COMPLETED,
             (Job.provenance == Provenance.MOCK) | Job.fallback_pages.is_null(False),
             Document.deleted_at.is_null(),
+            ~is_local_only,
             ~fn.EXISTS(redone),
         )
     )

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 from domain.errors import RequestRejected
 from domain.job.events import Failed
@@ -13,6 +14,8 @@ from domain.job.states import JobState, Provenance
 from models.db.database import reading
 from models.jobs.snapshot import locked
 from models.lifecycle import Environment, apply
+from models.money.budgets import budget_keys
+from models.money.headroom import free_without_headroom
 from models.tables import Document, Job
 
 NO_BUDGET: Final = "budget_exhausted"
@@ -33,18 +36,26 @@ def waits_for_budget(job: Job) -> bool:
     return job.state == JobState.DEFERRED and job.turn is not None and job.waits_for is not None
 
 
-def give_up_if_deferred(job_id: UUID, *, who: str, environment: Environment) -> None:
+def give_up_if_deferred(job_id: UUID, *, who: str, environment: Environment, zone: ZoneInfo) -> None:
     """Fail a job that still waits for budget, so that it spends nothing after its caller got an error.
 
-    It keeps the pages that it has paid for.
+    It keeps the pages that it has paid for. A job that lacks only what running jobs hold as headroom goes on waiting.
     """
     with locked(job_id) as snapshot:
-        if waits_for_budget(snapshot.job):
+        if waits_for_budget(snapshot.job) and not _fits_without_headroom(snapshot.job, environment.now, zone):
             message = (
                 f"There is not enough budget left for this document ({snapshot.job.waits_for}). It will not be parsed "
                 "later on its own. Send it again once there is budget."
             )
             apply(job_id, Failed(error=RequestRejected(message, reason=NO_BUDGET), who=who), environment)
+
+
+def _fits_without_headroom(job: Job, now: datetime, zone: ZoneInfo) -> bool:
+    keys = budget_keys(job)
+    if job.waits_for not in {str(key) for key in keys}:
+        return False  # It waits for credits in the provider account.
+    amounts = (free_without_headroom(key, now, zone) for key in keys)
+    return all(free is None or (job.estimate or 0) <= free for free in amounts)
 
 
 def has_whole_result(work_key: str, since: datetime) -> bool:

@@ -3,12 +3,14 @@
 from datetime import timedelta
 from io import BytesIO
 
+import docx
 import pytest
 from PIL import Image
 
 from actors.scheduler.retention import apply_retention
 from domain.money.budgets import GLOBAL_DAY
 from gateway.ocr import waiting
+from models.jobs.redo import find_fallback_jobs
 from models.tables import Document, Job
 from tests.support.money import limit
 from tests.support.ocr import error_of, inline, ocr_site, pages_of
@@ -137,6 +139,43 @@ def test_a_document_that_exceeds_the_whole_budget_is_402(site):
     response = site.ocr(inline(site.pdf()))
     assert error_of(response) == (402, "over_a_whole_window")
     assert "split" not in response.json()["message"]
+
+
+def word_file(text):
+    document = docx.Document()
+    document.add_paragraph(text)
+    content = BytesIO()
+    document.save(content)
+    return content.getvalue()
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+def test_a_request_waits_for_budget_that_a_running_job_holds_only_as_headroom(simulator, tmp_path, monkeypatch, kind):
+    decided = []
+    give_up = waiting.give_up_if_deferred
+    monkeypatch.setattr(
+        waiting, "give_up_if_deferred", lambda *args, **kwargs: decided.append(give_up(*args, **kwargs))
+    )
+    monkeypatch.setattr(waiting, "HEADROOM_INTERVAL_S", 0.005)
+    with ocr_site(simulator, tmp_path, kind=kind) as site:
+        limit(GLOBAL_DAY, 12)
+        headers = {"X-Filename": "minutes.docx"}
+        calls = [site.start("PUT", "/process", content=word_file(text), headers=headers) for text in ("One.", "Two.")]
+        until(lambda: len(site.world.queue) == 2)
+        site.world.drain()
+        until(lambda: decided)
+        assert [site.finish(call).status_code for call in calls] == [200, 200]
+        assert site.paid_pages() == 2
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+def test_a_redo_leaves_out_what_was_meant_for_the_local_parser(simulator, tmp_path, kind):
+    with ocr_site(simulator, tmp_path, kind=kind, PARSEGATE_ON_BUDGET_EXHAUSTED="mock") as site:
+        limit(GLOBAL_DAY, 1)
+        site.process(b"print(1)", "main.py").raise_for_status()
+        pages_of(site.ocr(inline(b"Some words.", "text/plain"), model="local"))
+        fallback = site.ocr(inline(b"Other words.", "text/plain")).headers["Parsegate-Job-Id"]
+        assert [str(job.job_id) for job in find_fallback_jobs(10)] == [fallback]
 
 
 def test_an_account_without_credits_is_402(site):
