@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -123,15 +124,22 @@ class OcrJobs(Service):
         return submission
 
     def _output_options(self, work: Work, tier: str, tenant: str, now: datetime) -> dict[str, Any]:
-        # The option would turn routing off. Without it, the provider still saves the figures that it links to.
-        if work.model == Model.LOCAL or self._settings.routing is Routing.AUTO:
+        if work.model == Model.LOCAL:
             return {}
-        if work.upload is not None and not work.needs_images:
-            # The file may have been paid for through another API, which does not ask for figures.
-            key = work_key_for(self._settings, work.upload.content.sha256, work.filename or "", tier, {}, tenant)
-            if key is not None and has_whole_result(key, self._reuse_start(now)):
-                return {}
+        if self._settings.routing is Routing.AUTO:
+            # The option would turn routing off. Without it, the provider still saves the figures that it links to.
+            # The file may have been paid for before routing was turned on.
+            return dict(WITH_FIGURES) if self._is_paid_for(work, tier, WITH_FIGURES, tenant, now) else {}
+        # The file may have been paid for through another API, which does not ask for figures.
+        if not work.needs_images and self._is_paid_for(work, tier, {}, tenant, now):
+            return {}
         return dict(WITH_FIGURES)
+
+    def _is_paid_for(self, work: Work, tier: str, options: Mapping[str, Any], tenant: str, now: datetime) -> bool:
+        if work.upload is None:
+            return False
+        key = work_key_for(self._settings, work.upload.content.sha256, work.filename or "", tier, options, tenant)
+        return key is not None and has_whole_result(key, self._reuse_start(now))
 
     def _answers_repeat(self, job: Job, work: Work, expects_local: bool, now: datetime) -> bool:
         """Whether a repeated request gets this job's outcome, and not a new job."""

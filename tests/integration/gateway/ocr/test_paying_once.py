@@ -5,10 +5,12 @@ from io import BytesIO
 
 import docx
 import pytest
+from fpdf import FPDF
 from PIL import Image
 
 from actors.scheduler.retention import apply_retention
 from domain.money.budgets import GLOBAL_DAY
+from domain.settings import Routing
 from gateway.ocr import waiting
 from models.jobs.redo import find_fallback_jobs
 from models.tables import Document, Job
@@ -66,6 +68,20 @@ def test_a_pdf_that_another_api_paid_for_is_free(site):
     assert len(pages_of(site.ocr(inline(pdf), pages=[0, 1]))) == 2
     assert site.process(pdf).status_code == 200
     assert site.paid_pages() == 3
+
+
+def test_turning_routing_on_does_not_pay_for_a_pdf_again(site, monkeypatch):
+    pdf = FPDF()
+    pdf.add_page()
+    pdf.set_font("Helvetica")
+    pdf.cell(text="The picture makes this page hard.")
+    pdf.image(Image.new("RGB", (60, 80), "grey"), x=10, y=40, w=150)
+    content = bytes(pdf.output())
+    pages_of(site.ocr(inline(content)))
+    # The settings are frozen, and a second site would have another database.
+    monkeypatch.setitem(vars(site.gateway.dependencies.settings), "routing", Routing.AUTO)
+    pages_of(site.ocr(inline(content)))
+    assert site.paid_pages() == 1
 
 
 def test_concurrent_repeats_share_one_job(site):
