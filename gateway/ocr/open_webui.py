@@ -39,6 +39,7 @@ class LoadedPageMetadata(ResponseModel):
     page_label: str = Field(description="The page's number, from 1.")
     parsegate_job_id: JobId
     parsegate_provenance: ResultProvenance
+    parsegate_simulated: bool = Field(description="True if the simulator stood in for LlamaParse.")
 
 
 class LoadedPage(ResponseModel):
@@ -90,6 +91,7 @@ def _pieces(result: OcrResult, *, is_plain_text: bool) -> Iterator[bytes]:
             page_label=str(page.number),
             parsegate_job_id=result.job.job_id,
             parsegate_provenance=page.provenance,
+            parsegate_simulated=result.job.simulated,
         )
         if position:
             yield b","

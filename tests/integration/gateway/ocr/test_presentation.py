@@ -172,6 +172,9 @@ def test_a_simulated_result_is_marked_in_the_text(site):
     assert response.json()["parsegate"]["simulated"] is True
     assert pages_of(response)[0]["markdown"].endswith(notice(SIMULATED))
     assert site.process(pdf).json()[0]["page_content"].endswith(notice(SIMULATED))
+    assert [entry["metadata"]["parsegate_simulated"] for entry in site.process(pdf).json()] == [True] * len(
+        pages_of(response)
+    )
 
 
 def test_a_truncated_result_is_marked_in_the_text_and_headers(site, monkeypatch):
