@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from hashlib import sha256
-from typing import Any, Final
 from uuid import UUID, uuid4
 
 import falcon.asgi
 
-from domain.job.duplicates import work_key_for
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
 from domain.job.submission import Submission, extension
@@ -34,11 +31,8 @@ from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.records import accept_submission, get_job, latest_job
 from models.jobs.redo import LOCAL_ONLY_TAG, create_retry
 from models.jobs.snapshot import get_snapshot
-from models.jobs.waiting_callers import NO_BUDGET, has_whole_result
+from models.jobs.waiting_callers import NO_BUDGET
 from models.tables import Job
-
-WITH_FIGURES: Final = {"output_options": {"images_to_save": ["layout"]}}
-"""Requested whether or not the caller wants images, so that a later request that does is not paid for again."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,7 +41,6 @@ class Work:
 
     Attributes:
         model: a tier or a `Model`.
-        needs_images: the caller asked for the content of images.
     """
 
     model: str
@@ -55,7 +48,6 @@ class Work:
     url: str | None = None
     filename: str | None = None
     pages: PageSet | None = None
-    needs_images: bool = False
 
 
 @dataclass(frozen=True)
@@ -81,7 +73,7 @@ class OcrJobs(Service):
     def _submit(self, req: falcon.asgi.Request, work: Work) -> tuple[Submitted, bool]:
         bearer = bearer_of(req)
         now = self._clock()
-        submission = self._submission(req, work, now)
+        submission = self._submission(req, work)
         expects_local = self._expects_local(work.model)
         call = _call_hash(bearer, submission, work, expects_local)
         first_id = find_call_job(call, now)
@@ -103,11 +95,10 @@ class OcrJobs(Service):
             return effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
         return model == Model.LOCAL
 
-    def _submission(self, req: falcon.asgi.Request, work: Work, now: datetime) -> Submission:
+    def _submission(self, req: falcon.asgi.Request, work: Work) -> Submission:
         tier = work.model if work.model in TIERS else DEFAULT_TIER
-        options = self._output_options(work, tier, bearer_of(req).tenant, now)
-        if work.pages is not None:
-            options["page_ranges"] = {"target_pages": str(work.pages)}
+        # Any other option would make it different work from a plain submission. Linked figures are saved by default.
+        options = {} if work.pages is None else {"page_ranges": {"target_pages": str(work.pages)}}
         fields = {
             "document_id": str(uuid4()),
             "user_id": named_user(req),
@@ -122,24 +113,6 @@ class OcrJobs(Service):
             local_only = {"mode": Mode.MOCK, "routing": Routing.PROVIDER, "tags": (LOCAL_ONLY_TAG,)}
             return submission.model_copy(update=local_only)
         return submission
-
-    def _output_options(self, work: Work, tier: str, tenant: str, now: datetime) -> dict[str, Any]:
-        if work.model == Model.LOCAL:
-            return {}
-        if self._settings.routing is Routing.AUTO:
-            # The option would turn routing off. Without it, the provider still saves the figures that it links to.
-            # The file may have been paid for before routing was turned on.
-            return dict(WITH_FIGURES) if self._is_paid_for(work, tier, WITH_FIGURES, tenant, now) else {}
-        # The file may have been paid for through another API, which does not ask for figures.
-        if not work.needs_images and self._is_paid_for(work, tier, {}, tenant, now):
-            return {}
-        return dict(WITH_FIGURES)
-
-    def _is_paid_for(self, work: Work, tier: str, options: Mapping[str, Any], tenant: str, now: datetime) -> bool:
-        if work.upload is None:
-            return False
-        key = work_key_for(self._settings, work.upload.content.sha256, work.filename or "", tier, options, tenant)
-        return key is not None and has_whole_result(key, self._reuse_start(now))
 
     def _answers_repeat(self, job: Job, work: Work, expects_local: bool, now: datetime) -> bool:
         """Whether a repeated request gets this job's outcome, and not a new job."""

@@ -114,5 +114,4 @@ class Ocr(Resource):
 
 def _read_request(splitter: InlineFileSplitter) -> tuple[OcrRequest, Work]:
     request = parse_request(splitter.parse_rest())
-    needs_images = bool(request.include_image_base64) and request.image_limit != 0
-    return request, Work(model=parse_model(request.model), pages=request.page_numbers, needs_images=needs_images)
+    return request, Work(model=parse_model(request.model), pages=request.page_numbers)

@@ -10,13 +10,13 @@ from zoneinfo import ZoneInfo
 
 from domain.errors import RequestRejected
 from domain.job.events import Failed
-from domain.job.states import JobState, Provenance
+from domain.job.states import JobState
 from models.db.database import reading
 from models.jobs.snapshot import locked
 from models.lifecycle import Environment, apply
 from models.money.budgets import budget_keys
 from models.money.headroom import free_without_headroom
-from models.tables import Document, Job
+from models.tables import Job
 
 NO_BUDGET: Final = "budget_exhausted"
 
@@ -56,19 +56,3 @@ def _fits_without_headroom(job: Job, now: datetime, zone: ZoneInfo) -> bool:
         return False  # It waits for credits in the provider account.
     amounts = (free_without_headroom(key, now, zone) for key in keys)
     return all(free is None or (job.estimate or 0) <= free for free in amounts)
-
-
-def has_whole_result(work_key: str, since: datetime) -> bool:
-    """Whether a job that ended after `since` has paid for every page of this work, and still offers them."""
-    query = Job.select(Job.options).join(Document)
-    query = query.where(
-        Job.work_key == work_key,
-        Job.finished_at >= since,
-        Job.state == JobState.COMPLETED,
-        Job.provenance == Provenance.REAL,
-        Job.copied_pages == 0,
-        ~Job.truncated,
-        Document.deleted_at.is_null(),
-    )
-    with reading():
-        return any(not job.options.get("page_ranges") for job in query)

@@ -1,4 +1,4 @@
-"""Pages that tests can tell apart. The simulator adds a header, a footer and a figure to the text of each."""
+"""Pages that tests can tell apart. The simulator adds a header and a footer to the text of each."""
 
 FRUIT = ["Apple", "Banana", "Cherry"]
 

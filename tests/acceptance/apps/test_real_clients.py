@@ -4,6 +4,7 @@ import pytest
 
 from tests.acceptance.apps.pages import FRUIT, fruit_in, markdown_of
 from tests.acceptance.apps.replays import librechat
+from tests.support.ocr import illustrated_pdf
 from tests.support.provider.simulator_control import rich_pdf
 
 pytestmark = pytest.mark.timeout(900)  # the first test may install the clients
@@ -18,14 +19,18 @@ def test_mistral_sdk_reads_a_document(apps, site, send):
 
 
 def test_mistral_sdk_gets_the_pages_tables_and_images_that_it_orders(apps, site):
-    options = {"pages": [0, 2], "table_format": "html", "include_image_base64": True}
+    options = {"pages": [0, 2], "table_format": "html"}
     first, last = apps.call("mistral_sdk", rich_pdf(site.folder / "rich.pdf"), **options)["pages"]
     assert (first["index"], last["index"]) == (0, 2)
     (table,) = first["tables"]
     assert "<table" in table["content"]
     assert table["id"] in first["markdown"]
     assert {"title", "text", "table"} <= {block["type"] for block in first["blocks"]}
-    assert first["images"][0]["image_base64"].startswith("data:image/")
+
+    illustrated = site.folder / "illustrated.pdf"
+    illustrated.write_bytes(illustrated_pdf(1))
+    (page,) = apps.call("mistral_sdk", illustrated, include_image_base64=True)["pages"]
+    assert page["images"][0]["image_base64"].startswith("data:image/")
 
 
 def test_mistral_sdk_lists_a_model_that_costs_nothing(apps, site):

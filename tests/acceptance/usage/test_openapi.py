@@ -7,7 +7,6 @@ import os
 import re
 import subprocess
 import sysconfig
-import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -27,9 +26,9 @@ from domain.money.budgets import GLOBAL_DAY
 from domain.money.settlement import DriftKind
 from domain.result.artifacts import IMAGE, IMAGES_PART, Artifact
 from gateway.dependencies import host_now
-from gateway.ocr.jobs import WITH_FIGURES
+from gateway.ocr import waiting
 from models.admin.tokens import TokenScope
-from models.db.database import close_connection, transaction
+from models.db.database import transaction
 from models.jobs.records import get_job
 from models.money import drifts
 from models.outbox import deliveries, endpoints
@@ -74,23 +73,17 @@ def dead(fresh_amqp_url: str) -> None:
 
 
 @pytest.fixture
-def ocr_worker(gateway: Gateway) -> Iterator[None]:
-    """Complete the jobs of the OCR routes, whose requests wait for them. No real worker runs here."""
-    stop = threading.Event()
+def ocr_worker(gateway: Gateway, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Complete the jobs that the OCR routes' requests wait for. No real worker runs here."""
+    ended_or_deferred = waiting.ended_or_deferred
 
-    def work() -> None:
-        while not stop.wait(0.1):
-            for job in list(Job.select().where(Job.state == JobState.RECEIVED)):
-                if job.mode == "mock" or job.options.get("output_options") == WITH_FIGURES["output_options"]:
-                    with suppress(AssertionError):  # Another request has ended the job.
-                        complete(gateway, str(job.job_id), PAGES)
-        close_connection()
+    def complete_and_poll(job_ids):
+        for job in list(Job.select().where(Job.job_id.in_(list(job_ids)), Job.state == JobState.RECEIVED)):
+            with suppress(AssertionError):  # Another request has ended the job.
+                complete(gateway, str(job.job_id), PAGES)
+        return ended_or_deferred(job_ids)
 
-    thread = threading.Thread(target=work)
-    thread.start()
-    yield
-    stop.set()
-    thread.join()
+    monkeypatch.setattr(waiting, "ended_or_deferred", complete_and_poll)
 
 
 def submit(http: httpx.Client, tier: str = "agentic") -> str:

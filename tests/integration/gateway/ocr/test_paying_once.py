@@ -15,7 +15,7 @@ from gateway.ocr import waiting
 from models.jobs.redo import find_fallback_jobs
 from models.tables import Document, Job
 from tests.support.money import limit
-from tests.support.ocr import error_of, inline, ocr_site, pages_of
+from tests.support.ocr import error_of, illustrated_pdf, inline, ocr_site, pages_of
 from tests.support.system.raw_server import RawServer, answering, reply
 from tests.support.waiting import until
 
@@ -23,7 +23,7 @@ from tests.support.waiting import until
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 def test_one_pdf_is_paid_once_through_every_client(simulator, tmp_path, kind):
     with ocr_site(simulator, tmp_path, kind=kind) as site:
-        pdf = site.pdf()
+        pdf = illustrated_pdf(3)
         first = pages_of(site.ocr(inline(pdf), include_blocks=False, image_limit=0))
         file_id = site.upload(pdf, "Report v1.2")
         linked = pages_of(site.ocr(site.link(file_id), include_image_base64=True))

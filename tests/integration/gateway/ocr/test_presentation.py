@@ -14,7 +14,7 @@ from gateway.ocr.result import FALLBACK, SIMULATED, TRUNCATED, notice
 from models.admin.runtime_settings import set_mode
 from models.tables import Job
 from tests.support.money import limit
-from tests.support.ocr import error_of, inline, ocr_site, pages_of
+from tests.support.ocr import error_of, illustrated_pdf, inline, ocr_site, pages_of
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.waiting import until
 
@@ -81,7 +81,8 @@ def test_the_fast_tier_has_blocks_and_markdown_too(site):
 
 
 def test_images_are_linked_by_id_and_limited_on_request(site):
-    document = inline(site.pdf(2))
+    pdf = illustrated_pdf(2)
+    document = inline(pdf)
     for page in pages_of(site.ocr(document, include_image_base64=True)):
         (image,) = page["images"]
         assert image["id"] == f"img-{page['index']}.png"
@@ -97,7 +98,7 @@ def test_images_are_linked_by_id_and_limited_on_request(site):
         response = site.ocr(document, **options)
         assert [page["images"] for page in pages_of(response)] == [[], []]
         assert ".png" not in response.text
-    assert ".png" not in site.process(site.pdf(2)).text
+    assert ".png" not in site.process(pdf).text
 
 
 def test_headers_and_footers_stay_in_the_markdown_unless_they_are_extracted(site):
