@@ -18,6 +18,7 @@ from click.shell_completion import CompletionItem
 
 from domain.errors import ParsegateError
 from parsegate.cli.formatting import sentence
+from parsegate.cli.loading import loading_modules
 
 STDOUT_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO})
 """These errors can only come from standard output, because other files and sockets handle their own."""
@@ -81,7 +82,8 @@ class LazyGroup(click.Group):
         lazy = COMMANDS.get(cmd_name)
         if lazy is None:
             return None
-        command = getattr(importlib.import_module(lazy.module), lazy.name)
+        with loading_modules():
+            command = getattr(importlib.import_module(lazy.module), lazy.name)
         assert isinstance(command, click.Command)
         return command
 

@@ -20,6 +20,7 @@ from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
+from parsegate.cli.loading import loading_modules
 from parsegate.cli.parse.manifest import Origin
 from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
 from parsegate_client import Client
@@ -158,9 +159,10 @@ def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, start
 
 
 def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None) -> Stack:
-    from models.db.startup import check_startup_settings
-    from parsegate.cli.parse.earlier_jobs import has_work_for_provider, note_earlier_jobs
-    from parsegate.runtime.stack import running_up
+    with loading_modules():
+        from models.db.startup import check_startup_settings
+        from parsegate.cli.parse.earlier_jobs import has_work_for_provider, note_earlier_jobs
+        from parsegate.runtime.stack import running_up
 
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
     # The public URL does not lead to this short-lived port, so poll instead of waiting for webhooks.
