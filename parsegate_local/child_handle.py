@@ -48,6 +48,11 @@ _INHERITED_VARIABLES: Final = (
 """A child reads untrusted files, so it must not inherit keys or passwords."""
 _SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
 """With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
+_REUSED_MEMORY: Final = {
+    "MALLOC_MMAP_THRESHOLD_": str(16 * 1024 * 1024),
+    "MALLOC_TRIM_THRESHOLD_": str(32 * 1024 * 1024),
+}
+"""Otherwise glibc returns the pictures of each page to the system, and the next page takes a thousand page faults."""
 
 
 class ChildDied(Exception):
@@ -72,9 +77,11 @@ class Child:
     def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
         self._socket, child_socket = socket.socketpair()
         self.is_usable, self._stall_s = False, stall_s
+        self.has_parsed = False
         arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
         command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
-        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ} | _SINGLE_THREADED
+        environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
+        environment |= _SINGLE_THREADED | _REUSED_MEMORY
         try:
             with child_socket:
                 self._process = subprocess.Popen(  # noqa: S603 - this program itself

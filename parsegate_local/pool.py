@@ -228,7 +228,7 @@ class ParserPool:
         with _as_file(content) as descriptor, _holding(self._permits, self._wait_s):
             for _ in range(MAX_TRIES):
                 try:
-                    with self._borrow_child() as child:
+                    with self._borrow_child(to_parse=False) as child:
                         remaining_s = max(min(limit_s, deadline - time.monotonic()), 0.001)
                         return _raise_for_error(child.request({**task, "limit_s": remaining_s}, descriptor, deadline))
                 except ChildDied as death:
@@ -264,7 +264,7 @@ class ParserPool:
         """Run a task in a lead child, which may get a helper. The failure of either ends both."""
         shared = SharedDocument(self._cores, descriptor, partial(self._help, task))
         try:
-            with self._borrow_child() as child:
+            with self._borrow_child(to_parse=True) as child:
                 answer = partial(shared.answer_lead, on_wait=on_wait)
                 return child.request(task, descriptor, on_wait=on_wait, answer=answer)
         except Abandoned:
@@ -274,7 +274,7 @@ class ParserPool:
             shared.close()
 
     def _help(self, task: dict[str, Any], shared: SharedDocument, descriptor: int) -> None:
-        with self._borrow_child() as child:
+        with self._borrow_child(to_parse=True) as child:
             response = child.request(
                 {**task, "is_helper": True},
                 descriptor,
@@ -295,19 +295,20 @@ class ParserPool:
                 self._cores.release()
 
     @contextmanager
-    def _borrow_child(self) -> Iterator[Child]:
-        child = self._acquire()
+    def _borrow_child(self, *, to_parse: bool) -> Iterator[Child]:
+        child = self._acquire(to_parse=to_parse)
+        child.has_parsed |= to_parse
         try:
             yield child
         finally:
             self._release(child)
 
-    def _acquire(self) -> Child:
+    def _acquire(self, *, to_parse: bool) -> Child:
         while True:
             with self._lock:
                 if self._is_closed:
                     raise Waiting("the process is shutting down")
-                child = self._idle.pop() if self._idle else None
+                child = self._take_idle(to_parse=to_parse)
             if child is None:
                 break
             if child.is_alive:
@@ -316,6 +317,15 @@ class ParserPool:
         child = Child(self._memory_bytes, self._max_resident_bytes, self._stall_s)
         with self._lock:
             self._children.add(child)
+        return child
+
+    def _take_idle(self, *, to_parse: bool) -> Child | None:
+        """Prefer a child that does the same work, so that those that count need not load the readers too."""
+        if not self._idle:
+            return None
+        suited = [child for child in self._idle if child.has_parsed == to_parse]
+        child = (suited or self._idle)[-1]
+        self._idle.remove(child)
         return child
 
     def _release(self, child: Child) -> None:

@@ -8,8 +8,9 @@ for input that does not look like a PDF, so it only gets paths that end in ``.pd
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import cached_property, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
 from typing import Any, BinaryIO, Final
@@ -31,8 +32,14 @@ __all__ = ["OCR_DPI", "Engine", "Layout", "is_legible", "open_engine"]
 class Engine:
     """Analyzes the pages of one PDF. Use `open_engine`."""
 
-    def __init__(self, path: Path, *, has_form: bool) -> None:
-        self._path, self._has_form = path, has_form
+    def __init__(self, make_path: Callable[[], Path], *, has_form: bool) -> None:
+        self._make_path = make_path
+        self._has_form = has_form
+
+    @cached_property
+    def _path(self) -> Path:
+        """Made on first use, because most pages do not need liteparse."""
+        return self._make_path()
 
     def analyze(self, number: int) -> Layout | None:
         """Return a page's blocks and `complexity` signals, without OCR. None if it is damaged."""
@@ -85,20 +92,25 @@ class Engine:
 
 @contextmanager
 def open_engine(content: BinaryIO, *, has_form: bool) -> Iterator[Engine]:
-    """Give a PDF the name that liteparse needs. It is only a link, so a killed child leaves no document behind."""
+    """Open a PDF for liteparse."""
     with ExitStack() as stack:
-        try:
-            target = Path(f"/proc/self/fd/{content.fileno()}")
-            target.open("rb").close()
-        except OSError:  # it is in memory, or on a file system that cannot open it again
-            copy = stack.enter_context(TemporaryFile())
-            content.seek(0)
-            shutil.copyfileobj(content, copy)
-            copy.flush()
-            target = Path(f"/proc/self/fd/{copy.fileno()}")
-        path = Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
-        path.symlink_to(target)
-        yield Engine(path, has_form=has_form)
+        yield Engine(partial(_link_to, content, stack), has_form=has_form)
+
+
+def _link_to(content: BinaryIO, stack: ExitStack) -> Path:
+    """Give a PDF the name that liteparse needs. It is only a link, so a killed child leaves no document behind."""
+    try:
+        target = Path(f"/proc/self/fd/{content.fileno()}")
+        target.open("rb").close()
+    except OSError:  # it is in memory, or on a file system that cannot open it again
+        copy = stack.enter_context(TemporaryFile())  # noqa: SIM115 - the stack closes it
+        content.seek(0)
+        shutil.copyfileobj(content, copy)
+        copy.flush()
+        target = Path(f"/proc/self/fd/{copy.fileno()}")
+    path = Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
+    path.symlink_to(target)
+    return path
 
 
 def is_legible(layout: Layout) -> bool:

@@ -87,7 +87,7 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)
     if fonts is None:
-        evidence.glyphs = [glyph for glyph in glyphs if evidence.page.holds(glyph)]
+        evidence.glyphs = _on_page(glyphs, evidence.page)
         evidence.marks = marks
         evidence.is_ocr_layer = 2 * sum(glyph.style.is_invisible for glyph in glyphs) > len(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
@@ -110,6 +110,16 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
     if any(len(glyph.text) > 1 and _REPLACEMENT_TEXT.search(glyph.text) for glyph in text.glyphs):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
     return evidence
+
+
+def _on_page(glyphs: list[Glyph], page: Box) -> list[Glyph]:
+    """The same test as `Box.holds`, without three calls for each glyph."""
+    return [
+        glyph
+        for glyph in glyphs
+        if page.top <= (glyph.top + glyph.bottom) / 2 <= page.bottom
+        and page.left <= (glyph.left + glyph.right) / 2 <= page.right
+    ]
 
 
 def _artwork(page: Box, marks: list[Mark]) -> list[Box]:

@@ -78,7 +78,7 @@ def read_glyphs(page: pdfium.PdfPage, text: pdfium.PdfTextPage) -> list[Glyph]:
     left, right, bottom, top = bulk.ink_boxes(handle, indexes)
     boxes = _shown_boxes(view, left, top, right, bottom)
     starts, baselines = _shown_points(view, *bulk.origins(handle, indexes))
-    ends = _shown_boxes(view, *bulk.loose_boxes(handle, indexes))[2]
+    ends = _shown_right_edges(view, *bulk.loose_boxes(handle, indexes))
     characters = {code: _character(code) for code in set(codes)}
 
     glyphs: list[Glyph] = []
@@ -132,7 +132,7 @@ def _tidy_long_texts(glyphs: list[Glyph]) -> None:
 
 
 def _shown_points(view: pdfium.PdfMatrix, xs: Sequence[float], ys: Sequence[float]) -> tuple[list[float], list[float]]:
-    a, b, c, d, e, f = view.get()
+    a, b, c, d, e, f = map(float, view.get())  # Python multiplies two floats faster than an integer and a float
     if a:
         return [a * x + e for x in xs], [d * y + f for y in ys]
     return [c * y + e for y in ys], [b * x + f for x in xs]
@@ -151,9 +151,19 @@ def _shown_boxes(
     return low_x, low_y, high_x, high_y
 
 
+def _shown_right_edges(
+    view: pdfium.PdfMatrix, left: Sequence[float], top: Sequence[float], right: Sequence[float], bottom: Sequence[float]
+) -> list[float]:
+    a, _, c, _, e, _ = map(float, view.get())
+    if a:
+        return [a * x + e for x in (right if a > 0 else left)]
+    return [c * y + e for y in (top if c > 0 else bottom)]
+
+
 def _read_styles(handle: int, sources: list[int | None], view: pdfium.PdfMatrix) -> dict[int, Style]:
     """Return the style of each text object. Objects that look alike share one."""
-    first_indexes = {source: index for index, source in reversed(list(enumerate(sources))) if source}
+    found = dict(zip(reversed(sources), reversed(range(len(sources))), strict=True))
+    first_indexes = {source: index for source, index in found.items() if source}
     indexes = list(first_indexes.values())
     a, b, c, d, _, _ = bulk.matrices(handle, indexes)
     descriptions = zip(

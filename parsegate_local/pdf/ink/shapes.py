@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final
 
 import pypdfium2 as pdfium
@@ -27,6 +27,8 @@ _LAST_COLUMN: Final = _FIRST_COLUMN << _SIDE - 1
 _CENTRE: Final = 1 << (_SIDE + 1) * _SIDE // 2
 _FREE_SHIFT_EM: Final = 0.15
 _FREE_STRETCH: Final = 1.35
+_MAX_CACHED_INKS: Final = 2048
+_MAX_CACHED_PIXELS: Final = 2048
 
 _TEXT_FONTS: Final = (
     "Times-Roman",
@@ -91,14 +93,32 @@ class Shape:
 
 
 def shape_of(ink: Image.Image, *, em_px: float, baseline_px: float) -> Shape | None:
-    """Return the shape of the light pixels in a picture, or None if it has none."""
+    """Return the shape of the light pixels in a grey picture, or None if it has none."""
+    measure = _measure_cached if ink.width * ink.height <= _MAX_CACHED_PIXELS else _measure
+    unplaced = measure(ink.size, ink.tobytes(), round(_MIN_SIDE_EM * em_px))
+    if unplaced is None:
+        return None
+    return Shape(
+        ink=unplaced.ink,
+        near=unplaced.near,
+        around=unplaced.around,
+        count=unplaced.count,
+        top=(baseline_px - unplaced.top) / em_px,
+        bottom=(baseline_px - unplaced.bottom) / em_px,
+        aspect=unplaced.aspect,
+    )
+
+
+def _measure(size: tuple[int, int], pixels: bytes, min_side_px: int) -> Shape | None:
+    """Return a shape whose `top` and `bottom` are rows of the grey picture."""
+    ink = Image.frombytes("L", size, pixels)
     strongest = levels(ink)[1]
     found = above(ink, max(strongest // 3, 1)).getbbox()
     if found is None:
         return None
     left, top, right, bottom = found
-    width = max(right - left, round(_MIN_SIDE_EM * em_px))
-    height = max(bottom - top, round(_MIN_SIDE_EM * em_px))
+    width = max(right - left, min_side_px)
+    height = max(bottom - top, min_side_px)
     padded = Image.new("L", (width, height))
     padded.paste(ink.crop(found), ((width - right + left) // 2, (height - bottom + top) // 2))
     square = padded.resize((_SIDE, _SIDE), Image.Resampling.BILINEAR)
@@ -112,10 +132,14 @@ def shape_of(ink: Image.Image, *, em_px: float, baseline_px: float) -> Shape | N
         near=near,
         around=_spread(near),
         count=bits.bit_count(),
-        top=(baseline_px - top) / em_px,
-        bottom=(baseline_px - bottom) / em_px,
+        top=top,
+        bottom=bottom,
         aspect=width / height,
     )
+
+
+_measure_cached: Final = lru_cache(maxsize=_MAX_CACHED_INKS)(_measure)
+"""Documents in the same font print the same pixels. The key is the pixels, so no document vouches for another."""
 
 
 def _spread(bits: int) -> int:

@@ -270,3 +270,13 @@ def test_warm_up_does_not_block_and_preloads_every_child(pool: ParserPool) -> No
     begun = time.monotonic()
     assert parsed(pool, b"Letter", "a.txt") == "Letter"
     assert time.monotonic() - begun < 0.2, "it takes a second where nothing is loaded"
+
+
+def test_counting_and_parsing_keep_to_their_own_children(pool: ParserPool) -> None:
+    assert parsed(pool, NOTE, "a.txt") == "A note."
+    with pool._borrow_child(to_parse=True):
+        pool.count(io.BytesIO(NOTE), "a.txt")
+    with pool._borrow_child(to_parse=False) as counter:
+        assert not counter.has_parsed
+    assert parsed(pool, NOTE, "a.txt") == "A note."
+    assert sorted(child.has_parsed for child in pool._children) == [False, True]
