@@ -30,6 +30,9 @@ from tests.support.system.processes import Program
 from tests.support.system.raw_server import RawServer
 from tests.support.system.servers import RabbitMQ
 
+# Some tests import from this module before others load it as a plugin.
+pytest.register_assert_rewrite("tests.support.provider.simulator_fixtures")
+
 ONE_SIGNAL_S = 2.0
 
 

@@ -44,4 +44,4 @@ def test_the_site_is_built_and_every_link_leads_somewhere(tmp_path: Path) -> Non
     build = [sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", str(tmp_path)]
     done = subprocess.run(build, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    assert (tmp_path / "tutorial" / "index.html").exists()
+    assert (tmp_path / "guides" / "tutorial" / "index.html").exists()
