@@ -24,6 +24,7 @@ from domain.ratelimit.policy import EndpointGroup
 from domain.ratelimit.shared_threads import SharedThreads
 from domain.settings import Mode, Settings
 from domain.wire.messages import Message
+from llamaparse.file_names import upload_name
 from llamaparse.provider import Provider
 from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
 from models.db.database import after_commit
@@ -32,7 +33,7 @@ from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import Store
-from models.tables import Job
+from models.tables import Document, Job
 from parsegate_local.pool import ParserPool
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
@@ -118,6 +119,20 @@ class Context:
             for view in self.endpoints()
             if view.group in {EndpointGroup.UPLOAD, EndpointGroup.CREATE}
         )
+
+    def upload_name_of(self, document: Document) -> str:
+        """The name under which a stored document is uploaded. Its content is read only if the name shows no type.
+
+        Raises:
+            Waiting: every parser is busy.
+            NotFound, StoreUnavailable: the document cannot be read.
+        """
+
+        def detect_extension() -> str | None:
+            with self.counter_bulkhead.permit(document.tenant), self.store.open(document.raw_path) as content:
+                return self.parsers.detect_extension(content)
+
+        return upload_name(document.filename, detect_extension)
 
     def enqueue(self, actor_name: str, **kwargs: UUID) -> None:
         """Send a message to an actor after the current transaction commits.

@@ -12,7 +12,6 @@ from typing import Final
 from uuid import UUID
 
 from actors.admission.reservations import page_limits_of, reservation_for
-from actors.admission.work_keys import upload_name_of
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, created_event, record_surplus
 from actors.recovery.search import is_in_doubt
@@ -121,7 +120,7 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
 def _upload_name(context: Context, job_id: UUID) -> str:
     document = records.get_job(job_id).document
     try:
-        return document.filename if document.raw_sha256 is None else upload_name_of(context, document)
+        return document.filename if document.raw_sha256 is None else context.upload_name_of(document)
     except ParsegateError:
         return document.filename  # The paid result is adopted even if its file cannot be read now.
 

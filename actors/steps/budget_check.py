@@ -8,7 +8,6 @@ from typing import Final
 from actors.admission.admit import admit_at_once, admit_waiting
 from actors.admission.reservations import min_reservation, plan_job
 from actors.admission.waiting import queue_priced, review
-from actors.admission.work_keys import upload_name_of
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
 from actors.results.carry_over import carry_over
@@ -89,7 +88,7 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
         pages_guessed=count.guessed,
         page_count=asdict(count) if count.guessed else None,
         estimate=limits.amount(limits.minimum),
-        work_key=work_key_of(job, context.settings, upload_name_of(context, job.document)),
+        work_key=work_key_of(job, context.settings, context.upload_name_of(job.document)),
     )
     # Most jobs get no free pages, and their count is written together with their admission.
     if not awaits_earlier_pages(job) and not awaits_routing(job) and _admit_whole(context, snapshot, pricing):

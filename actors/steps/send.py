@@ -14,7 +14,6 @@ from uuid import UUID
 
 from actors.admission.admit import admit_after, admit_if_waiting
 from actors.admission.reservations import begin_submission, follow_duplicate, plan_again, plan_before_paying
-from actors.admission.work_keys import upload_name_of
 from actors.context import Context, log
 from actors.permits import take_permit
 from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
@@ -152,7 +151,7 @@ def _is_uploaded(attempt: Attempt, provider: Provider) -> bool:
 
 def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id: UUID) -> Snapshot:
     document = snapshot.job.document
-    filename = upload_name_of(context, document)
+    filename = context.upload_name_of(document)
     # Outlast the upload, so that the scheduler does not start a second one.
     started = apply(
         context,
