@@ -87,6 +87,7 @@ class Redo(Resource):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse fallback results with LlamaParse (billable).
 
+        This includes documents that were parsed in mode `mock` on purpose, unless they have the tag `local-only`.
         Returns the price and, unless `dry_run` is true, the jobs created.
 
         Raises:

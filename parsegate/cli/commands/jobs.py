@@ -6,7 +6,7 @@ import json
 import math
 import sys
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -201,6 +201,9 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
         click.echo(f"  finished at {format_time(erasure['finished_at'])}")
 
 
+_REDO_QUESTION: Final = "Upload these documents to LlamaParse, including any that were parsed in local mode on purpose?"
+
+
 @jobs.command("redo")
 @click.option("--provenance", required=True, type=Choice(["mock"]), help="The provenance of the results to replace.")
 @click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
@@ -209,7 +212,9 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
 def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
     """Re-parse fallback results with LlamaParse.
 
-    Shows the price first. Once the new results are ready, the original jobs return them too.
+    This uploads every document whose provenance is mock, also those that were parsed in local mode on purpose, unless
+    they have the tag local-only. Shows the price first. Once the new results are ready, the original jobs return them
+    too.
 
     Example: parsegate jobs redo --provenance mock
     """
@@ -217,7 +222,7 @@ def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
         response = call(client, "POST", "/v1/redo", json={"provenance": provenance, "dry_run": True})
         if not as_json:
             _print_redo(response)
-        if not dry_run and response["documents"] and (yes or confirm("Submit these documents?")):
+        if not dry_run and response["documents"] and (yes or confirm(_REDO_QUESTION)):
             response = call(client, "POST", "/v1/redo", json={"provenance": provenance, "dry_run": False})
             if not as_json:
                 click.echo(f"Submitted {pluralize(len(response['jobs']), 'job')}.")
