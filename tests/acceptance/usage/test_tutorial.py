@@ -18,7 +18,8 @@ from tests.support.system.processes import Program, run_in
 from tests.support.system.servers import ROOT, free_port
 from tests.support.waiting import until
 
-BLOCK = re.compile(r"^```bash ?(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^(?:<!-- (\w+) -->\n\n)?```bash\n(.*?)^```", re.MULTILINE | re.DOTALL)
+"""A block of commands, and the comment before it that says how they are run."""
 ADDRESS: Final = "127.0.0.1:8080"
 
 
