@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import sys
+from importlib.metadata import version
 
 import pytest
 
@@ -39,7 +40,7 @@ def test_module_in_the_working_directory_is_named_and_not_run(tmp_path, file):
 
 
 def test_python_m_parsegate_runs_the_command_line(tmp_path):
-    assert "0.1" in run_in(tmp_path, sys.executable, "-m", "parsegate", "--version").stdout
+    assert version("parsegate") in run_in(tmp_path, sys.executable, "-m", "parsegate", "--version").stdout
 
 
 def test_dramatiq_entry_point_reports_a_clash(tmp_path):
