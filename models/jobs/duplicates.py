@@ -95,12 +95,16 @@ def _duplicates(work_key: Any, job_id: Any, finished_since: Any, active_since: A
     sent: Any = Attempt.alias()
     was_sent = fn.EXISTS(sent.select(sent.number).where(sent.job == Job.job_id, _may_be_paid(sent)))
     has_abandoned = Job.state.in_(_ABANDONING) & was_sent
-    query = Job.select(Job, Attempt).join(Document).switch(Job).join(Attempt, JOIN.LEFT_OUTER, on=is_worth_waiting_for)
+    # Not a join: until a new database has statistics, PostgreSQL would repeat the whole search for every document.
+    deleted = Document.select(Document.document_id).where(
+        Document.document_id == Job.document, Document.deleted_at.is_null(False)
+    )
+    query = Job.select(Job, Attempt).join(Attempt, JOIN.LEFT_OUTER, on=is_worth_waiting_for)
     query = query.where(
         Job.work_key == work_key,
         Job.job_id != job_id,
         Job.finished_at.is_null() | (Job.finished_at >= finished_since),
-        Document.deleted_at.is_null(),
+        ~fn.EXISTS(deleted),
         _has_pages() | Attempt.attempt_id.is_null(False) | has_abandoned,
     )
     return query.order_by(Job.created_at.desc(), Job.job_id).tuples()
