@@ -24,7 +24,7 @@ from actors.context import Context, log
 from actors.data_set import ProviderOfOpenData, open_shared_data
 from actors.permits import limited_call
 from domain.config.servers import display_address
-from domain.errors import ParsegateError, StoreUnavailable
+from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings, read_settings
 from domain.telemetry.logs import configure_logs
@@ -37,6 +37,7 @@ from models.db.startup import configure_budget, store_url, wait_for
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
+from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import guarded_client
 
 
@@ -85,7 +86,21 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         backlog=Backlog(broker.unattended_messages),
     )
     upgrade_old_work_keys(context)
+    _warn_if_alerts_are_blocked(settings)
     return context
+
+
+def _warn_if_alerts_are_blocked(settings: Settings) -> None:
+    """Otherwise nobody would notice until a budget has run out without an alert."""
+    if settings.budget_alert_url is None:
+        return
+    try:
+        check_url(settings.budget_alert_url.get_secret_value(), settings.private_hosts)
+    except RequestRejected:
+        log.warning(
+            "budget alerts cannot be sent to PARSEGATE_BUDGET_ALERT_URL",
+            fix="If its host is private, add it to PARSEGATE_PRIVATE_HOSTS. 'parsegate doctor' gives the reason.",
+        )
 
 
 def store_configured_mode(context: Context) -> None:

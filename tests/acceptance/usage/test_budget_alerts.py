@@ -41,6 +41,15 @@ def test_embedded_installation_sends_alerts(start_program, receiver, tmp_path):
     with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}, timeout=30) as http:
         check_alerts(receiver, http, keys, tmp_path)
     assert "hush" not in up.output
+    assert "cannot be sent" not in up.output
+
+
+def test_start_warns_of_a_private_host_that_is_not_allowed(start_program, receiver):
+    settings = settings_for(receiver) | {"PARSEGATE_PRIVATE_HOSTS": ""}
+    up = start_program("up", "--simulator", "--port", "0", environment=settings)
+    up.ready_url()
+    until(lambda: "budget alerts cannot be sent" in up.output, 5)
+    assert "hush" not in up.output
 
 
 def test_separate_processes_send_alerts(start_program, receiver, fresh_amqp_url, tmp_path):
