@@ -11,7 +11,7 @@ import click
 from domain.config.sources import TOKEN_FILE, URL_FILE
 from domain.errors import BadSetting
 from domain.settings import Settings, read_settings
-from parsegate.cli.data_choice import ONLY_TRIAL_NOTE, TRIAL_NOTE, DataChoice, data_choice
+from parsegate.cli.data_choice import LIVE_NOTE, ONLY_TRIAL_NOTE, TRIAL_NOTE, DataChoice, data_choice
 from parsegate.runtime.data_folder import is_locked, read_line
 from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
 
@@ -87,12 +87,16 @@ def _url_to_read(settings: Settings, server: Server, choice: DataChoice) -> str:
         if url is None:
             raise BadSetting("--simulator was given, but the server uses the live data. Leave out --simulator.")
         return url
-    # A script may read both streams as one, and jobs say `simulated` themselves.
-    flags = click.get_current_context().params
-    is_table = not (flags.get("as_json") or flags.get("as_csv"))
-    if serves_trial and (sys.stderr.isatty() or (choice.shows_money and is_table)):
+    if serves_trial and _wants_note(choice):
         click.echo(TRIAL_NOTE, err=True)
     return server.url
+
+
+def _wants_note(choice: DataChoice) -> bool:
+    """Whether to say which data is shown. A script may read both streams as one, and jobs say `simulated` anyway."""
+    flags = click.get_current_context().params
+    is_table = not (flags.get("as_json") or flags.get("as_csv"))
+    return sys.stderr.isatty() or (choice.shows_money and is_table)
 
 
 def is_server_running(settings: Settings) -> bool:
@@ -117,7 +121,7 @@ def _uses_trial_data(server: Server) -> bool | None:
 def _serve_stored_data(settings: Settings, choice: DataChoice) -> str | None:
     """Serve the chosen data until the command ends, and return the URL. Return None if there is no database."""
     from models.db.startup import database_url
-    from models.trial.marker import DataSet
+    from models.trial.marker import DataSet, read_marker
     from parsegate.cli.commands.state import existing_database
     from parsegate.runtime.data_folder import database_exists
     from parsegate.runtime.reader import running_reader
@@ -129,6 +133,8 @@ def _serve_stored_data(settings: Settings, choice: DataChoice) -> str | None:
     opened = command.with_resource(existing_database(settings, wanted))
     if opened is DataSet.TRIAL:
         click.echo(TRIAL_NOTE if choice.wants_trial else ONLY_TRIAL_NOTE, err=True)
+    elif (marker := read_marker()) is not None and marker.current is DataSet.TRIAL and _wants_note(choice):
+        click.echo(LIVE_NOTE, err=True)
     return command.with_resource(running_reader(settings))
 
 

@@ -10,6 +10,7 @@ import click
 
 TRIAL_NOTE: Final = "This is the trial's data. Its results and spending are simulated."
 ONLY_TRIAL_NOTE: Final = f"There is no live data yet. {TRIAL_NOTE}"
+LIVE_NOTE: Final = "This is the live data. The last run used the simulator: add --simulator to see its data."
 _KEY: Final = f"{__name__}.choice"
 
 

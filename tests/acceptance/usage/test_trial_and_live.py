@@ -156,6 +156,7 @@ def test_going_from_trial_to_live_and_back_with_unfinished_work_mixes_nothing(ki
         live_waiting = job_in(http, site.submit(http, "live-waiting.pdf"), "parsing")["job_id"]
         revoked = site.command("token", "create", "--name", "revoked", "--scope", "read").stdout.strip()
     assert site.listed() == (["both.pdf", "live-waiting.pdf", "live.pdf"], "")
+    assert site.command("usage").stderr == ""
     assert site.listed("--simulator")[0] == ["both.pdf", "trial-waiting.pdf", "trial.pdf"]
 
     with site.up("--simulator", **live) as http, api(http.base_url, revoked) as other:
@@ -166,6 +167,7 @@ def test_going_from_trial_to_live_and_back_with_unfinished_work_mixes_nothing(ki
         assert other.get("/v1/documents").status_code == 200
         site.command("token", "revoke", "--name", "revoked")
     assert created(provider) == 3
+    assert "add --simulator" in site.command("usage").stderr
 
     httpx.delete(f"{provider.base_url}/_sim/pause")
     with site.up(**live) as http, api(http.base_url, revoked) as other:
