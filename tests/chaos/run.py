@@ -185,6 +185,8 @@ def verify(site: Site, broken: Sequence[ScenarioRun]) -> list[Row]:
 def _row(site: Site, broken: ScenarioRun, jobs: dict[str, list[Job]], stats: dict[str, Any]) -> Row:
     submissions = broken.submissions
     wrong = find_problems(site.http, submissions, jobs, stats)
+    limit_s = broken.scenario.max_recovery_s
+    too_slow = [f"recovery took longer than {limit_s:.0f} s"] if broken.recovery_s > limit_s else []
     return Row(
         scenario=broken.scenario.name,
         documents=len(submissions),
@@ -194,6 +196,6 @@ def _row(site: Site, broken: ScenarioRun, jobs: dict[str, list[Job]], stats: dic
         over_budget=broken.admitted.over_budget(stats),
         forged=broken.forgeries.accepted,
         recovery_s=broken.recovery_s,
-        max_recovery_s=broken.scenario.max_recovery_s,
-        remarks=tuple(wrong),
+        max_recovery_s=limit_s,
+        remarks=(*wrong, *too_slow),
     )

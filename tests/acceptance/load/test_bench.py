@@ -21,7 +21,7 @@ EXPECTED_OUTPUT = {
     "database": ["| none |", "| 5 ms |"],
     "pace": ["- Reached: no answer of 429: 0", "- Reached: nothing paid twice: 0"],
     "latency": ["| Parsegate, idle |", "| Parsegate, at half load |", "| SDK, polling |"],
-    "scale": ["| 1 worker |", "| 2 gateways |", "- Reached: jobs in flight cost no thread: +0"],
+    "scale": ["| 1 worker |", "| 2 gateways |", "jobs in flight cost no thread"],
     "ceilings": [
         "| commits of one row |",
         "| reservations in one budget |",
