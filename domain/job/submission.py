@@ -73,7 +73,7 @@ class Submission(BaseModel):
         options: LlamaParse parse options, such as `page_ranges`. Options without a published price are rejected.
         tenant: the tenant that budgets, usage and access apply to.
         priority: from -100 to 100. Jobs with a higher priority start first.
-        mode: overrides the active mode for this job. Requires an admin token.
+        mode: overrides the active mode for this job. Requires an admin token, so a message cannot set it.
         tags: labels of your choice for the usage report.
         metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.

@@ -143,9 +143,9 @@ def _exhaustion_note(balance: Balance, usd_per_credit: Decimal) -> str | None:
         status = f"{in_its_unit(committed)} is spent or reserved, and the limit is {in_its_unit(balance.limit)}."
     if not balance.amount:
         # With a limit of zero, the next window admits nothing either.
-        return f"{status} No new jobs start until the limit is raised."
+        return f"{status} No new paid work starts until the limit is raised."
     ends = f"{balance.window.ends_at:%Y-%m-%d %H:%M} UTC"
-    return f"{status} No new jobs start before {ends} unless the limit is raised."
+    return f"{status} No new paid work starts before {ends} unless the limit is raised."
 
 
 def _limit_usd(balance: Balance, usd_per_credit: Decimal) -> Limit:

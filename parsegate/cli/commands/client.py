@@ -23,6 +23,7 @@ from parsegate_client import APIError, AuthenticationError, Client
 from parsegate_client import ParsegateError as ClientError
 
 MODES = ("real", "mock", "hybrid")
+"""`Choice` also accepts "local" for "mock"."""
 
 
 @click.command()
@@ -32,6 +33,7 @@ MODES = ("real", "mock", "hybrid")
     "--mode",
     default=None,
     type=Choice(MODES),
+    metavar="[real|local|hybrid]",
     help="Override the current mode for these documents. Requires an admin token.",
 )
 @click.option("--wait", is_flag=True, help="Wait for the jobs to finish. Exit with status 1 unless all complete.")
@@ -102,12 +104,13 @@ def _submit(client: Client, path: Path, fields: Mapping[str, Any]) -> dict[str, 
 
 @click.group()
 def mode() -> None:
-    """Show or set the mode: real, mock or hybrid.
+    """Show or set the mode: real, local or hybrid.
 
-    In real mode, LlamaParse parses documents. In mock mode, the local parser does, at no cost. Hybrid mode uses
-    LlamaParse and falls back to the local parser during an outage.
+    In real mode, LlamaParse parses documents. In local mode, the local parser does, at no cost. Hybrid mode uses
+    LlamaParse and falls back to the local parser during an outage. Local mode is also called mock, and is reported
+    under that name.
 
-    Example: parsegate mode set mock
+    Example: parsegate mode set local
     """
 
 
@@ -123,7 +126,7 @@ def show_mode(as_json: bool) -> None:
 
 
 @mode.command("set")
-@click.argument("name", type=Choice(MODES))
+@click.argument("name", type=Choice(MODES), metavar="{real|local|hybrid}")
 @json_option
 def set_mode(name: str, as_json: bool) -> None:
     """Set the mode of every process.
