@@ -25,7 +25,7 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import ParsedPage
-from parsegate_local.child_handle import LENGTH_PREFIX, resource_limit_error, send_message
+from parsegate_local.child_handle import LENGTH_PREFIX, STOP_SIGNALS, resource_limit_error, send_message
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
 from parsegate_local.steps import HelperFinished, Steps
@@ -40,9 +40,10 @@ def main(arguments: list[str]) -> None:
     """Serve tasks until the parent closes the socket."""
     descriptor, memory_bytes, max_resident_bytes = map(int, arguments)
     parent = socket.socket(fileno=descriptor)
-    # The parent handles signals sent to the process group, such as Ctrl-C. This process exits when the parent does.
-    for ignored in (signal.SIGINT, signal.SIGTERM):
+    # The parent has blocked these for the start. Ignoring one also discards it if it is pending.
+    for ignored in STOP_SIGNALS:
         signal.signal(ignored, signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     os.nice(NICENESS)
     gc.set_threshold(ALLOCATIONS_PER_COLLECTION)

@@ -17,8 +17,8 @@ import struct
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,6 +26,8 @@ from domain.errors import DocumentRefused, StoreUnavailable
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 START_TIMEOUT_S: Final = 60.0
+STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
+"""Only the parent handles these, even if they go to the whole process group. A child exits when its parent does."""
 MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 """Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
 RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
@@ -83,7 +85,7 @@ class Child:
         environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
         environment |= _SINGLE_THREADED | _REUSED_MEMORY
         try:
-            with child_socket:
+            with child_socket, _stop_signals_blocked():
                 self._process = subprocess.Popen(  # noqa: S603 - this program itself
                     command, pass_fds=[child_socket.fileno()], stdin=subprocess.DEVNULL, env=environment
                 )
@@ -174,6 +176,16 @@ class Child:
                     raise ChildDied
                 buffer += chunk
         return buffer
+
+
+@contextmanager
+def _stop_signals_blocked() -> Iterator[None]:
+    """Block `STOP_SIGNALS` in this thread. A child inherits that, so it survives them until it can ignore them."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
 class _Watch:

@@ -176,6 +176,22 @@ def test_a_child_that_died_is_replaced(pool: ParserPool) -> None:
     assert first not in children()
 
 
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=["SIGINT", "SIGTERM"])
+def test_a_starting_child_ignores_signals_to_the_process_group(number, pool, monkeypatch, capfd):
+    start, started = subprocess.Popen, []
+
+    def start_and_signal(*arguments, **options):
+        started.append(start(*arguments, **options))
+        started[-1].send_signal(number)
+        return started[-1]
+
+    monkeypatch.setattr(subprocess, "Popen", start_and_signal)
+    assert pool.parse(io.BytesIO(NOTE), "note.txt").markdown == NOTE.decode()
+    assert [child.poll() for child in started] == [None]
+    assert capfd.readouterr().err == ""
+    assert number not in signal.pthread_sigmask(signal.SIG_BLOCK, [])
+
+
 def test_retry_gets_only_the_remaining_time(pool: ParserPool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     limits_file, child = tmp_path / "told", tmp_path / "child"
     child.write_text(DYING.format(python=sys.executable, told=str(limits_file)))
