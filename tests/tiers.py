@@ -68,11 +68,22 @@ BY_NAME = {
     "integration/llamaparse/test_client_failures.py::test_the_deadline_ends_every_call": FULL,
     "integration/gateway/test_timeouts.py": FULL,
     "integration/models/ratelimit/test_permit_leases.py::test_a_running_worker_renews_*": FULL,
+    "integration/models/test_database.py::test_threads_of_a_frozen_process_block_others_for_one_timeout_only": FULL,
+    "integration/actors/test_broker.py::test_idle_connections_keep_their_heartbeat": FULL,
+    "unit/llamaparse/simulator/test_server.py::test_a_long_parse_does_not_hold_up_other_calls": FULL,
+    "unit/parsegate_local/test_office.py::test_html_parsing_is_not_quadratic": FULL,
+    # These try hundreds of inputs. The ledger's model and the signatures stay in the default tier.
+    "property/test_rate_limiter.py": FULL,
+    "property/test_parsers.py::test_*_input_is_parsed_or_rejected_quickly": FULL,
+    "unit/parsegate_local/test_office.py::test_a_document_overwritten_anywhere": FULL,
+    "unit/parsegate_local/test_office.py::test_office_files_with_a_part_that_is_missing_or_odd": FULL,
     # These fill large tables or start several processes.
     "integration/parsegate/test_monitoring.py::test_every_queried_metric_exists": FULL,
     "integration/models/test_query_plans.py::test_no_query_scans_a_growing_table": FULL,
+    "integration/models/ratelimit/test_overrides.py::test_*command_line_*": FULL,
     "simulation/test_simulation.py::test_replay_is_deterministic": FULL,
     # These take 10 seconds or more to reach a limit.
+    "integration/actors/steps/test_hostile_documents.py::test_a_document_that_eats_memory_*": FULL,
     "unit/parsegate_local/test_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
     "unit/parsegate_local/test_child.py::test_the_time_limit_applies_to_each_step": FULL,
     "unit/parsegate_local/test_child.py::test_a_stuck_child_is_replaced": FULL,
