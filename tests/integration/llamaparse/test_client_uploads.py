@@ -91,7 +91,7 @@ def test_unseekable_document_is_sent_chunked() -> None:
             raise io.UnsupportedOperation
 
     body, length = sent_with(Pipe(b"%PDF-piped"))
-    assert b"%PDF-piped" in body
+    assert b"\r\n\r\n%PDF-piped\r\n" in body
     assert length is None
 
 

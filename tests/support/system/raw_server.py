@@ -41,28 +41,40 @@ class Conversation:
 
     def read_head(self) -> tuple[str, dict[str, str]]:
         """The request line and the headers; their names in lower case."""
-        while b"\r\n\r\n" not in self._buffer:
-            self._more()
-        head, _, rest = bytes(self._buffer).partition(b"\r\n\r\n")
-        self._buffer[:] = rest
-        line, *fields = head.decode("latin-1").split("\r\n")
+        line, *fields = self._read_until(b"\r\n\r\n").decode("latin-1").split("\r\n")
         return line, {name.lower(): value.strip() for name, _, value in (text.partition(":") for text in fields)}
 
     def read(self) -> Received:
         """A whole request."""
         line, headers = self.read_head()
         if headers.get("transfer-encoding") == "chunked":
-            while not self._buffer.endswith(b"0\r\n\r\n"):
-                self._more()
-            length = len(self._buffer)
+            body = self._read_chunks()
         else:
-            length = int(headers.get("content-length", "0"))
-        while len(self._buffer) < length:
-            self._more()
-        received = Received(line, headers, bytes(self._buffer[:length]))
-        del self._buffer[:length]
+            body = self._read_exactly(int(headers.get("content-length", "0")))
+        received = Received(line, headers, body)
         self.requests.append(received)
         return received
+
+    def _read_chunks(self) -> bytes:
+        """Follow the chunks' sizes, because their data may contain the bytes that end a chunked body."""
+        body = bytearray()
+        while size := int(self._read_until(b"\r\n"), 16):
+            body += self._read_exactly(size)
+            self._read_until(b"\r\n")
+        self._read_until(b"\r\n")
+        return bytes(body)
+
+    def _read_until(self, end: bytes) -> bytes:
+        while end not in self._buffer:
+            self._more()
+        return self._read_exactly(self._buffer.index(end) + len(end)).removesuffix(end)
+
+    def _read_exactly(self, length: int) -> bytes:
+        while len(self._buffer) < length:
+            self._more()
+        data = bytes(self._buffer[:length])
+        del self._buffer[:length]
+        return data
 
     def discard_body(self, length: int) -> int:
         """Discard a body and return its length."""
