@@ -34,6 +34,8 @@ from tests.support.system.servers import RabbitMQ
 pytest.register_assert_rewrite("tests.support.provider.simulator_fixtures")
 
 ONE_SIGNAL_S = 2.0
+OBJECTS_BETWEEN_COLLECTIONS = 20_000
+"""With Python's default of 700, the garbage collector keeps scanning the same fixtures and imports."""
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
@@ -46,6 +48,7 @@ def pytest_configure(config: pytest.Config) -> None:
     """Register the plugins, seed Hypothesis, and make SIGTERM act like Ctrl-C so that fixtures still clean up."""
     for plugin in (third_party, object_store, rabbitmq4, isolation):
         config.pluginmanager.register(plugin)
+    gc.set_threshold(OBJECTS_BETWEEN_COLLECTIONS)
     # The same examples on every run, unless --hypothesis-seed asks for others. No deadline: it measures the machine.
     has_seed = config.getoption("hypothesis_seed") is not None
     hypothesis.settings.register_profile("parsegate", deadline=None, derandomize=not has_seed)

@@ -113,6 +113,14 @@ LOCK_TESTS = (
     "integration/actors/recovery/test_restore_submissions.py::test_*_during_its_fetch_*",
 )
 
+DEFAULT_TIER_SHARE_OF_EXAMPLES = 0.2
+_share_of_examples = 1.0
+
+
+def examples(count: int) -> int:
+    """How many examples a slow property test tries: `count`, or a share of it if only the default tier runs."""
+    return round(count * _share_of_examples)
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--full", action="store_true", help="run the default and the full tier (see tests/tiers.py)")
@@ -120,6 +128,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    global _share_of_examples  # Hypothesis's decorators need it before any fixture exists.
+    _share_of_examples = DEFAULT_TIER_SHARE_OF_EXAMPLES if _wanted_tiers(config) == [DEFAULT] else 1.0
     config.addinivalue_line("markers", f"tier(name): put a test in one of the tiers {', '.join(TIERS)}")
 
 

@@ -4,8 +4,8 @@
     python -m tests.with_servers --missing [--full] [--soak]    print the Debian packages that these tiers lack
 
 The command finds the servers in ``PARSEGATE_TEST_AMQP_URL``, ``PARSEGATE_TEST_MANAGEMENT_URL`` and
-``PARSEGATE_TEST_DATABASE_URL``. A server whose variable is already set is not started. With ``--debug`` the servers'
-logs are shown at the end and their folder is kept.
+``PARSEGATE_TEST_DATABASE_URL``. A server whose variable is already set is not started. The command's temporary files
+go beside the servers' files. With ``--debug`` the servers' logs are shown at the end and that folder is kept.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ TOOLS = {"default": [], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "so
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
 """Playwright's bundled Node.js links to this library, which minimal systems lack."""
 MEMORY, ENOUGH_BYTES = Path("/dev/shm"), 4 * 1024**3
-"""Server files go in shared memory when this much is free, so that fsync touches no disk."""
+"""The files of servers and tests go in shared memory when this much is free, so that fsync touches no disk."""
 KINDS: dict[str, type[Server]] = {"PARSEGATE_TEST_AMQP_URL": RabbitMQ, "PARSEGATE_TEST_DATABASE_URL": Postgres}
 
 
@@ -73,6 +73,13 @@ def _has_library(name: str) -> bool:
 def in_memory() -> Path | None:
     """A folder in memory with enough room, or None."""
     return MEMORY if MEMORY.is_dir() and shutil.disk_usage(MEMORY).free > ENOUGH_BYTES else None
+
+
+def temporary_files(folder: Path) -> dict[str, str]:
+    """The environment that puts temporary files in `folder`, unless it forbids running the scripts that tests write."""
+    if os.statvfs(folder).f_flag & getattr(os, "ST_NOEXEC", 0):
+        return {}
+    return {"TMPDIR": str(folder)}
 
 
 def say(text: str) -> None:
@@ -176,7 +183,7 @@ def main(arguments: list[str]) -> int:
     try:
         if servers:
             start(servers)
-        return run(options.command, addresses(servers))
+        return run(options.command, addresses(servers) | temporary_files(folder))
     except (StartFailed, OSError) as failure:
         keep = True
         say(str(failure))

@@ -34,6 +34,7 @@ from models.money.ledger import Refusal
 from models.tables import TABLES, Attempt, BudgetWindow, LedgerEntry
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
+from tests.tiers import examples
 
 ZONE: Final = ZoneInfo("Europe/Berlin")
 START: Final = datetime(2026, 10, 24, 20, 0, tzinfo=UTC)
@@ -41,7 +42,7 @@ START: Final = datetime(2026, 10, 24, 20, 0, tzinfo=UTC)
 TENANTS: Final = ("acme", "globex")
 USERS: Final = (UUID(int=1), UUID(int=2))
 TOKENS: Final = ("uploads", "reports")
-EXAMPLES: Final = {"sqlite": 110, "postgresql": 40}
+EXAMPLES: Final = {"sqlite": examples(110), "postgresql": examples(40)}
 STEPS: Final = 50
 PRICES: Final = (Decimal("0.00125"), Decimal("0.000625"), Decimal("0.0025"))
 """USD per credit. Halves and doubles avoid rounding of limits."""

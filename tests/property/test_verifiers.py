@@ -27,8 +27,9 @@ from domain.wire.signatures import (
     verify_003,
     verify_lc,
 )
+from tests.tiers import examples
 
-checked = settings(max_examples=500, deadline=None, derandomize=True)
+checked = settings(max_examples=examples(500), deadline=None, derandomize=True)
 PREFIX: Final = b"sha256="
 
 ids = st.uuids(version=4).map(str)

@@ -6,11 +6,13 @@ import json
 import random
 from collections import deque
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import httpx
 
@@ -136,8 +138,10 @@ class World:
 
     def stats(self) -> dict[str, Any]:
         """Return the simulator's counters."""
-        answer = httpx.get(f"{self.simulator.base_url}/_sim/stats")
-        return dict(answer.json())
+        # Tests poll this thousands of times, and an httpx client costs far more than the request.
+        with closing(HTTPConnection(urlsplit(self.simulator.base_url).netloc, timeout=30)) as connection:
+            connection.request("GET", "/_sim/stats")
+            return dict(json.load(connection.getresponse()))
 
     def faults(self, **rates: float) -> None:
         """Set the simulator's faults. Their names use underscores instead of hyphens."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import zlib
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -51,13 +52,18 @@ def _moments(files: set[Path]) -> dict[Path, float]:
     """When each file runs, from 0 to 1: each folder's are spread over the whole run, and the short ones fill its end.
 
     Three acceptance tests at once want far more than two cores, and three integration tests less.
+    Files with similar names tend to wait or to compute alike, so a checksum of the name mixes them.
     """
     moments: dict[Path, float] = {}
     for folder in {_top_folder(file) for file in files}:
-        own = sorted(file for file in files if _top_folder(file) == folder)
+        own = sorted((file for file in files if _top_folder(file) == folder), key=_mixed)
         is_last = folder == SHORT_TESTS_FOLDER
         moments |= {file: 1.0 if is_last else number / len(own) for number, file in enumerate(own)}
     return moments
+
+
+def _mixed(file: Path) -> tuple[int, Path]:
+    return zlib.crc32(file.name.encode()), file
 
 
 def _top_folder(file: Path) -> str:

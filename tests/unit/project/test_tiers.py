@@ -78,6 +78,14 @@ def test_arguments_select_the_tests_of_a_tier(run, arguments, expected):
     assert set(re.findall(r"^PASSED \S+::(\S+)", done.stdout, re.MULTILINE)) == expected, done.stdout + done.stderr
 
 
+@pytest.mark.parametrize(("arguments", "expected"), [("", 100), ("--full", 500), ("tests/test_examples.py", 500)])
+def test_only_the_default_tier_tries_fewer_examples(run, tmp_path, arguments, expected):
+    source = f"import tiers\nCOUNT = tiers.examples(500)\ndef test_count(): assert COUNT == {expected}"
+    (tmp_path / "tests" / "test_examples.py").write_text(source)
+    done = run(*arguments.split())
+    assert "PASSED tests/test_examples.py::test_count" in done.stdout, done.stdout
+
+
 def test_a_misspelled_tier_stops_the_run(run, tmp_path):
     (tmp_path / "tests" / "test_typo.py").write_text("import pytest\n@pytest.mark.tier('ful')\ndef test_a(): ...")
     assert run().returncode == pytest.ExitCode.USAGE_ERROR
