@@ -323,10 +323,9 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
     parsed, failed = pipeline.parsing(2)
     first = body_of(parsed, FORMS["documented"][0])
     check_answer(mock.post(first, parsed.job_id), parsed, "parsed")
-    check_answer(mock.post(body_of(failed, {"status": "failed", "error": "x"})), failed, "failed")
     service.wait_for(parsed, "parsed")
-    money = until(lambda: _quiet(pipeline, failed))
-    before = [service.snapshot(parsed), service.snapshot(failed)]
+    fail_and_settle(pipeline, failed)
+    before, money = [service.snapshot(parsed), service.snapshot(failed)], pipeline.money()
     later: list[Mapping[str, Any]] = [
         {"status": "parsed", "artifacts": [artifact("# Another")]},
         {"status": "completed", "result": {"md": "# Another"}},
@@ -347,10 +346,11 @@ def test_repeats_and_late_events_change_nothing(pipeline: Pipeline) -> None:
     assert not list((service.store / "staging").glob("*.003-*"))
 
 
-def _quiet(pipeline: Pipeline, failed: Submitted) -> Money | None:
-    """The ledger totals once the provider has reported the failed job's cost, else None."""
-    has_ended = ("sent", "cancelled") in pipeline.service.snapshot(failed).history
-    return pipeline.money() if has_ended else None
+def fail_and_settle(pipeline: Pipeline, submitted: Submitted) -> None:
+    """Fail a job and wait for its cost, which would otherwise change the totals during a later test."""
+    held = pipeline.money().held
+    check_answer(pipeline.mock.post(body_of(submitted, {"status": "failed", "error": "x"})), submitted, "failed")
+    until(lambda: pipeline.money().held < held, "the provider has not reported the cost")
 
 
 def test_event_replayed_against_another_job_has_no_effect(pipeline: Pipeline) -> None:
@@ -373,8 +373,7 @@ def test_event_replayed_against_another_job_has_no_effect(pipeline: Pipeline) ->
 def test_retry_ignores_events_of_the_failed_job(pipeline: Pipeline) -> None:
     service, mock = pipeline.service, pipeline.mock
     (first,) = pipeline.parsing(1)
-    check_answer(mock.post(body_of(first, {"status": "failed", "error": "x"})), first, "failed")
-    until(lambda: _quiet(pipeline, first), "the provider has not told what it cost")
+    fail_and_settle(pipeline, first)
     answer = service.http.post(f"/v1/documents/{first.job_id}/retry")
     assert answer.status_code == 202, answer.text
     again = Submitted(first.upload, str(answer.json()["job_id"]))
