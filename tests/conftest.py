@@ -25,7 +25,7 @@ from psycopg import sql
 from tests import tiers
 from tests.offline import sitecustomize
 from tests.support.decoy import decoy_server
-from tests.support.system import isolation, object_store, rabbitmq4, third_party
+from tests.support.system import isolation, object_store, quick_stops, rabbitmq4, third_party
 from tests.support.system.processes import Program
 from tests.support.system.raw_server import RawServer
 from tests.support.system.servers import RabbitMQ
@@ -46,7 +46,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugins, seed Hypothesis, and make SIGTERM act like Ctrl-C so that fixtures still clean up."""
-    for plugin in (third_party, object_store, rabbitmq4, isolation):
+    for plugin in (third_party, object_store, rabbitmq4, isolation, quick_stops):
         config.pluginmanager.register(plugin)
     gc.set_threshold(OBJECTS_BETWEEN_COLLECTIONS)
     # The same examples on every run, unless --hypothesis-seed asks for others. No deadline: it measures the machine.
