@@ -11,6 +11,7 @@ from bs4.dammit import EncodingDetector
 from charset_normalizer import from_bytes
 
 from domain.errors import DocumentRefused
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_kind import detect_bomless_utf16
 
 _BYTE_ORDER_MARKS: Final = (
@@ -82,7 +83,10 @@ def decode_text(raw: bytes, declared: str | None = None) -> str:
     if text is None:
         text = _try_decode(raw, declared)
     if text is None:
-        text = _try_decode(raw, _detect_encoding(raw))
+        guess = _detect_encoding(raw)
+        text = _try_decode(raw, guess)
+        warning = f"The text's encoding is not stated, and was assumed to be {guess}. If it is wrong, save it as UTF-8."
+        note_caveat(Caveat.GUESSED_ENCODING, warning)
     if text is None:
         raise DocumentRefused("The file is neither text nor a supported document type.", reason="UNSUPPORTED_FILE_TYPE")
     return text

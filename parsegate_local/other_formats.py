@@ -6,6 +6,7 @@ from typing import BinaryIO, Final
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
+from parsegate_local.caveats import collect_caveats
 from parsegate_local.file_kind import FileKind
 from parsegate_local.mail import read_mail
 from parsegate_local.office.old_word import old_word_warnings
@@ -21,8 +22,10 @@ _REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
 
 def read_other_format(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> ParsedDocument:
     """Read the selected pages. Raises the same errors as `parse_locally`."""
-    pages = tuple(_read(content, filename, kind, select_pages))
-    return ParsedDocument(pages, warnings=old_word_warnings(content) if kind == "old_office" else ())
+    with collect_caveats() as caveats:
+        pages = tuple(_read(content, filename, kind, select_pages))
+    lost_formatting = old_word_warnings(content) if kind == "old_office" else ()
+    return ParsedDocument(pages, warnings=(*caveats.values(), *lost_formatting))
 
 
 def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:

@@ -1,0 +1,39 @@
+"""Collects what the readers of text and Office files had to assume, so that the result can say so.
+
+A reader calls `note_caveat` at any depth, such as in one part of an e-mail. Its caller gets the caveats from
+`collect_caveats`, without each function between them passing them on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from enum import Enum, auto
+
+
+class Caveat(Enum):
+    """A reason why a result may be wrong."""
+
+    GUESSED_ENCODING = auto()
+    UNKNOWN_NUMBER_FORMAT = auto()
+
+
+_collections: ContextVar[tuple[dict[Caveat, str], ...]] = ContextVar("caveats", default=())
+
+
+@contextmanager
+def collect_caveats() -> Iterator[dict[Caveat, str]]:
+    """Yield a dictionary that gets each caveat noted inside the block, with its first warning. Blocks may be nested."""
+    caveats: dict[Caveat, str] = {}
+    token = _collections.set((*_collections.get(), caveats))
+    try:
+        yield caveats
+    finally:
+        _collections.reset(token)
+
+
+def note_caveat(caveat: Caveat, warning: str) -> None:
+    """Add a caveat to every open `collect_caveats` block. The warning is for the user."""
+    for caveats in _collections.get():
+        caveats.setdefault(caveat, warning)
