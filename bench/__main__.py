@@ -37,6 +37,7 @@ from bench import (
     webhooks,
 )
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
+from bench.typeset import check as typeset
 
 Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
 COMPARISONS: Final[Mapping[str, Comparison]] = {
@@ -86,17 +87,22 @@ def main(arguments: Sequence[str]) -> int:
         "names",
         nargs="*",
         metavar="NAME",
-        help=f"by default {', '.join(USUAL)}; also flight, folder, ranges, reports, quality",
+        help=f"by default {', '.join(USUAL)}; also flight, folder, ranges, reports, quality, typeset",
     )
     parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
     parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")
     parser.add_argument("--filings", type=given_path, metavar="DIR", help="for quality: PDFs of company filings")
+    typeset.add_arguments(parser, given_path)
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
     args = parser.parse_args(arguments)
     inputs = quality.Inputs(args.data, args.recorded, args.filings)
-    comparisons: Mapping[str, Comparison] = {**COMPARISONS, "quality": partial(quality.run, inputs)}
+    comparisons: Mapping[str, Comparison] = {
+        **COMPARISONS,
+        "quality": partial(quality.run, inputs),
+        "typeset": partial(typeset.run, typeset.Sample(args.pages, args.seed, args.fonts, args.keep)),
+    }
     if "quality" in args.names and not (args.data and quality.find_sources(args.data)):
         parser.error("quality needs --data DIR, a folder with pairs of NAME.pdf and NAME.md")
     if args.filings and not any(args.filings.glob("*.pdf")):
@@ -111,14 +117,16 @@ def main(arguments: Sequence[str]) -> int:
     rounds, seconds = (1, QUICK_S) if args.quick else (args.rounds, SECONDS)
     first = time.monotonic()
     for name in args.names or USUAL:
-        if not args.quick:
+        # Only the held-out fonts of the typeset check give figures for the report.
+        is_published = not args.quick and (name != "typeset" or args.fonts == "held-out")
+        if is_published:
             wait_for_quiet()
         before, begun = machine(), time.monotonic()
         with tempfile.TemporaryDirectory(prefix="parsegate-bench-") as scratch:
             Path(scratch).chmod(0o711)  # PostgreSQL's own user passes through
             table = comparisons[name](Path(scratch), rounds, seconds, say)
         print(f"\n{name}\n\n{table.markdown}", flush=True)
-        if not args.quick:
+        if is_published:
             publish(table, before, time.monotonic() - begun)
     say(f"all of it took {(time.monotonic() - first) / 60:.1f} minutes")
     return 0

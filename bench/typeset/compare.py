@@ -1,0 +1,98 @@
+"""Compare a page's Markdown, as a reader sees it once it is rendered, with the page's source."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from difflib import SequenceMatcher
+from itertools import accumulate
+from typing import Final
+
+from bs4 import BeautifulSoup
+from markdown_it import MarkdownIt
+
+from bench.typeset.pages import BULLET, Grid, Page
+
+_MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"])
+_BREAK: Final = "\ue000"
+_CONTEXT_CHARACTERS: Final = 14
+_SAME_CHARACTERS: Final = str.maketrans("\u2010", "-")
+"""Chromium prints its own hyphens as U+2010."""
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """How a result differs from its source.
+
+    Args:
+        differences: every character or space that is wrong, with its context.
+        has_wrong_breaks: a break between paragraphs, list items or cells was lost or added.
+    """
+
+    differences: list[str]
+    has_wrong_breaks: bool
+    has_wrong_headings: bool
+
+
+def compare(page: Page, markdown: str) -> Comparison:
+    """Compare exactly, apart from emphasis and the kind of white space."""
+    expected = _source_blocks(page)
+    rendered = BeautifulSoup(_MARKDOWN.render(markdown), "html.parser")
+    headings = [(int(tag.name[1]), tag.get_text()) for tag in rendered.select("h1, h2, h3, h4, h5, h6")]
+    true_headings = [(block.level, block.text) for block in page.blocks if not isinstance(block, Grid) and block.level]
+    found = _rendered_blocks(rendered)
+    differences = _differences(expected, " ".join(found), has_spaces=page.language.code not in {"zh", "ja"})
+    return Comparison(
+        differences,
+        has_wrong_breaks=not differences and found != expected,
+        has_wrong_headings=_ranked(headings) != _ranked(true_headings),
+    )
+
+
+def _ranked(headings: list[tuple[int, str]]) -> list[tuple[int, str]]:
+    """Only the order of the levels counts: a page does not show how many levels its document has."""
+    levels = sorted({level for level, _ in headings})
+    return [(levels.index(level), text) for level, text in headings]
+
+
+def _source_blocks(page: Page) -> list[str]:
+    blocks: list[str] = []
+    for block in page.blocks:
+        if isinstance(block, Grid):
+            blocks += (cell for row in block.rows for cell in row)
+        else:
+            blocks.append(f"{block.marker} {block.text}".strip())
+    return blocks
+
+
+def _rendered_blocks(rendered: BeautifulSoup) -> list[str]:
+    """List items get the numbers that a renderer gives them, whatever numbers the Markdown has."""
+    for listing in rendered.select("ol, ul"):
+        for number, item in enumerate(listing.find_all("li", recursive=False), int(str(listing.get("start", 1)))):
+            start = item.p if item.p is not None and item.p.parent is item else item
+            start.insert(0, f"{number}. " if listing.name == "ol" else f"{BULLET} ")
+    for tag in rendered.select("sup, sub, s"):
+        tag.insert(0, f"<{tag.name}>")
+    for tag in rendered.select("br"):
+        tag.replace_with(" ")
+    for tag in rendered.select("p, li, td, th, pre, h1, h2, h3, h4, h5, h6"):
+        tag.insert(0, _BREAK)
+    blocks = rendered.get_text().translate(_SAME_CHARACTERS).split(_BREAK)
+    return [" ".join(block.split()) for block in blocks if block.strip()]
+
+
+def _differences(blocks: list[str], found: str, *, has_spaces: bool) -> list[str]:
+    """In a language without spaces, a lost break between blocks changes no word, and so is no difference."""
+    expected = " ".join(blocks)
+    if expected == found:
+        return []
+    breaks = {end - 1 for end in accumulate(len(block) + 1 for block in blocks)}
+    differences = []
+    for kind, start, end, found_start, found_end in SequenceMatcher(None, expected, found, False).get_opcodes():
+        is_lost_break = kind == "delete" and end == start + 1 and start in breaks
+        if kind != "equal" and (has_spaces or not is_lost_break):
+            differences.append(f"{_excerpt(expected, start, end)!r} became {_excerpt(found, found_start, found_end)!r}")
+    return differences
+
+
+def _excerpt(text: str, start: int, end: int) -> str:
+    return text[max(start - _CONTEXT_CHARACTERS, 0) : end + _CONTEXT_CHARACTERS]
