@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gzip
 from collections.abc import Mapping
 from functools import lru_cache
+from importlib.resources import files
 from typing import Final
 
 _COMMON_WORDS: Final = {
@@ -29,13 +31,11 @@ def has_word_list(language: str) -> bool:
 
 def is_word(word: str, language: str) -> bool:
     """Whether the language's list has the word. False if there is no list."""
-    return has_word_list(language) and word.lower() in _words(language)
+    return has_word_list(language) and word.lower().encode("utf-8", "replace") in _words(language)
 
 
 @lru_cache(maxsize=1)
-def _words(language: str) -> Mapping[str, int]:
-    # Imported late, because most pages need no list.
-    from spellchecker import SpellChecker  # noqa: PLC0415
-
-    words: Mapping[str, int] = SpellChecker(language=language).word_frequency.dictionary
-    return words
+def _words(language: str) -> frozenset[bytes]:
+    """Read the keys of pyspellchecker's list, a JSON object. Its own loader takes four times as long."""
+    listed = gzip.decompress(files("spellchecker").joinpath(f"resources/{language}.json.gz").read_bytes())
+    return frozenset(listed.split(b'"')[1::2])

@@ -24,6 +24,10 @@ class Box:
         return self.bottom - self.top
 
     @property
+    def area(self) -> float:
+        return self.width * self.height
+
+    @property
     def middle(self) -> float:
         """Halfway between top and bottom."""
         return (self.top + self.bottom) / 2
@@ -32,6 +36,10 @@ class Box:
     def centre(self) -> float:
         """Halfway between left and right."""
         return (self.left + self.right) / 2
+
+    def grown(self, margin: float) -> Box:
+        """Return a box that is larger by `margin` on every side."""
+        return Box(self.left - margin, self.top - margin, self.right + margin, self.bottom + margin)
 
     def shares_column(self, other: Box) -> bool:
         """Whether some part of one is above or below the other."""
@@ -53,10 +61,19 @@ class Box:
 
 def around(boxes: Iterable[Box]) -> Box:
     """Return the smallest box that contains one or more boxes."""
-    listed = list(boxes)
-    return Box(
-        min([box.left for box in listed]),
-        min([box.top for box in listed]),
-        max([box.right for box in listed]),
-        max([box.bottom for box in listed]),
-    )
+    first, *others = boxes
+    left = first.left
+    top = first.top
+    right = first.right
+    bottom = first.bottom
+    # This runs for every line and every glyph, and takes half as long as `min` and `max`.
+    for box in others:
+        if box.left < left:
+            left = box.left
+        if box.top < top:
+            top = box.top
+        if box.right > right:
+            right = box.right
+        if box.bottom > bottom:
+            bottom = box.bottom
+    return Box(left, top, right, bottom)

@@ -1,18 +1,24 @@
 """Call one PDFium function for every character or object of a page.
 
 pypdfium2's bindings convert and check each argument, which takes longer than the call itself. These take addresses
-as plain integers, and write into one array.
+as plain integers. Those for characters convert nothing, and write into one buffer, so hold `PDFIUM_LOCK`.
 """
 
 from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Sequence
-from ctypes import PYFUNCTYPE, c_double, c_int, c_void_p, cast
+from ctypes import PYFUNCTYPE, byref, c_char, c_double, c_int, c_void_p, cast
 from itertools import repeat
 from typing import Any, Final
 
 import pypdfium2.raw as pdfium_c
+
+_CHARACTERS_PER_PASS: Final = 1024
+_SLOT_BYTES: Final = 8
+_BUFFER: Final = (c_char * (4 * _SLOT_BYTES * _CHARACTERS_PER_PASS))()
+"""Four slots for each character, which is the most that a function writes."""
+_SLOTS: Final = [byref(_BUFFER, offset) for offset in range(0, len(_BUFFER), _SLOT_BYTES)]
 
 
 def address(handle: Any) -> int:
@@ -24,18 +30,25 @@ def _bind(function: Any, result: type, *arguments: type) -> Callable[..., Any]:
     return PYFUNCTYPE(result, *arguments)(address(function))
 
 
-character_code: Final = _bind(pdfium_c.FPDFText_GetUnicode, c_int, c_void_p, c_int)
-character_object: Final = _bind(pdfium_c.FPDFText_GetTextObject, c_void_p, c_void_p, c_int)
+def _bind_unchecked(function: Any, result: type | None) -> Callable[..., Any]:
+    """Bind a function that takes a C int for each integer, and a `byref` for each pointer."""
+    bound = PYFUNCTYPE(result)(address(function))
+    bound.argtypes = None  # type: ignore[assignment]
+    return bound
+
+
 font_size: Final = _bind(pdfium_c.FPDFText_GetFontSize, c_double, c_void_p, c_int)
 object_font: Final = _bind(pdfium_c.FPDFTextObj_GetFont, c_void_p, c_void_p)
 render_mode: Final = _bind(pdfium_c.FPDFTextObj_GetTextRenderMode, c_int, c_void_p)
 page_object: Final = _bind(pdfium_c.FPDFPage_GetObject, c_void_p, c_void_p, c_int)
 object_type: Final = _bind(pdfium_c.FPDFPageObj_GetType, c_int, c_void_p)
 set_active: Final = _bind(pdfium_c.FPDFPageObj_SetIsActive, c_int, c_void_p, c_int)
-_ink_box: Final = _bind(pdfium_c.FPDFText_GetCharBox, c_int, c_void_p, c_int, *[c_void_p] * 4)
-_origin: Final = _bind(pdfium_c.FPDFText_GetCharOrigin, c_int, c_void_p, c_int, c_void_p, c_void_p)
-_loose_box: Final = _bind(pdfium_c.FPDFText_GetLooseCharBox, c_int, c_void_p, c_int, c_void_p)
-_matrix: Final = _bind(pdfium_c.FPDFText_GetMatrix, c_int, c_void_p, c_int, c_void_p)
+_code: Final = _bind_unchecked(pdfium_c.FPDFText_GetUnicode, c_int)
+_object: Final = _bind_unchecked(pdfium_c.FPDFText_GetTextObject, c_void_p)
+_ink_box: Final = _bind_unchecked(pdfium_c.FPDFText_GetCharBox, None)
+_origin: Final = _bind_unchecked(pdfium_c.FPDFText_GetCharOrigin, None)
+_loose_box: Final = _bind_unchecked(pdfium_c.FPDFText_GetLooseCharBox, None)
+_matrix: Final = _bind_unchecked(pdfium_c.FPDFText_GetMatrix, None)
 _bounds: Final = _bind(pdfium_c.FPDFPageObj_GetBounds, c_int, *[c_void_p] * 5)
 
 
@@ -45,6 +58,16 @@ def object_bounds(handle: int) -> Sequence[float]:
     start = values.buffer_info()[0]
     _bounds(handle, *range(start, start + 4 * values.itemsize, values.itemsize))
     return values
+
+
+def character_codes(text_page: int, indexes: Sequence[int]) -> list[int]:
+    """Return each character's Unicode value, or 0 if it has none."""
+    return list(map(_code, repeat(_pointer(text_page)), indexes))
+
+
+def character_objects(text_page: int, indexes: Sequence[int]) -> list[int | None]:
+    """Return the handle of the object that draws each character."""
+    return list(map(_object, repeat(_pointer(text_page)), indexes))
 
 
 def ink_boxes(text_page: int, indexes: Sequence[int]) -> list[Sequence[float]]:
@@ -71,9 +94,15 @@ def _collect(
     function: Callable[..., Any], text_page: int, indexes: Sequence[int], *, typecode: str, fields: int, pointers: int
 ) -> list[Sequence[float]]:
     """`function` writes `fields` numbers, through one pointer to all of them or through one pointer for each."""
-    values = array(typecode, [0.0]) * (fields * len(indexes))
-    start = values.buffer_info()[0]
-    end = start + len(values) * values.itemsize
-    targets = [range(start + field * values.itemsize, end, fields * values.itemsize) for field in range(pointers)]
-    list(map(function, repeat(text_page), indexes, *targets))
+    values = array(typecode)
+    record_bytes = fields * values.itemsize
+    targets = [_SLOTS[field :: record_bytes // _SLOT_BYTES] for field in range(pointers)]
+    for start in range(0, len(indexes), _CHARACTERS_PER_PASS):
+        batch = indexes[start : start + _CHARACTERS_PER_PASS]
+        list(map(function, repeat(_pointer(text_page)), batch, *targets))
+        values.frombytes(_BUFFER.raw[: len(batch) * record_bytes])
     return [values[field::fields] for field in range(fields)]
+
+
+def _pointer(handle: int) -> Any:
+    return byref(c_char.from_address(handle))

@@ -17,11 +17,15 @@ from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, page_objects
-from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, levels
+from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, left_out, levels
 from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.visibility import visible_text
 from parsegate_local.pdfium import PDFIUM_LOCK
 
+_MIN_FIGURE_SHARE: Final = 0.03
+"""Of the page's area. A smaller image is quick to draw, and may turn out to be a logo without words."""
+_FIGURE_CLEARANCE_PT: Final = 2.0
+"""Drawing rounds an image's edges to whole pixels, which are smaller than this."""
 _MAX_UNSEEN_CONTRAST: Final = 4
 _MAX_PLAIN_STROKES: Final = 3
 _REPLACEMENT_TEXT: Final = re.compile(r"\d\d|(?:[A-Za-z0-9].*?){4}")
@@ -92,16 +96,19 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
         evidence.is_ocr_layer = 2 * sum(glyph.style.is_invisible for glyph in glyphs) > len(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
         return evidence
+    figures = {mark for mark in marks if _is_figure(mark, glyphs, evidence.page)}
     sizes = sorted(glyph.style.size for glyph in glyphs[::10]) or [100.0]
     has_graphics = has_drawings or pdfium_c.FPDFPage_GetAnnotCount(page) > 0
-    picture = PagePicture(page, text_objects, sizes[len(sizes) // 2], has_graphics=has_graphics)
-    text = visible_text(glyphs, evidence.page, picture, _artwork(evidence.page, marks))
+    with left_out([mark.image for mark in figures]):
+        picture = PagePicture(page, text_objects, sizes[len(sizes) // 2], has_graphics=has_graphics)
+        text = visible_text(glyphs, evidence.page, picture, _artwork(evidence.page, marks))
     evidence.glyphs = text.glyphs
     evidence.doubts |= text.doubts
     evidence.is_ocr_layer = text.is_ocr_layer
-    evidence.marks = [mark for mark in marks if _is_seen(mark, picture)]
+    evidence.marks = [mark for mark in marks if mark in figures or _is_seen(mark, picture)]
     for mark in evidence.marks:
-        mark.is_detailed = mark.kind is Kind.IMAGE and not mark.is_rule and _is_detailed(mark, picture)
+        if mark.kind is Kind.IMAGE and not mark.is_rule:
+            mark.is_detailed = mark in figures or _is_detailed(mark, picture)
     if not text.glyphs and all(mark.kind is Kind.RECTANGLE for mark in marks):
         evidence.is_blank = contrast(picture.backdrop) == contrast(picture.text_ink) == 0
     if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
@@ -120,6 +127,17 @@ def _on_page(glyphs: list[Glyph], page: Box) -> list[Glyph]:
         if page.top <= (glyph.top + glyph.bottom) / 2 <= page.bottom
         and page.left <= (glyph.left + glyph.right) / 2 <= page.right
     ]
+
+
+def _is_figure(mark: Mark, glyphs: list[Glyph], page: Box) -> bool:
+    """Whether a mark is a large image that touches no text.
+
+    It cannot hide or show a glyph, and drawing it takes longer than all else, so it is taken to be visible unseen.
+    """
+    if not mark.image or mark.is_rule or mark.area < _MIN_FIGURE_SHARE * page.area:
+        return False
+    near = mark.grown(_FIGURE_CLEARANCE_PT)
+    return not any(near.shares_row(glyph) and near.shares_column(glyph) for glyph in glyphs)
 
 
 def _artwork(page: Box, marks: list[Mark]) -> list[Box]:
@@ -141,9 +159,7 @@ def _main_angle(glyphs: list[Glyph]) -> int:
 
 def _is_seen(mark: Mark, picture: PagePicture) -> bool:
     """A mark may be white on white, clipped away or in a hidden layer."""
-    surroundings = Box(mark.left - 1, mark.top - 1, mark.right + 1, mark.bottom + 1)
-    darkest, lightest = levels(picture.crop(picture.backdrop, surroundings))
-    return lightest - darkest > _MAX_UNSEEN_CONTRAST
+    return contrast(picture.crop(picture.backdrop, mark.grown(1))) > _MAX_UNSEEN_CONTRAST
 
 
 def _is_detailed(mark: Mark, picture: PagePicture) -> bool:

@@ -70,10 +70,10 @@ def to_viewport(page: pdfium.PdfPage) -> pdfium.PdfMatrix:
 def read_glyphs(page: pdfium.PdfPage, text: pdfium.PdfTextPage) -> list[Glyph]:
     """Return the glyphs in the order in which they are drawn, except that right-to-left text is in reading order."""
     handle = bulk.address(text.raw)
-    codes = list(map(bulk.character_code, repeat(handle), range(text.count_chars())))
-    indexes = range(len(codes))
+    indexes = range(text.count_chars())
+    codes = bulk.character_codes(handle, indexes)
     view = to_viewport(page)
-    sources = list(map(bulk.character_object, repeat(handle), indexes))
+    sources = bulk.character_objects(handle, indexes)
     styles = _read_styles(handle, sources, view)
     left, right, bottom, top = bulk.ink_boxes(handle, indexes)
     boxes = _shown_boxes(view, left, top, right, bottom)
@@ -106,7 +106,8 @@ def read_glyphs(page: pdfium.PdfPage, text: pdfium.PdfTextPage) -> list[Glyph]:
             glyphs.append(last)
             follows_space = False
     _correct_overhangs(glyphs)
-    _measure_unnamed_fonts(glyphs)
+    if not all(style.font.name for style in styles.values()):
+        _measure_unnamed_fonts(glyphs)
     _tidy_long_texts(glyphs)
     return glyphs
 
@@ -131,16 +132,26 @@ def _tidy_long_texts(glyphs: list[Glyph]) -> None:
             glyph.text = glyph.text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").strip() or " "
 
 
-def _shown_points(view: pdfium.PdfMatrix, xs: Sequence[float], ys: Sequence[float]) -> tuple[list[float], list[float]]:
-    a, b, c, d, e, f = map(float, view.get())  # Python multiplies two floats faster than an integer and a float
+def _shown_points(
+    view: pdfium.PdfMatrix, xs: Sequence[float], ys: Sequence[float]
+) -> tuple[Sequence[float], Sequence[float]]:
+    a, b, c, d, e, f = view.get()
     if a:
-        return [a * x + e for x in xs], [d * y + f for y in ys]
-    return [c * y + e for y in ys], [b * x + f for x in xs]
+        return _shifted(xs, a, e), _shifted(ys, d, f)
+    return _shifted(ys, c, e), _shifted(xs, b, f)
+
+
+def _shifted(values: Sequence[float], sign: int, offset: float) -> Sequence[float]:
+    """Return `offset` plus or minus each value."""
+    offset = float(offset)  # Python adds two floats faster than an integer and a float
+    if sign < 0:
+        return [offset - value for value in values]
+    return [offset + value for value in values] if offset else values
 
 
 def _shown_boxes(
     view: pdfium.PdfMatrix, left: Sequence[float], top: Sequence[float], right: Sequence[float], bottom: Sequence[float]
-) -> tuple[list[float], list[float], list[float], list[float]]:
+) -> tuple[Sequence[float], Sequence[float], Sequence[float], Sequence[float]]:
     """Return the left, top, right and bottom edges."""
     low_x, low_y = _shown_points(view, left, bottom)
     high_x, high_y = _shown_points(view, right, top)
@@ -153,11 +164,10 @@ def _shown_boxes(
 
 def _shown_right_edges(
     view: pdfium.PdfMatrix, left: Sequence[float], top: Sequence[float], right: Sequence[float], bottom: Sequence[float]
-) -> list[float]:
-    a, _, c, _, e, _ = map(float, view.get())
-    if a:
-        return [a * x + e for x in (right if a > 0 else left)]
-    return [c * y + e for y in (top if c > 0 else bottom)]
+) -> Sequence[float]:
+    if view.a:
+        return _shifted(right if view.a > 0 else left, view.a, view.e)
+    return _shifted(top if view.c > 0 else bottom, view.c, view.e)
 
 
 def _read_styles(handle: int, sources: list[int | None], view: pdfium.PdfMatrix) -> dict[int, Style]:

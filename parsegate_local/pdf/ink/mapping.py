@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import islice
+from math import floor
 from typing import Final
 
 from parsegate_local.pdf.dictionary import is_word
@@ -17,13 +18,17 @@ from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
 from parsegate_local.pdf.ink.outlines import outline_shape
 from parsegate_local.pdf.ink.picture import PagePicture
 from parsegate_local.pdf.ink.shapes import LATIN, LIGATURES, Shape, known_shapes, shape_of, shapes_of
-from parsegate_local.pdf.style import Font
+from parsegate_local.pdf.style import Font, Style
 
 _MATCH: Final = 0.1
 """Shapes this close are the same character. The other thresholds are multiples of it."""
 _MAX_DISTANCE: Final = 0.8
 _MIN_MATCHES_OF_TEXT_FONT: Final = 4
 _MAX_SAMPLES: Final = 3
+_STEPS_PER_EM: Final = 100.0
+"""Glyphs of one font and character count as the same if their sizes agree to a hundredth of an em."""
+_STEP_OFFSET: Final = 0.37
+"""Fonts measure in thousandths of an em. With this offset, none of those lies on the edge between two steps."""
 _MAX_OVERLAP_EM: Final = 0.03
 _MAX_WORD_LETTERS: Final = 20
 _LOOK_ALIKES: Final = (
@@ -83,13 +88,17 @@ class FontChecker:
 
 def _kinds(glyphs: list[Glyph]) -> dict[tuple[Font, _Key], list[int]]:
     """Group the glyphs' indexes. Two glyphs of a font may claim the same character, so their sizes count too."""
-    kinds: defaultdict[tuple[Font, _Key], list[int]] = defaultdict(list)
+    styled: defaultdict[tuple[Style, str, float, float], list[int]] = defaultdict(list)
     for index, glyph in enumerate(glyphs):
         style = glyph.style
+        steps_per_pt = _STEPS_PER_EM / style.size
+        width = floor(steps_per_pt * (glyph.right - glyph.left) + _STEP_OFFSET)
+        height = floor(steps_per_pt * (glyph.bottom - glyph.top) + _STEP_OFFSET)
+        styled[style, glyph.text, width, height].append(index)
+    kinds: defaultdict[tuple[Font, _Key], list[int]] = defaultdict(list)
+    for (style, text, width_steps, height_steps), indexes in styled.items():
         if not style.angle and not style.is_invisible:
-            width = int(100 * (glyph.right - glyph.left) / style.size + 0.37)
-            height = int(100 * (glyph.bottom - glyph.top) / style.size + 0.37)
-            kinds[style.font, (style.font.name, glyph.text, width, height)].append(index)
+            kinds[style.font, (style.font.name, text, width_steps, height_steps)] += indexes
     return kinds
 
 

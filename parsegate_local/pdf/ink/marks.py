@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from ctypes import c_float, c_int, c_uint, cast
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 from itertools import chain, islice, pairwise, repeat
 from typing import Any, Final
@@ -48,11 +48,13 @@ class Mark(Box):
     Args:
         pen: the width of its outline, or 0 if it is only filled.
         is_detailed: an image with enough strokes to hold a word.
+        image: PDFium's handle of an image object. 0 for anything else, such as a gradient or a pattern.
     """
 
     kind: Kind
     pen: float = 0.0
     is_detailed: bool = False
+    image: int = 0
 
     @property
     def is_rule(self) -> bool:
@@ -100,7 +102,10 @@ def _drawings(
 
 
 def _marks(item: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
-    if pdfium_c.FPDFPageObj_GetType(item) != pdfium_c.FPDF_PAGEOBJ_PATH:
+    object_type = pdfium_c.FPDFPageObj_GetType(item)
+    if object_type == pdfium_c.FPDF_PAGEOBJ_IMAGE:
+        yield replace(_whole(item, view, Kind.IMAGE), image=bulk.address(item))
+    elif object_type != pdfium_c.FPDF_PAGEOBJ_PATH:
         yield _whole(item, view, Kind.IMAGE)
     elif pdfium_c.FPDFPath_CountSegments(item) > _MAX_SEGMENTS:
         yield _whole(item, view, Kind.SHAPE)

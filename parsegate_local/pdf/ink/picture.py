@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from contextlib import closing
-from functools import cached_property
+from collections.abc import Collection, Iterator
+from contextlib import closing, contextmanager
+from functools import cache, cached_property
 from math import ceil, sqrt
 from typing import Final, TypeVar, cast
 
@@ -20,6 +20,7 @@ _PIXELS_PER_EM: Final = 24
 _MAX_SCALE: Final = 4.0
 _MIN_SCALE: Final = 1.5
 _MAX_PIXELS: Final = 6_000_000
+
 
 _B = TypeVar("_B", bound=Box)
 Pixels = tuple[int, int, int, int]
@@ -44,6 +45,7 @@ class PagePicture:
         self._whole = self._draw()
         self._across = self._whole.width / width
         self._down = self._whole.height / height
+        self._has_graphics = has_graphics
         self.backdrop = self._draw(without=text_objects) if has_graphics else Image.new("L", self._whole.size, 255)
         self.text_ink = ImageChops.difference(self._whole, self.backdrop)
 
@@ -76,27 +78,46 @@ class PagePicture:
         left, top, right, bottom = self.pixels(strip)
         if left < 0 or top < 0 or right > ink.width or bottom > ink.height or right <= left:
             return boxes
-        inked = bytes(left) + bytes(above(ink.crop((left, top, right, bottom)), MIN_CONTRAST).getprojection()[0])
         across = self._across
-        return [box for box in boxes if inked.find(1, int(box.left * across) + 1, int(box.right * across)) < 0]
+        width = right - left
+        pixels = ink.crop((left, top, right, bottom)).tobytes().translate(_threshold(MIN_CONTRAST))
+        # As integers, the rows can be laid over each other in one operation each.
+        columns = 0
+        for start in range(0, len(pixels), width):
+            columns |= int.from_bytes(pixels[start : start + width])
+        find = columns.to_bytes(right).find
+        return [box for box in boxes if find(255, int(box.left * across) + 1, int(box.right * across)) < 0]
+
+    def is_plain(self, box: Box) -> bool:
+        """Whether nothing but text is plainly visible in a box."""
+        return not self._has_graphics or contrast(self.crop(self.backdrop, box)) < MIN_CONTRAST
 
     def crop(self, image: Image.Image, box: Box) -> Image.Image:
         """Return the part of one of the pictures under a box, or the nearest pixels if it is outside."""
         left, top, right, bottom = self.pixels(box)
-        left = min(max(left, 0), image.width - 1)
-        top = min(max(top, 0), image.height - 1)
-        return image.crop((left, top, min(max(right, left + 1), image.width), min(max(bottom, top + 1), image.height)))
+        width, height = image.size
+        if left >= 0 and top >= 0 and right <= width and bottom <= height:
+            return image.crop((left, top, right, bottom))
+        left = min(max(left, 0), width - 1)
+        top = min(max(top, 0), height - 1)
+        return image.crop((left, top, min(max(right, left + 1), width), min(max(bottom, top + 1), height)))
 
     def _draw(self, without: Collection[int] = (), *, is_grey: bool = True) -> Image.Image:
-        for handle in without:
-            bulk.set_active(handle, False)
-        try:
-            with closing(self._page.render(scale=self.scale, grayscale=is_grey)) as bitmap:
-                image: Image.Image = bitmap.to_pil()  # its pixels belong to Python, so they outlive the bitmap
-                return image
-        finally:
-            for handle in without:
-                bulk.set_active(handle, True)
+        with left_out(without), closing(self._page.render(scale=self.scale, grayscale=is_grey)) as bitmap:
+            image: Image.Image = bitmap.to_pil()  # its pixels belong to Python, so they outlive the bitmap
+            return image
+
+
+@contextmanager
+def left_out(objects: Collection[int]) -> Iterator[None]:
+    """Keep PDFium from drawing some objects of a page."""
+    for handle in objects:
+        bulk.set_active(handle, False)
+    try:
+        yield
+    finally:
+        for handle in objects:
+            bulk.set_active(handle, True)
 
 
 def levels(image: Image.Image) -> tuple[int, int]:
@@ -112,5 +133,9 @@ def contrast(image: Image.Image) -> int:
 
 def above(image: Image.Image, level: int) -> Image.Image:
     """Return an image in which the pixels of at least this level are white, and the others black."""
-    table = bytes(level) + b"\xff" * (256 - level)
-    return Image.frombytes("L", image.size, image.tobytes().translate(table))
+    return Image.frombytes("L", image.size, image.tobytes().translate(_threshold(level)))
+
+
+@cache
+def _threshold(level: int) -> bytes:
+    return bytes(level) + b"\xff" * (256 - level)

@@ -64,12 +64,14 @@ class VisibleText:
 def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: list[Box]) -> VisibleText:
     """Compare each glyph with the picture. Unprinted text counts as an OCR layer only where it lies on `artwork`."""
     result = VisibleText()
-    if glyphs and not page.contains(around(glyphs)):
-        if any(page.holds(run[0]) != page.holds(run[-1]) for run in _runs(glyphs)):
-            result.doubts.add(Doubt.UNCLEAR_TEXT)
-        glyphs = [glyph for glyph in glyphs if page.holds(glyph)]
     runs = list(_runs(glyphs))
     boxes = [around(run) for run in runs]
+    if not all(map(page.contains, boxes)):
+        if any(page.holds(run[0]) != page.holds(run[-1]) for run in runs):
+            result.doubts.add(Doubt.UNCLEAR_TEXT)
+        glyphs = [glyph for glyph in glyphs if page.holds(glyph)]
+        runs = list(_runs(glyphs))
+        boxes = [around(run) for run in runs]
     sights = _look_at_runs(runs, picture, picture.text_ink)
     if any(_may_differ_in_hue(glyph, picture) for glyph in sights):
         picture.add_colour()
@@ -78,7 +80,7 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: 
     if _has_other_text_ink(boxes, picture):
         result.doubts.add(Doubt.WRONG_CHARACTERS)
     for run, box in zip(runs, boxes, strict=True):
-        unprinted = [glyph for glyph in run if sights.get(glyph) is _Sight.ON_PICTURE]
+        unprinted = [glyph for glyph in run if glyph in sights and sights[glyph] is _Sight.ON_PICTURE]
         if unprinted and not _is_on_artwork(box, run[0].style.size, artwork):
             sights.update(dict.fromkeys(unprinted, _Sight.OBSCURED))
 
@@ -90,8 +92,8 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: 
     if not sights:
         result.glyphs = glyphs
         return result
-    for sight, group in groupby(glyphs, key=lambda glyph: sights.get(glyph, _Sight.VISIBLE)):
-        _keep(list(group), sight, result)
+    for sight, group in groupby(glyphs, key=sights.get):
+        _keep(list(group), sight or _Sight.VISIBLE, result)
     return result
 
 
@@ -138,9 +140,10 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
     """Yield glyphs that follow each other closely on one baseline, in one style."""
     start = 0
     for index, (last, glyph) in enumerate(pairwise(glyphs), 1):
-        size = glyph.style.size
-        is_level = glyph.style is last.style and -0.05 * size < glyph.baseline - last.baseline < 0.05 * size
-        if not (is_level and last.start <= glyph.start < last.end + _MAX_RUN_GAP_EM * size):
+        style = glyph.style
+        is_level = glyph.baseline == last.baseline or abs(glyph.baseline - last.baseline) < 0.05 * style.size
+        is_next = last.start <= glyph.start < last.end + _MAX_RUN_GAP_EM * style.size
+        if not (is_level and is_next and style is last.style):
             yield glyphs[start:index]
             start = index
     if glyphs:
@@ -164,7 +167,7 @@ def _look_at_run(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> di
     size = first.style.size
     if size < _MIN_VISIBLE_PT and not first.style.is_invisible and around(run).height < _MIN_VISIBLE_PT:
         return dict.fromkeys(run, _Sight.HIDDEN)
-    if first.style.angle or not _is_plain(picture, _core(first, first.left, run[-1].right)):
+    if first.style.angle or not picture.is_plain(_core(first, first.left, run[-1].right)):
         suspects = run
     else:
         suspects = _without_ink(run, picture, ink)
@@ -191,10 +194,6 @@ def _core(glyph: Glyph, left: float, right: float) -> Box:
     """The part of a line that neither an underline nor a rule above it reaches."""
     size = glyph.style.size
     return Box(left, glyph.baseline - 0.6 * size, right, glyph.baseline - 0.08 * size)
-
-
-def _is_plain(picture: PagePicture, box: Box) -> bool:
-    return contrast(picture.crop(picture.backdrop, box)) < MIN_CONTRAST
 
 
 def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sight:
@@ -232,11 +231,11 @@ def _fills_its_box(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> bool
 def _explain_absence(glyph: Glyph, picture: PagePicture, backdrop: Image.Image) -> _Sight:
     glyph.is_struck = False
     is_dark = levels(backdrop)[1] <= min(_MAX_COVER_LEVEL, picture.paper_level - MIN_CONTRAST)
-    if is_dark and _is_plain(picture, _core(glyph, glyph.left, glyph.right)):
+    if is_dark and picture.is_plain(_core(glyph, glyph.left, glyph.right)):
         return _Sight.COVERED
     # An OCR program places its letters only roughly.
     reach = glyph.style.size if glyph.style.is_invisible else 0
-    if not _is_plain(picture, _core(glyph, glyph.left - reach, glyph.right + reach)):
+    if not picture.is_plain(_core(glyph, glyph.left - reach, glyph.right + reach)):
         return _Sight.ON_PICTURE
     return _Sight.HIDDEN if _can_be_drawn(glyph) else _Sight.UNDRAWABLE
 
