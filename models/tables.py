@@ -18,8 +18,10 @@ from peewee import (
 )
 
 from domain.ids import CallerId
+from domain.job.states import AttemptState, JobState, Provenance
 from domain.job.submission import pending_path
 from models.db.database import Base, OptionalUtcField, UtcField
+from models.db.enum_fields import EnumField, OptionalEnumField
 from models.service_tables import (
     Change,
     Endpoint,
@@ -145,7 +147,7 @@ class Job(Base):
     job_id = UUIDField(primary_key=True)
     document = ForeignKeyField(Document, column_name="document_id", on_delete="RESTRICT")
     tenant = TextField()
-    state = TextField()
+    state = EnumField(JobState)
     tier = TextField()
     options = JSONField()
     tags = JSONField()
@@ -157,7 +159,7 @@ class Job(Base):
     page_count = JSONField(null=True)
     estimate = BigIntegerField(null=True)
     cost = BigIntegerField(default=0)
-    provenance = TextField(null=True)
+    provenance = OptionalEnumField(Provenance)
     truncated = BooleanField(default=False)
     parsed_path = TextField(null=True)
     parsed_sha256 = TextField(null=True)
@@ -239,8 +241,8 @@ class Attempt(Base):
     attempt_id = UUIDField(primary_key=True)
     job = ForeignKeyField(Job, column_name="job_id", on_delete="RESTRICT")
     number = IntegerField()
-    state = TextField()
-    provenance = TextField()
+    state = EnumField(AttemptState)
+    provenance = EnumField(Provenance)
     estimate = BigIntegerField()
     billed = BigIntegerField(null=True)
     base_url = TextField(null=True)
@@ -280,7 +282,7 @@ class Result(Base):
     attempt_id: UUID | None
     job = ForeignKeyField(Job, column_name="job_id", primary_key=True, on_delete="RESTRICT")
     attempt = ForeignKeyField(Attempt, column_name="attempt_id", on_delete="RESTRICT", null=True)
-    provenance = TextField()
+    provenance = EnumField(Provenance)
     markdown_path = TextField()
     markdown_sha256 = TextField()
     markdown_bytes = BigIntegerField()

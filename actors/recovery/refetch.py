@@ -16,7 +16,7 @@ from actors.results.fetch import stage_archive, with_archive
 from actors.results.provider_cache import CACHE_HOURS
 from actors.results.settlement import provider_for
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
-from domain.job.coverage import has_parts, requested_pages_of, wanted_pages
+from domain.job.coverage import has_parts, requested_pages_of, result_provenance, wanted_pages
 from domain.job.documents import ParsedDocument
 from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
@@ -147,7 +147,7 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
 
     The job keeps its archive and warnings if `parsed` brings no archive.
     """
-    provenance = Provenance(str(job.provenance))
+    provenance = result_provenance(job)
     with (
         stage_result(context.store, job, parsed, provenance, truncated=job.truncated) as staged,
         staged.placing(job.document, str(job.parsed_path), lambda: not records.get_job(job.job_id).document.deleted_at),

@@ -34,7 +34,7 @@ def retry_job(
         # Before any budget row: the same lock order as for the billable call.
         duplicates.lock_work_key(snapshot.job)
         event = events.AttemptEnded(
-            attempt_id=attempt.attempt_id, before=AttemptState(attempt.state), ended=ended, why=why, cost=cost
+            attempt_id=attempt.attempt_id, before=attempt.state, ended=ended, why=why, cost=cost
         )
         outcome = apply(context, snapshot, event)
         if not outcome or outcome.snapshot.job.state in FINAL:

@@ -14,7 +14,7 @@ from actors.transitions import apply
 from domain.errors import ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns, ResultColumns
-from domain.job.coverage import has_parts, needed_pages, wanted_pages
+from domain.job.coverage import has_parts, needed_pages, result_provenance, wanted_pages
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, numbers_of
 from domain.job.states import WAITING, AttemptState, JobState, Provenance
@@ -77,7 +77,7 @@ def store_part(context: Context, snapshot: Snapshot, part: Part, end: AttemptEnd
 def finish_with_stored_pages(context: Context, snapshot: Snapshot, *, why: str) -> Outcome:
     """Complete a job that has no attempt, and needs or gets no more pages."""
     job = snapshot.job
-    return store_part(context, snapshot, last_part(job, NO_PAGES, Provenance(str(job.provenance)), why=why))
+    return store_part(context, snapshot, last_part(job, NO_PAGES, result_provenance(job), why=why))
 
 
 def _stage(context: Context, stack: ExitStack, job: Job, part: Part) -> tuple[Part, StagedResult]:

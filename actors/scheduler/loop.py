@@ -37,7 +37,7 @@ CLOCK_JUMP: Final = timedelta(seconds=5)
 """Smaller backward steps are routine clock corrections."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
-_ACTOR_BY_STATE: Final[Mapping[str, str]] = {
+_ACTOR_BY_STATE: Final[Mapping[JobState, str]] = {
     JobState.DEFERRED: "check_budget",
     JobState.SUBMITTING: "search_in_doubt",
     JobState.IN_DOUBT: "search_in_doubt",

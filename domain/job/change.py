@@ -54,8 +54,8 @@ class HistoryEntry(NamedTuple):
     """A transition of an attempt, or of the job if `attempt_id` is None."""
 
     attempt_id: UUID | None
-    before: str | None
-    after: str
+    before: JobState | AttemptState | None
+    after: JobState | AttemptState
     who: str
     why: str
     code: str | None = None
@@ -113,7 +113,7 @@ class Change:
     @property
     def state(self) -> JobState:
         """The job's state, including this change so far."""
-        return JobState(self.job.get("state", self.snapshot.job.state))
+        return self.job.get("state", self.snapshot.job.state)
 
     @property
     def active(self) -> AttemptRow | None:
@@ -154,7 +154,7 @@ class Change:
 
     def move_attempt(self, attempt_id: UUID, after: AttemptState, why: str, code: str | None = None) -> None:
         """Move an attempt to another state. `code` is the reason code of the error that caused it."""
-        before = AttemptState(self.attempts.get(attempt_id, {}).get("state") or self.attempt(attempt_id).state)
+        before = self.attempts.get(attempt_id, {}).get("state") or self.attempt(attempt_id).state
         if after not in ATTEMPT_TRANSITIONS[before]:
             raise ValueError(f"An attempt cannot go from {before} to {after}.")
         if before is AttemptState.SENT and after is not AttemptState.CANCELLED:

@@ -184,6 +184,12 @@ def join_pages(
     return tuple(pages[number] for number in sorted(pages)), PageSet.of(taken)
 
 
+def result_provenance(job: JobRow) -> Provenance:
+    """The provenance of a job that has a stored result. It is also that of the pages without their own."""
+    assert job.provenance is not None, "it is written with the result"
+    return job.provenance
+
+
 def provenance_of(pages: Sequence[ParsedPage], default: Provenance) -> Provenance:
     """The provenance that all pages share, or `mixed`. `default` is that of pages without their own."""
     kinds = {page.provenance or default for page in pages} or {default}

@@ -7,6 +7,8 @@ from datetime import datetime
 from typing import Any, Protocol
 from uuid import UUID
 
+from domain.job.states import AttemptState, JobState, Provenance
+
 
 class DocumentRow(Protocol):
     """A submitted document."""
@@ -23,7 +25,7 @@ class JobRow(Protocol):
     job_id: UUID
     document_id: UUID
     tenant: str
-    state: str
+    state: JobState
     tier: str
     options: Mapping[str, Any]
     pages: int | None
@@ -31,7 +33,7 @@ class JobRow(Protocol):
     page_count: Mapping[str, Any] | None
     estimate: int | None
     cost: int
-    provenance: str | None
+    provenance: Provenance | None
     truncated: bool
     parsed_path: str | None
     parsed_sha256: str | None
@@ -82,8 +84,8 @@ class AttemptRow(Protocol):
 
     attempt_id: UUID
     number: int
-    state: str
-    provenance: str
+    state: AttemptState
+    provenance: Provenance
     estimate: int
     billed: int | None
     base_url: str | None

@@ -6,7 +6,13 @@ leaves either for `reserved` only on proof that the provider created nothing.
 
 from __future__ import annotations
 
-from enum import StrEnum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    # mypy lets a `StrEnum` be compared with any string, even a misspelt one. A plain enum it does not.
+    from enum import Enum as StrEnum
+else:
+    from enum import StrEnum
 
 
 class JobState(StrEnum):

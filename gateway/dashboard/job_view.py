@@ -28,7 +28,7 @@ class JobView:
     filename: str
     tenant: str
     state: JobState
-    provenance: str | None
+    provenance: Provenance | None
     source: str | None
     tier: str
     pages: str
@@ -46,7 +46,7 @@ class JobView:
             job.job_id,
             job.replaced_filename or job.document.filename,
             job.tenant,
-            JobState(job.state),
+            job.state,
             job.provenance if shows_result(job) else None,
             _describe_source(job),
             job.tier,

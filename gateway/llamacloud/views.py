@@ -96,7 +96,7 @@ class ParseJobResponse(ResponseModel):
     @classmethod
     def from_job(cls, job: Job) -> Self:
         """Describe a job, without `usage`."""
-        status = STATUS[JobState(job.state)]
+        status = STATUS[job.state]
         return cls(
             id=job.job_id,
             project_id=tenant_project_id(job.tenant),
@@ -144,7 +144,7 @@ def with_parsegate_metadata(view: ParseJobResponse, job: Job) -> ParseJobRespons
     }
     for key, value in own.items():
         if value and len(metadata) < MAX_METADATA_ENTRIES:
-            metadata[key] = value
+            metadata[key] = str(value)
     return view.model_copy(update={"user_metadata": metadata or view.user_metadata})
 
 

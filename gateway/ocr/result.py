@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
+from domain.job.coverage import result_provenance
 from domain.job.documents import ParsedPage
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
@@ -91,7 +92,7 @@ class OcrResult:
         images = self._images_by_page()
         for page in self._pages:
             margin = _decode(margins.get(page.page_number))
-            provenance = page.provenance or Provenance(str(self.job.provenance))
+            provenance = page.provenance or result_provenance(self.job)
             yield Page(
                 number=page.page_number,
                 markdown=page.markdown or page.text,

@@ -135,7 +135,7 @@ class BatchTotals:
     @property
     def uncounted(self) -> int:
         """The number of waiting jobs whose pages have not been counted."""
-        waiting = sum(self.states.get(state, 0) for state in (JobState.RECEIVED, JobState.DEFERRED))
+        waiting = sum(self.states.get(state.value, 0) for state in (JobState.RECEIVED, JobState.DEFERRED))
         return waiting - len(self.open_estimates)
 
     @property

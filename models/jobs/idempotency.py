@@ -82,12 +82,12 @@ def response_for_key(key_id: UUID | None, accepted: Accepted, *, is_new_key: boo
     """
     job = accepted.job
     if key_id is None or (accepted.created and job.redoes is None):
-        return job.job_id, JobState(job.state)
+        return job.job_id, job.state
     # A document whose id is the key's was created with this key, even if the key's row has expired since.
     if is_new_key and job.document_id != key_id:
         response = {"job_id": str(job.job_id), "state": job.state}
         IdempotencyKey.update(response=response).where(IdempotencyKey.key_id == key_id).execute()
-        return job.job_id, JobState(job.state)
+        return job.job_id, job.state
     key = IdempotencyKey.get_or_none(IdempotencyKey.key_id == key_id)
     if key is None or key.response is None:
         job_id, state = first_job_id(job.document_id), JobState.RECEIVED

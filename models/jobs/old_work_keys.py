@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from domain.errors import NotFound, ParsegateError, ResultLost
-from domain.job.coverage import has_parts, is_spreadsheet, needed_pages, pages_from, wanted_pages
+from domain.job.coverage import has_parts, is_spreadsheet, needed_pages, pages_from, result_provenance, wanted_pages
 from domain.job.duplicates import old_work_keys, work_key_for
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.states import Provenance
@@ -82,5 +82,5 @@ def _own_pages(store: Store, job: Job) -> PageSet:
         pages = pages_of(read_pages(store, job)).pages
     except ResultLost:
         return EMPTY
-    paid = pages_from(pages, Provenance(str(job.provenance)), Provenance.REAL, Provenance.CACHED)
+    paid = pages_from(pages, result_provenance(job), Provenance.REAL, Provenance.CACHED)
     return EMPTY if paid - wanted_pages(job) else paid

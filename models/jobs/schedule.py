@@ -37,7 +37,7 @@ class Due:
         follow_ups: (job id, `FollowUpKind`).
     """
 
-    jobs: Sequence[tuple[UUID, str, bool]]
+    jobs: Sequence[tuple[UUID, JobState, bool]]
     settlements: Sequence[UUID]
     deliveries: Sequence[UUID]
     erasures: Sequence[UUID]
@@ -153,7 +153,7 @@ _DUE_ERASURES: Final = _due(Erasure.document)
 _DUE_FOLLOW_UPS: Final = _due(FollowUp.follow_up_id)
 
 
-def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
+def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, JobState, bool]]:
     if not job_ids:
         return []
     keys = padded(job_ids)
@@ -162,7 +162,7 @@ def _states(job_ids: Sequence[UUID]) -> list[tuple[UUID, str, bool]]:
 
 
 @cache
-def _states_of(count: int) -> Prepared[tuple[UUID, str, bool]]:
+def _states_of(count: int) -> Prepared[tuple[UUID, JobState, bool]]:
     # Not in WHERE: SQLite would scan the open attempts of all jobs for each job.
     file_id = Case(None, [(Attempt.state == AttemptState.OPEN, Attempt.file_id)])
     uploaded = Attempt.select(fn.COUNT(file_id) > 0).where(Attempt.job == Job.job_id)

@@ -75,7 +75,7 @@ def add_state_event(job: Job, now: datetime, *, due_at: datetime | None = None) 
 
     Call it in the transaction that changes the state.
     """
-    event = _EVENTS.get(JobState(job.state))
+    event = _EVENTS.get(job.state)
     if not job.has_webhooks or event is None:
         return []
     if job.state == JobState.COMPLETED and job.failed_pages:

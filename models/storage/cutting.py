@@ -11,7 +11,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import Permanent
-from domain.job.coverage import pages_from
+from domain.job.coverage import pages_from, result_provenance
 from domain.job.documents import ParsedDocument, ParsedPage, StagedArchive
 from domain.job.page_sets import PageSet
 from domain.job.spanning_options import spanning_option
@@ -106,7 +106,7 @@ def only_pages(
 def _open_stored(stack: ExitStack, store: Store, source: Job, wanted: PageSet) -> Side:
     if source.parsed_path is None or source.parsed_pages is None:
         raise CannotCut("The job has no result that is divided into pages.")
-    provenance = Provenance(str(source.provenance))
+    provenance = result_provenance(source)
     stored = pages_of(read_pages(store, source)).pages
     pages = [replace(page, provenance=page.provenance or provenance) for page in stored]
     if source.archive_bytes is None and wanted & pages_from(pages, provenance, Provenance.REAL, Provenance.CACHED):

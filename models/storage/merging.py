@@ -9,7 +9,7 @@ from typing import Final
 from uuid import UUID
 
 from domain.errors import ResultLost
-from domain.job.coverage import document_numbers, join_pages
+from domain.job.coverage import document_numbers, join_pages, result_provenance
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
@@ -41,7 +41,7 @@ def with_provenance(parsed: ParsedDocument, provenance: Provenance) -> ParsedDoc
 
 def read_stored(store: Store, job: Job) -> ParsedDocument:
     """A job's stored pages, each with its provenance. The archive stays where it is. Raises `ResultLost`."""
-    parsed = with_provenance(pages_of(read_pages(store, job)), Provenance(str(job.provenance)))
+    parsed = with_provenance(pages_of(read_pages(store, job)), result_provenance(job))
     path, warnings = result_paths(str(job.parsed_path)).archive, tuple(job.warnings or ())
     archive = None if job.archive_bytes is None else StoredArchive(path, job.archive_bytes, job=job)
     return replace(parsed, archive=archive, warnings=warnings)

@@ -8,6 +8,7 @@ from hashlib import sha256
 from typing import Any
 
 from domain.errors import ResultLost
+from domain.job.coverage import result_provenance
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
@@ -56,7 +57,7 @@ def parts_of(store: Store, job: Job) -> list[StoredPart]:
     """The parts of an unfinished job's result, which may be none or one. Raises `ResultLost`."""
     if job.parts is not None or job.parsed_path is None:
         return decode_parts(job.parts)
-    pages = by_provenance(pages_of(read_pages(store, job)).pages, Provenance(str(job.provenance)))
+    pages = by_provenance(pages_of(read_pages(store, job)).pages, result_provenance(job))
     return [StoredPart(job.parsed_path, str(job.parsed_sha256), job.archive_bytes, pages, job.partial_bytes)]
 
 

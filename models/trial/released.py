@@ -20,7 +20,7 @@ from models.tables import Attempt, Job
 from models.trial.marker import DataSet
 
 _SIMULATOR_KEY_ID: Final = sha256(SIMULATOR_KEY.encode()).hexdigest()[:12]
-_WITHOUT_RESULT: Final = sorted(FINAL - {JobState.COMPLETED})
+_WITHOUT_RESULT: Final = [JobState.CANCELLED, JobState.FAILED, JobState.REJECTED]
 
 
 @dataclass(frozen=True)

@@ -148,7 +148,7 @@ def _selected(fields: Mapping[str, str]) -> list[UUID]:
 def _matches(action: Action, search: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> list[UUID]:
     """Find the jobs of a search that the action applies to, and one more than `MAX_JOBS` if there are more."""
     filters = job_filter(search, viewer, formatter)
-    states = sorted(ELIGIBLE[action].intersection(filters.states or JobState))
+    states = sorted(ELIGIBLE[action].intersection(filters.states or JobState), key=str)
     filters = replace(filters, states=states, latest=action is Action.RETRY)
     return [job.job_id for job in list_jobs(filters, MAX_JOBS + 1)]
 

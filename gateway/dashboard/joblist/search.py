@@ -37,8 +37,9 @@ def _states(text: str) -> Sequence[JobState] | None:
     if text == UNRESOLVED:
         return UNSUCCESSFUL
     state = canonical_name(text, JobState)
-    if state and state not in set(JobState):
-        raise Problem(400, "bad_parameter", f"Unknown state {state[:40]!r}. Use one of {', '.join(JobState)}.")
+    names = [known.value for known in JobState]
+    if state and state not in names:
+        raise Problem(400, "bad_parameter", f"Unknown state {state[:40]!r}. Use one of {', '.join(names)}.")
     return [JobState(state)] if state else None
 
 

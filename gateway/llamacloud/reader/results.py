@@ -114,5 +114,5 @@ class ReaderImage(Resource):
 def _get_completed_job(job_id: UUID | None, tenant: str) -> Job:
     job = get_tenant_job(job_id, tenant)
     if job.state != JobState.COMPLETED:
-        raise Problem(400, "no_result", f"The job has no result because its status is {STATUS[JobState(job.state)]}.")
+        raise Problem(400, "no_result", f"The job has no result because its status is {STATUS[job.state]}.")
     return job

@@ -10,7 +10,6 @@ from pydantic import BaseModel, Field
 
 from domain.errors import RequestRejected
 from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
-from domain.job.states import JobState
 from domain.money.pricing import TIERS
 from domain.spelling import canonical_name
 from gateway.http.auth import bearer_of
@@ -107,7 +106,7 @@ class JobRetry(Resource):
         resp.media = RetryResponse(
             job_id=job.job_id,
             document_id=job.document.given_id,
-            state=JobState(job.state),
+            state=job.state,
             redoes=job_id,
         )
 

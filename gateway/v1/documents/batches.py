@@ -13,7 +13,6 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from domain.errors import NotFound, RequestRejected
-from domain.job.states import JobState
 from domain.job.submission import NO_USER, Submission
 from domain.money.amounts import to_credits, to_usd
 from domain.money.budget_fit import Fit
@@ -172,7 +171,7 @@ class Batches(Resource):
 
 
 def _item(job: Job, submission: Submission) -> SubmissionResponse:
-    return SubmissionResponse(job_id=job.job_id, document_id=submission.document_id, state=JobState(job.state))
+    return SubmissionResponse(job_id=job.job_id, document_id=submission.document_id, state=job.state)
 
 
 class BatchItem(Resource):

@@ -16,7 +16,7 @@ from falcon.asgi import SSEvent
 from pydantic import Field
 
 from domain.errors import StoreUnavailable
-from domain.job.states import FINAL
+from domain.job.states import FINAL, JobState
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
@@ -137,7 +137,7 @@ class JobEvents(Resource):
 def _poll(job_id: UUID, after: int) -> tuple[Job, Sequence[History]]:
     # Read the history last, so that it is never older than the state. Reload the job if it ended in between.
     job, steps = get_job(job_id), history(job_id, after)
-    has_ended = any(step.attempt_id is None and step.after in FINAL for step in steps)
+    has_ended = any(step.attempt_id is None and JobState(step.after) in FINAL for step in steps)
     return (get_job(job_id) if has_ended and job.state not in FINAL else job), steps
 
 

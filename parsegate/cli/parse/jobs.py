@@ -208,7 +208,8 @@ class Jobs:
         if entry.job_id != job["job_id"]:
             entry.outputs, entry.rest_job_id = {}, None
         entry.job_id, entry.document_id = job["job_id"], job["document_id"]
-        entry.state, entry.reason = job["state"], job["reason"]
+        entry.state = JobState(job["state"])
+        entry.reason = job["reason"]
         if (job["provenance"] == Provenance.MOCK or job.get("fallback_pages")) and job["state"] in FINAL:
             entry.origin = Origin.LOCAL_PARSER
         self._manifest.save(entry)

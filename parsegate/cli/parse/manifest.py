@@ -74,7 +74,7 @@ class Entry:
     server: str = ""
     document_id: str | None = None
     job_id: str | None = None
-    state: str | None = None
+    state: JobState | None = None
     reason: str | None = None
     warnings: list[str] = field(default_factory=list)
     outputs: dict[str, list[str]] = field(default_factory=dict)
@@ -83,6 +83,10 @@ class Entry:
     remaining_pages: str | None = None
     rest_job_id: str | None = None
     local_version: int = FIRST_LOCAL_VERSION
+
+    def __post_init__(self) -> None:
+        if self.state is not None:
+            self.state = JobState(self.state)  # The record stores its value.
 
     @property
     def has_gaps(self) -> bool:

@@ -57,7 +57,7 @@ def file_signature(path: str) -> tuple[int, int]:
     return status.st_size, status.st_mtime_ns
 
 
-def is_retryable(state: str | None, reason: str | None, *, retry_all: bool) -> bool:
+def is_retryable(state: JobState | None, reason: str | None, *, retry_all: bool) -> bool:
     """Whether a job ended without a result and, unless `retry_all`, for a reason that may have passed."""
     return state in FINAL and state != JobState.COMPLETED and (retry_all or reason not in PERMANENT_REASONS)
 

@@ -33,7 +33,7 @@ DEFERRED_GRACE_S: Final = 2.0
 """How long the server gets to admit deferred jobs with the budget that the last running ones released."""
 PROVIDER_CHECK_S: Final = 3.0
 MAX_OUTAGE_S: Final = 600.0
-_RUNNING: Final = ",".join(state for state in JobState if state not in FINAL and state != JobState.DEFERRED)
+_RUNNING: Final = ",".join(state.value for state in JobState if state not in FINAL and state != JobState.DEFERRED)
 
 Step = Callable[[Task], Job]
 

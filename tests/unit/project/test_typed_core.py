@@ -33,6 +33,10 @@ MISTAKES = {
     'change.job["cost"] = "free"',
     "change.set_attempt(attempt.attempt_id, biled=0)",
     'events.Cancelled("ann")',
+    'print(job.state == "complted")',
+    'print(stored.job.state == "complted")',
+    'print(attempt.state == "snet")',
+    'print(stored.job.provenance == "cahced")',
 }
 
 

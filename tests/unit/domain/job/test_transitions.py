@@ -37,7 +37,7 @@ S = AttemptState
 
 def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns):
     job = SimpleNamespace(
-        state=state,
+        state=JobState(state),
         turn=turn,
         tier="fast",
         pages=3,
@@ -53,8 +53,8 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
     attempt = {
         "attempt_id": A,
         "number": 1,
-        "state": attempt_state,
-        "provenance": "real",
+        "state": attempt_state and AttemptState(attempt_state),
+        "provenance": Provenance.REAL,
         "estimate": 3000,
         "tries": 0,
         "submitted_at": None if attempt_state == "open" else NOW,
@@ -77,7 +77,7 @@ SITUATIONS = {
     "submitting": snapshot("submitting", "submitting"),
     "in_doubt": snapshot("in_doubt", "in_doubt"),
     "parsing": snapshot("parsing", "sent"),
-    "copying": snapshot("ingesting", "open", provenance="cached", estimate=0),
+    "copying": snapshot("ingesting", "open", provenance=Provenance.CACHED, estimate=0),
     "between": snapshot("parsing", "failed"),
     "between_ranges": snapshot("ingesting", "completed", billed=3000, settled_at=NOW),
     "unsettled": snapshot("completed", "completed"),
