@@ -25,9 +25,11 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import ParsedPage
+from domain.job.page_classes import ClassifiedPages
 from parsegate_local.child_handle import LENGTH_PREFIX, STOP_SIGNALS, resource_limit_error, send_message
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
+from parsegate_local.file_kind import file_kind
 from parsegate_local.steps import HelperFinished, Steps
 
 NICENESS: Final = 10
@@ -123,16 +125,24 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
         pages, images = json.load(content)
         return {"pages": [render_markdown(markdown, images) for markdown in pages]}
     if task["do"] == "classify":
-        from parsegate_local.classifier.pages import classify_pdf  # noqa: PLC0415
-
-        classified = classify_pdf(content, steps=steps, **task["options"])
+        classified = _classify(task, content, steps)
         _send_pages(parent, classified.pages)
-        return {"classes": [astuple(page) for page in classified.classes]}
+        return {"classes": [astuple(page) for page in classified.classes], "file_reason": classified.file_reason}
     from parsegate_local.parser import parse_locally  # noqa: PLC0415
 
     parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
     _send_pages(parent, parsed.pages)
     return {"warnings": parsed.warnings}
+
+
+def _classify(task: dict[str, Any], content: BinaryIO, steps: Steps) -> ClassifiedPages:
+    if file_kind(content, task["filename"]) == "pdf":
+        from parsegate_local.classifier.pages import classify_pdf  # noqa: PLC0415
+
+        return classify_pdf(content, steps=steps, **task["options"])
+    from parsegate_local.classifier.files.verdict import classify_file  # noqa: PLC0415
+
+    return classify_file(content, task["filename"], with_text=task["options"]["with_text"])
 
 
 def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:

@@ -133,22 +133,24 @@ class ParserPool:
     def classify(
         self,
         content: BinaryIO,
+        filename: str = "",
         *,
         pages: Sequence[int] | None = None,
         with_text: bool = True,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ClassifiedPages:
-        """Run `classify_pdf` in a child. A document that it cannot read has no classes, and is left to the provider.
+        """Run `classify_pdf` or `classify_file` in a child. A document that they cannot read has no classes.
 
         Args:
-            pages: the numbers of the pages to classify, or None for all.
+            filename: its suffix tells text, Markdown, CSV and HTML apart.
+            pages: the numbers of a PDF's pages to classify, or None for all.
             with_text: also return the easy pages, parsed.
 
         Raises:
             Waiting, StoreUnavailable: as for `parse`.
         """
         options = {"pages": None if pages is None else list(pages), "with_text": with_text}
-        task = {"do": "classify", "options": options, "limit_s": self._parse_s}
+        task = {"do": "classify", "filename": filename, "options": options, "limit_s": self._parse_s}
         try:
             with _as_file(content) as descriptor, self._parse_permit():
                 response = self._parse_around_bad_pages(task, descriptor, on_wait)
@@ -158,7 +160,8 @@ class ParserPool:
             logger.exception("The page classifier failed, so no page is parsed locally")
             return ClassifiedPages()
         classes = tuple(PageClass(number, PageReason(reason)) for number, reason in response["classes"])
-        return ClassifiedPages(classes, tuple(ParsedPage(*page) for page in response["pages"]))
+        file_reason = PageReason(response["file_reason"]) if response["file_reason"] else None
+        return ClassifiedPages(classes, tuple(ParsedPage(*page) for page in response["pages"]), file_reason)
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
         """Run `count_pages` in a child. A document that exceeds the limits is estimated from its size.

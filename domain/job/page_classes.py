@@ -1,4 +1,4 @@
-"""The page classifier's verdicts: which pages of a PDF are easy enough for the local parser, and why not."""
+"""The page classifier's verdicts: which pages of a document are easy enough for the local parser, and why not."""
 
 from __future__ import annotations
 
@@ -21,6 +21,11 @@ class PageReason(StrEnum):
     GARBLED = "garbled"
     LAYOUT = "layout"
     UNREADABLE = "unreadable"
+    COMMENT = "comment"
+    SCRIPT = "script"
+    NUMBER_FORMAT = "number_format"
+    OMITTED_CONTENT = "omitted_content"
+    UNKNOWN_CONTENT = "unknown_content"
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +46,15 @@ class ClassifiedPages:
     """The verdicts on a document's pages.
 
     Args:
-        classes: in page order. Empty if the document is not a PDF that can be read.
+        classes: in page order. Empty if the document cannot be read, or needs the provider as a whole.
         pages: the easy pages, parsed, unless their text was not requested.
+        file_reason: the verdict on a file that is judged as a whole, because it is not a PDF. If it is `plain_text`,
+            the classes are all of its pages, which are easy and have the local parser's own numbers.
     """
 
     classes: tuple[PageClass, ...] = ()
     pages: tuple[ParsedPage, ...] = ()
+    file_reason: PageReason | None = None
 
     @property
     def easy(self) -> tuple[int, ...]:

@@ -6,7 +6,8 @@ Anydoc's own renderer takes only whole documents, and has no plain text.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from itertools import groupby
 from typing import Final
 
@@ -18,6 +19,8 @@ from parsegate_local.inline_marks import Marks, marks_to_markdown, marks_to_plai
 
 TAB: Final = "\ufdd0"
 """A noncharacter that stands in for a tab, which anydoc would turn into a space."""
+PAGE_BREAK: Final = "\ufdd7"
+"""A noncharacter where a page ends within a paragraph. No emphasis, link or code block runs across it."""
 
 _MARKDOWN_NUMBER: Final = re.compile(r"\d{1,9}[.)]")
 _SAFE_URL: Final = re.compile(r"https?://|mailto:", re.I)
@@ -42,6 +45,13 @@ def render_page(
     return ParsedPage(number, markdown=markdown, text=text)
 
 
+def render_with_notes(blocks: Sequence[Block], notes: Sequence[Note], *, markdown: bool) -> tuple[str, list[str]]:
+    """Render blocks as Markdown or as plain text. Return them, and the notes that they refer to by their numbers."""
+    renderer = _Renderer(notes, markdown=markdown)
+    replace_marks = marks_to_markdown if markdown else marks_to_plain
+    return replace_marks(renderer.blocks(blocks)), [replace_marks(note) for note in renderer.cited_notes()]
+
+
 def plain_text(blocks: Sequence[Block]) -> str:
     """Return the text of blocks."""
     return marks_to_plain(_Renderer((), markdown=False).blocks(blocks))
@@ -62,11 +72,15 @@ class _Renderer:
         self.has_images = False
 
     def page(self, blocks: Sequence[Block], title: Block | None) -> str:
-        parts = [self._heading(title, 1) if title else "", self.blocks(blocks)]
+        parts = [self._heading(title, 1) if title else "", self.blocks(blocks), *self.cited_notes()]
+        return self._separator.join(filter(None, parts))
+
+    def cited_notes(self) -> list[str]:
+        parts = []
         for number, note in enumerate(self._cited, start=1):  # the list grows if a note cites another
             body = self.blocks(note.blocks)
             parts.append(f"[^{number}]: {_indent(body, 4)}" if self._markdown else f"[{number}] {body}")
-        return self._separator.join(filter(None, parts))
+        return parts
 
     def blocks(self, blocks: Sequence[Block], separator: str | None = None) -> str:
         return (separator or self._separator).join(filter(None, map(self._block, blocks)))
@@ -90,7 +104,9 @@ class _Renderer:
             return text
         if block.kind == "block_quote":
             return "\n".join(f"> {line}".rstrip() for line in text.split("\n"))
-        return f"$$\n{text}\n$$" if block.kind == "math" else f"```{block.lang or ''}\n{text}\n```"
+        if block.kind == "math":
+            return f"$$\n{text}\n$$"
+        return _on_each_page(text, lambda code: f"```{block.lang or ''}\n{code}\n```")
 
     def _heading(self, block: Block, level: int) -> str:
         text = self._inlines(block.content or [], emphasis=False).strip()
@@ -137,7 +153,7 @@ class _Renderer:
         for is_struck, group in groupby(inlines, _is_struck):
             run = list(group)
             text = clean(self._emphasized(run) if emphasis and self._markdown else "".join(map(self._inline, run)))
-            parts.append(Marks(is_struck=is_struck).wrap(text.replace(TAB, "\t")))
+            parts.append(_on_each_page(text.replace(TAB, "\t"), Marks(is_struck=is_struck).wrap))
         return "".join(parts)
 
     def _emphasized(self, inlines: Iterable[Inline]) -> str:
@@ -146,8 +162,7 @@ class _Renderer:
             text = "".join(map(self._inline, run))
             if mark == "`":  # tags have no effect in code
                 text = marks_to_plain(text)
-            core = text.strip()
-            parts.append(text.replace(core, f"{mark}{core}{mark}", 1) if mark and core else text)
+            parts.append(_on_each_page(text, partial(_enclose, mark)))
         return "".join(parts)
 
     def _inline(self, inline: Inline) -> str:
@@ -155,8 +170,9 @@ class _Renderer:
             case "link":
                 text = self._inlines(inline.content or [], emphasis=False)
                 url = inline.target.value if inline.target else ""
-                is_link = self._markdown and text and _SAFE_URL.match(url)
-                return f"[{text}]({url.translate(_URL_ESCAPES)})" if is_link else text
+                if not self._markdown or not _SAFE_URL.match(url):
+                    return text
+                return _on_each_page(text, lambda label: f"[{label}]({url.translate(_URL_ESCAPES)})")
             case "note_ref":
                 return self._cite(inline.note_id or "")
             case "math":
@@ -176,6 +192,15 @@ class _Renderer:
             self._cited.append(self._notes[note_id])
             self._note_numbers[note_id] = len(self._cited)
         return f"[{'^' if self._markdown else ''}{self._note_numbers[note_id]}]"
+
+
+def _on_each_page(text: str, decorate: Callable[[str], str]) -> str:
+    return PAGE_BREAK.join(decorate(piece) if piece else "" for piece in text.split(PAGE_BREAK))
+
+
+def _enclose(mark: str, text: str) -> str:
+    core = text.strip()
+    return text.replace(core, f"{mark}{core}{mark}", 1) if mark and core else text
 
 
 def _is_struck(inline: Inline) -> bool:

@@ -26,7 +26,7 @@ from parsegate_local.office.word_runs import RunFormatter
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]|\0")
 """Most parts have none of these, and need not be parsed twice. A null byte means UTF-16."""
-_TAB: Final = re.compile(rb"<(\w+:)tab ?/>")
+_TAB: Final = re.compile(rb"<(\w+:)(?:tab ?|ptab\s[^<>]*)/>")
 _FALSE: Final = frozenset({"0", "false", "off"})
 _SYMBOLS: Final = {
     "Wingdings": {0x6F: "☐", 0xA8: "☐", 0x78: "☒", 0xFD: "☒", 0xFE: "☑", 0xFB: "✗", 0xFC: "✓", 0xE0: "→"},
@@ -56,6 +56,12 @@ def read_word(package: Package, main: str) -> ParsedPage:
 
 def convert_word(package: Package, main: str) -> WordContent:
     """Convert a Word document to anydoc's model. This changes `package`."""
+    simplify_word(package, main)
+    return convert_simplified(package, main)
+
+
+def simplify_word(package: Package, main: str) -> None:
+    """Rewrite what anydoc would skip or misread as ordinary text."""
     names = (main, *package.related(main, "footnotes", "endnotes", "header", "footer"))
     for name in names:
         check_element_count(package.parts[name])
@@ -67,6 +73,10 @@ def convert_word(package: Package, main: str) -> WordContent:
             formatter.apply(root)
             package.write(name, root)
         package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])
+
+
+def convert_simplified(package: Package, main: str) -> WordContent:
+    """Convert a document that `simplify_word` has prepared."""
     body = to_document(package.pack(), "docx")
     return WordContent(_margin_blocks(package, main, "header"), body, _margin_blocks(package, main, "footer"))
 
@@ -129,11 +139,16 @@ def _text_of(element: Element, name: str) -> str:
             base = child(element, "rubyBase")
             return "".join(t.text or "" for t in descendants(base, "t")) if base is not None else ""
         case "sym":
-            code = int(attribute(element, "char", "0"), 16)
-            return _SYMBOLS.get(attribute(element, "font"), {}).get(code & 0xFF, "")
+            return symbol_text(element)
         case "fldChar":
             return _form_value(element)
     return ""
+
+
+def symbol_text(symbol: Element) -> str:
+    """Return the character that a `sym` element shows, or an empty string if it is not known."""
+    code = int(attribute(symbol, "char", "0"), 16)
+    return _SYMBOLS.get(attribute(symbol, "font"), {}).get(code & 0xFF, "")
 
 
 def _form_value(field: Element) -> str:

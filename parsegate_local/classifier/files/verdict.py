@@ -1,0 +1,97 @@
+"""Classify a file that is not a PDF. It stays local as a whole or not at all, because its pages are not fixed."""
+
+from __future__ import annotations
+
+import re
+from typing import BinaryIO, Final
+
+from domain.job.documents import ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from parsegate_local.caveats import Caveat, collect_caveats
+from parsegate_local.classifier.files.checks import NeedsProvider, check_package_links
+from parsegate_local.classifier.files.slides import read_checked_slides
+from parsegate_local.classifier.files.web import read_checked_html
+from parsegate_local.classifier.files.word import read_checked_word
+from parsegate_local.classifier.files.workbook import read_checked_workbook
+from parsegate_local.file_kind import FileKind, file_kind, file_suffix
+from parsegate_local.office.expansion import check_expansion
+from parsegate_local.office.reader import load_package, translated_errors
+from parsegate_local.text import read_csv, read_markdown, read_text
+from parsegate_local.text_kind import text_kind
+
+_OFFICE_READERS: Final = {"docx": read_checked_word, "xlsx": read_checked_workbook, "pptx": read_checked_slides}
+_TEXT_SUFFIXES: Final = {
+    "text": {".txt", ".text", ".log"},
+    "markdown": {".md", ".markdown"},
+    "csv": {".csv", ".tsv"},
+    "html": {".html", ".htm", ".xhtml"},
+}
+"""Under another extension, such as .xml or .xls, the provider may read the same text as another format."""
+_EXTENSION: Final = re.compile(r"\.[a-z][a-z0-9]{1,7}")
+"""The end of a name such as "Report v1.2" is none."""
+_CAVEAT_REASONS: Final = {
+    Caveat.GUESSED_ENCODING: PageReason.GARBLED,
+    Caveat.UNKNOWN_NUMBER_FORMAT: PageReason.NUMBER_FORMAT,
+}
+_UNDECODED: Final = re.compile("[\ufffd\ue000-\uf8ff]")
+"""The replacement character, and the private ones, which mean something only in their font."""
+_EMBEDDED_PICTURE: Final = re.compile(r"data:image/|<svg\b", re.I)
+
+
+def classify_file(content: BinaryIO, filename: str, *, with_text: bool = True) -> ClassifiedPages:
+    """Classify a text, Markdown, CSV, HTML, DOCX, XLSX or PPTX file. Any other type has no classes and no reason.
+
+    Raises:
+        DocumentRefused: the file is damaged, or exceeds a limit.
+    """
+    kind = file_kind(content, filename)
+    if not _is_routed(content, filename, kind):
+        return ClassifiedPages()
+    try:
+        with collect_caveats() as caveats:
+            pages = _read_checked(content, filename, kind)
+    except NeedsProvider as finding:
+        return ClassifiedPages(file_reason=finding.reason)
+    if caveats:
+        return ClassifiedPages(file_reason=_CAVEAT_REASONS.get(next(iter(caveats)), PageReason.UNKNOWN_CONTENT))
+    if any(_UNDECODED.search(page.text) for page in pages):
+        return ClassifiedPages(file_reason=PageReason.GARBLED)
+    if not all(page.success for page in pages) or not any(page.text.strip() for page in pages):
+        return ClassifiedPages(file_reason=PageReason.UNREADABLE)
+    classes = tuple(
+        PageClass(page.page_number, PageReason.PLAIN_TEXT if page.text.strip() else PageReason.BLANK) for page in pages
+    )
+    return ClassifiedPages(classes, tuple(pages) if with_text else (), file_reason=PageReason.PLAIN_TEXT)
+
+
+def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:
+    if kind not in _TEXT_SUFFIXES:
+        return kind in _OFFICE_READERS
+    suffix = file_suffix(filename)
+    if not _EXTENSION.fullmatch(suffix):
+        content.seek(0)
+        if kind == "text" and b"<?xml" in content.read(len(b"\xef\xbb\xbf<?xml")):
+            return False
+    elif suffix not in _TEXT_SUFFIXES[kind]:
+        return False
+    return text_kind(content, filename, kind) == kind
+
+
+def _read_checked(content: BinaryIO, filename: str, kind: FileKind) -> list[ParsedPage]:
+    match kind:
+        case "text":
+            return read_text(content)
+        case "csv":
+            return read_csv(content, filename)
+        case "html":
+            return read_checked_html(content)
+        case "markdown":
+            pages = read_markdown(content)
+            if any(_EMBEDDED_PICTURE.search(page.text) for page in pages):
+                raise NeedsProvider(PageReason.PICTURE)
+            return pages
+    with translated_errors():
+        package = load_package(content, kind)
+        check_expansion(package, kind)
+        check_package_links(package)
+        return _OFFICE_READERS[kind](package, package.main_part())

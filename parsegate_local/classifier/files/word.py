@@ -1,0 +1,196 @@
+"""Read a Word document if everything in it is understood."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from domain.job.documents import ParsedPage
+from domain.job.page_classes import PageReason
+from parsegate_local.classifier.files.checks import (
+    Elements,
+    NeedsProvider,
+    check_font,
+    check_links,
+    check_nothing_lost,
+    names,
+)
+from parsegate_local.classifier.files.word_drawings import Drawings
+from parsegate_local.estimates.layout import MAX_PAGE_CHARACTERS
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.word import symbol_text
+from parsegate_local.office.word_fields import fields_in
+from parsegate_local.office.word_pages import read_word_pages
+
+_LINKS: Final = names(
+    "styles stylesWithEffects stylesWithtEffects settings webSettings fontTable theme numbering header footer "
+    "footnotes endnotes customXml glossaryDocument people keyMapCustomizations intelligence documenttasks "
+    # A use of one of these shows in the text, and is judged there.
+    "image hdphoto comments commentsExtended commentsIds commentsExtensible"
+)
+_ELEMENTS: Final = Elements(
+    content=names(
+        "document body hdr ftr footnotes footnote endnotes endnote p pPr r rPr t tab ptab br cr sym noBreakHyphen "
+        "softHyphen hyperlink fldSimple fldChar instrText footnoteReference endnoteReference footnoteRef endnoteRef "
+        "separator continuationSeparator lastRenderedPageBreak bookmarkStart bookmarkEnd proofErr permStart permEnd "
+        "tbl tr tc sdt sdtContent smartTag customXml txbxContent AlternateContent Choice drawing pict background"
+    ),
+    formatting=names("sectPr tblPr tblPrEx tblGrid trPr tcPr sdtPr sdtEndPr smartTagPr customXmlPr Fallback"),
+    reasons={
+        **dict.fromkeys(("oMath", "oMathPara"), PageReason.FORMULA),
+        **dict.fromkeys(("commentRangeStart", "commentReference"), PageReason.COMMENT),
+        "ffData": PageReason.FORM,
+    },
+)
+_TRACKED_CHANGES: Final = ("ins", "del", "moveFrom", "moveTo", "cellIns", "cellDel", "cellMerge")
+_FIELDS: Final = names(
+    "AUTHOR BIBLIOGRAPHY CITATION COMMENTS CREATEDATE DATE DOCPROPERTY DOCVARIABLE FILENAME HYPERLINK IF INDEX "
+    "LASTSAVEDBY MERGEFIELD NOTEREF NUMPAGES PAGEREF PRINTDATE REF REVNUM SAVEDATE SECTIONPAGES SEQ STYLEREF SUBJECT "
+    "TIME TITLE TOA TOC ADDIN KEYWORDS"
+)
+"""Word stores the text that these show. It computes others, such as EQ, SYMBOL and LISTNUM, whenever it draws them."""
+_FIELDS_WITHOUT_TEXT: Final = names("PAGE NUMPAGES XE TC TA")
+"""Page numbers and the marks for an index, which need no stored text."""
+_NUMBER_FORMATS: Final = names("none bullet decimal lowerLetter upperLetter lowerRoman upperRoman")
+_DRAWINGS: Final = ("drawing", "pict", "background")
+_STORIES: Final = ("txbxContent", "footnote", "endnote")
+
+
+def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
+    """Return a document's pages as Word recorded them. Raises `NeedsProvider` if anything would be lost."""
+    check_links(package, main, _LINKS)
+    margins = package.related(main, "header", "footer")
+    roots = {name: package.read(name) for name in (main, *package.related(main, "footnotes", "endnotes"), *margins)}
+    styles = {
+        attribute(style, "styleId"): style
+        for name in package.related(main, "styles")
+        for style in descendants(package.read(name), "style")
+    }
+    running = _running_margins(package, main, roots[main])
+    stories: list[list[str]] = []
+    has_logo = False
+    for name, root in roots.items():
+        _check_fields(root)
+        if descendants(root, *_TRACKED_CHANGES):
+            raise NeedsProvider(PageReason.COMMENT)
+        part = _Part(root, styles, Drawings(may_have_logo=name in running), is_margin=name in margins)
+        stories += part.stories
+        has_logo |= part.drawings.has_logo
+    _check_numbering(package, main, list(roots.values()), styles)
+
+    pages = read_word_pages(package, main)
+    text = "\n".join(page.text for page in pages)
+    if has_logo and len(pages) == 1 and len(text) <= MAX_PAGE_CHARACTERS:
+        raise NeedsProvider(PageReason.PICTURE)  # On a single page it is a letterhead, whose words are nowhere else.
+    check_nothing_lost(stories, text)
+    return pages
+
+
+class _Part:
+    """Checks the body, the notes, a header or a footer, and collects its text.
+
+    Attributes:
+        stories: the pieces of text of the part itself, and of each note and text box in it.
+    """
+
+    def __init__(self, root: Element, styles: dict[str, Element], drawings: Drawings, *, is_margin: bool) -> None:
+        self.stories: list[list[str]] = []
+        self.drawings = drawings
+        self._styles = styles
+        self._is_margin = is_margin
+        # The reader replaces these with the number of the page that it puts them on.
+        page_fields = (field for field in fields_in(root) if is_margin and field.name == "PAGE")
+        self._page_numbers = {text for field in page_fields for text in field.result}
+        self._read_story(root)
+
+    def _read_story(self, root: Element) -> None:
+        if attribute(root, "type") not in {"separator", "continuationSeparator", "continuationNotice"}:
+            self.stories.append([text for element in root for text in self._texts(element, "")])
+
+    def _texts(self, element: Element, font: str) -> Iterator[str]:
+        name = local_name(element)
+        _ELEMENTS.check(name)
+        if name in _STORIES:
+            self._read_story(element)
+        elif name in _DRAWINGS:
+            for text_box in self.drawings.check(element):
+                self._read_story(text_box)
+        elif name == "t":
+            check_font(font, element.text or "")
+            if element not in self._page_numbers:
+                yield element.text or ""
+        elif name not in _ELEMENTS.formatting and name not in {"pPr", "rPr"}:
+            self._check_content(element, name)
+            font = self._font(element) or font
+            for inner in element:
+                yield from self._texts(inner, font)
+
+    def _check_content(self, element: Element, name: str) -> None:
+        if name == "tbl":
+            _check_table(element)
+        elif name == "sym" and not symbol_text(element):
+            raise NeedsProvider(PageReason.GARBLED)
+        elif name == "p" and not self._is_margin and child(element, "pPr", "framePr") is not None:
+            raise NeedsProvider(PageReason.LAYOUT)  # a drop cap, or a paragraph that is placed anywhere on the page
+
+    def _font(self, element: Element) -> str:
+        """Return the font that a paragraph or run sets, itself or through its style."""
+        name = local_name(element)
+        if name not in {"p", "r"}:
+            return ""
+        style = attribute(child(element, f"{name}Pr", f"{name}Style"), "val")
+        holders = (element, *_style_chain(self._styles, style))
+        return next(filter(None, (attribute(child(holder, "rPr", "rFonts"), "ascii") for holder in holders)), "")
+
+
+def _check_table(table: Element) -> None:
+    """A Markdown table has no merged cells and no inner tables. A cell that fills its row reads well without."""
+    if len(descendants(table, "tbl")) > 1:
+        raise NeedsProvider(PageReason.TABLE)
+    for row in descendants(table, "tr"):
+        is_spanning = any(attribute(span, "val") != "1" for span in descendants(row, "gridSpan"))
+        if descendants(row, "vMerge", "hMerge") or (is_spanning and len(descendants(row, "tc")) > 1):
+            raise NeedsProvider(PageReason.TABLE)
+
+
+def _check_fields(root: Element) -> None:
+    for field in fields_in(root):
+        if field.name.startswith("FORM"):
+            raise NeedsProvider(PageReason.FORM)
+        if field.name not in _FIELDS_WITHOUT_TEXT and not (field.name in _FIELDS and field.result):
+            raise NeedsProvider(PageReason.UNKNOWN_CONTENT)
+
+
+def _check_numbering(package: Package, main: str, roots: list[Element], styles: dict[str, Element]) -> None:
+    """Raise `NeedsProvider` if a list in use has numerals that the reader does not write."""
+    users = list(roots)
+    for style_id in {attribute(use, "val") for root in roots for use in descendants(root, "pStyle")}:
+        users += _style_chain(styles, style_id)
+    used = {attribute(number, "val") for user in users for number in descendants(user, "numId")}
+    for numbering in map(package.read, package.related(main, "numbering")):
+        lists = [entry for entry in descendants(numbering, "num") if attribute(entry, "numId") in used]
+        definitions = {attribute(child(entry, "abstractNumId"), "val") for entry in lists}
+        is_linked = any(descendants(entry, "numStyleLink") for entry in numbering)
+        for entry in descendants(numbering, "abstractNum"):
+            if attribute(entry, "abstractNumId") in definitions or (is_linked and descendants(entry, "styleLink")):
+                lists.append(entry)
+        formats = {attribute(number, "val") for entry in lists for number in descendants(entry, "numFmt")}
+        if formats - _NUMBER_FORMATS:
+            raise NeedsProvider(PageReason.NUMBER_FORMAT)
+
+
+def _running_margins(package: Package, main: str, body: Element) -> set[str]:
+    """Return the headers and footers that repeat, unlike those of a first page."""
+    references = descendants(body, "headerReference", "footerReference")
+    ids = {attribute(reference, "id") for reference in references if attribute(reference, "type") != "first"}
+    return {link.part for link in package.relationships(main) if link.id in ids}
+
+
+def _style_chain(styles: dict[str, Element], style_id: str) -> list[Element]:
+    """Return a style, followed by those that it is based on."""
+    chain: list[Element] = []
+    while style_id in styles and styles[style_id] not in chain:
+        chain.append(styles[style_id])
+        style_id = attribute(child(styles[style_id], "basedOn"), "val")
+    return chain

@@ -1,0 +1,214 @@
+"""Divides a Word document into the pages that Word recorded when it last saved the file.
+
+Word writes a `lastRenderedPageBreak` wherever a page began. Other programs do not, so only the breaks that the author
+inserted divide their files. Each break becomes a noncharacter in the text, at which the rendered document is cut.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from domain.job.documents import ParsedPage
+from parsegate_local.office.markdown import PAGE_BREAK, TAB, render_with_notes
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.word import convert_simplified, simplify_word
+from parsegate_local.office.word_fields import fields_in
+
+_BEFORE_LINE: Final = "\ufdd8"
+"""The page begins with the line that has this, so that a heading, list item or row keeps its Markdown prefix."""
+_BEFORE_ROW: Final = "\ufdd9"
+"""The same, in a table whose header Word repeats on each page."""
+_FALSE: Final = frozenset({"0", "false", "off"})
+_NOTE_MARK: Final = re.compile(r"\[\^(\d+)\]")
+_TABLE_RULE: Final = re.compile(r"\|(?: --- \|)+")
+
+
+def read_word_pages(package: Package, main: str) -> list[ParsedPage]:
+    """Return the pages of a document. This changes `package`.
+
+    The headers open the first page, and the footers close the last. A note follows the page that first cites it.
+    """
+    simplify_word(package, main)
+    root = package.read(main)
+    breaks = _BreakMarker(_styles_that_start_a_page(package, main), descendants(root, "sectPr"))
+    breaks.mark(root)
+    package.write(main, root)
+    _set_page_numbers(package, package.related(main, "header"), 1)
+    _set_page_numbers(package, package.related(main, "footer"), breaks.marked + 1)
+    headers, body, footers = convert_simplified(package, main)
+    blocks = [*headers, *body.blocks, *footers]
+    markdown, markdown_notes = render_with_notes(blocks, body.notes, markdown=True)
+    text, text_notes = render_with_notes(blocks, body.notes, markdown=False)
+    markdown_pages = _cut(markdown)
+    notes = _notes_by_page(markdown_pages, len(markdown_notes))
+    return [
+        ParsedPage(
+            index + 1,
+            markdown="\n\n".join([page_markdown, *(markdown_notes[note] for note in notes[index])]),
+            text="\n".join([page_text, *(text_notes[note] for note in notes[index])]),
+        )
+        for index, (page_markdown, page_text) in enumerate(zip(markdown_pages, _cut(text), strict=True))
+    ]
+
+
+class _BreakMarker:
+    """Writes each page break into the next text that follows it. Breaks after the last text are dropped.
+
+    Attributes:
+        marked: how many breaks were written.
+    """
+
+    def __init__(self, starting_styles: set[str], sections: list[Element]) -> None:
+        self.marked = 0
+        self._starting_styles = starting_styles
+        # A section's properties come at its end, but their type says how it begins.
+        self._next_section_types = iter([attribute(child(section, "type"), "val") for section in sections[1:]])
+        self._pending = 0
+        self._is_page_empty = True
+        self._awaits_record = False
+        self._is_line_empty = True
+
+    def mark(self, element: Element) -> None:
+        """Mark the breaks in an element of the body."""
+        match local_name(element):
+            case "p":
+                self._mark_paragraph(element)
+            case "tbl":
+                self._mark_table(element)
+            case "t":
+                self._write(element, _BEFORE_LINE if self._is_line_empty else PAGE_BREAK)
+            case "br" if attribute(element, "type") == "page":
+                self._insert_break()
+            case "lastRenderedPageBreak":
+                self._record_break()
+            case "txbxContent" | "Fallback":
+                pass
+            case _:
+                for inner in element:
+                    self.mark(inner)
+
+    def _mark_paragraph(self, paragraph: Element) -> None:
+        if self._starts_page(paragraph) and not self._is_page_empty:
+            self._insert_break()
+        self._is_line_empty = True
+        for inner in paragraph:
+            self.mark(inner)
+        if child(paragraph, "pPr", "sectPr") is not None:
+            is_continuous = next(self._next_section_types, "") in {"continuous", "nextColumn"}
+            if not is_continuous and not self._is_page_empty:
+                self._insert_break()
+
+    def _mark_table(self, table: Element) -> None:
+        """A row is one line, so it stays on the page where it begins. Word records a break in each of its cells."""
+        rows = descendants(table, "tr")
+        header = child(rows[0], "trPr", "tblHeader") if rows else None
+        is_repeated = header is not None and attribute(header, "val") not in _FALSE
+        for row in rows:
+            cells = descendants(row, "tc")
+            breaks = max((len(descendants(cell, "lastRenderedPageBreak")) for cell in cells), default=0)
+            for element in descendants(row, "t", "lastRenderedPageBreak"):
+                if local_name(element) == "t" and _has_text(element):
+                    self._write(element, _BEFORE_ROW if is_repeated else _BEFORE_LINE)
+                    break
+                if local_name(element) != "t" and breaks:
+                    self._record_break()
+                    breaks -= 1
+            for _ in range(breaks):
+                self._record_break()
+
+    def _starts_page(self, paragraph: Element) -> bool:
+        setting = child(paragraph, "pPr", "pageBreakBefore")
+        if setting is not None:
+            return attribute(setting, "val") not in _FALSE
+        return attribute(child(paragraph, "pPr", "pStyle"), "val") in self._starting_styles
+
+    def _insert_break(self) -> None:
+        self._pending += 1
+        self._is_page_empty = self._awaits_record = True
+
+    def _record_break(self) -> None:
+        """Count a break that Word recorded, unless it is the record of one that the author inserted."""
+        if not self._awaits_record:
+            self._pending += 1
+        self._is_page_empty = True
+        self._awaits_record = False
+
+    def _write(self, element: Element, mark: str) -> None:
+        if not _has_text(element):
+            return
+        text = element.text or ""
+        # A mark at the start of a line would hide a "#" there from the escaping.
+        position = len(text) - len(text.lstrip()) if mark == PAGE_BREAK else len(text.rstrip())
+        element.text = text[:position] + mark * self._pending + text[position:]
+        self.marked += self._pending
+        self._pending = 0
+        self._is_page_empty = self._awaits_record = self._is_line_empty = False
+
+
+def _has_text(element: Element) -> bool:
+    return bool((element.text or "").replace(TAB, "").strip())
+
+
+def _styles_that_start_a_page(package: Package, main: str) -> set[str]:
+    roots = (root for root in map(package.read_optional, package.related(main, "styles")) if root is not None)
+    styles = (style for root in roots for style in descendants(root, "style"))
+    settings = {attribute(style, "styleId"): child(style, "pPr", "pageBreakBefore") for style in styles}
+    return {name for name, found in settings.items() if found is not None and attribute(found, "val") not in _FALSE}
+
+
+def _set_page_numbers(package: Package, parts: list[str], number: int) -> None:
+    """Replace the page number that a header or footer stores, which is that of any page."""
+    for name in parts:
+        root = package.read(name)
+        for field in fields_in(root):
+            for index, text in enumerate(field.result if field.name == "PAGE" else ()):
+                text.text = "" if index else str(number)
+        package.write(name, root)
+
+
+def _cut(document: str) -> list[str]:
+    """Return the pages of a rendered document. A Markdown table that goes on gets a header on the new page."""
+    pages: list[list[str]] = [[]]
+    header: list[str] = []
+    for marked_line in document.split("\n"):
+        line = marked_line.replace(_BEFORE_LINE, "").replace(_BEFORE_ROW, "")
+        if _TABLE_RULE.fullmatch(line) and pages[-1]:
+            header = [pages[-1][-1], line]
+        elif not line.startswith("|"):
+            header = []
+        if breaks := len(marked_line) - len(line):
+            pages += [[] for _ in range(breaks)]
+            if header:
+                blank = header[1].replace("---", "")
+                pages[-1] += [header[0] if _BEFORE_ROW in marked_line else blank, header[1]]
+        first, *rest = line.split(PAGE_BREAK)
+        pages[-1].append(first)
+        pages += [[piece] for piece in rest]
+    return ["\n".join(_dedented(lines)).strip() for lines in pages]
+
+
+def _dedented(lines: list[str]) -> list[str]:
+    """Remove the indentation of a list that began on an earlier page, because Markdown would take it for code."""
+    width: int | None = None
+    result = []
+    for line in lines:
+        if line.strip():
+            indentation = len(line) - len(line.lstrip(" "))
+            width = indentation if width is None else min(width, indentation)
+        result.append(line[width:])
+    return result
+
+
+def _notes_by_page(pages: list[str], count: int) -> defaultdict[int, list[int]]:
+    """Return the indexes of the notes for each page's index. One that only another note cites is on the last page."""
+    first_cited: dict[str, int] = {}
+    for index, page in enumerate(pages):
+        for number in _NOTE_MARK.findall(page):
+            first_cited.setdefault(number, index)
+    notes: defaultdict[int, list[int]] = defaultdict(list)
+    for note in range(count):
+        notes[first_cited.get(str(note + 1), len(pages) - 1)].append(note)
+    return notes
