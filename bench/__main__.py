@@ -27,6 +27,7 @@ from bench import (
     memory,
     ocr,
     pace,
+    page_changes,
     path,
     quality,
     ranges,
@@ -78,6 +79,24 @@ def given_path(text: str) -> Path:
     return Path(os.environ.get("BENCH_CALLER_FOLDER", ""), text).resolve()
 
 
+def show_page_changes(parser: argparse.ArgumentParser, args: argparse.Namespace) -> None:
+    """Compare the results for `--data` with those in `--since`, and write them to `--save`."""
+    if args.names != ["quality"] or not (args.data and page_changes.find_pdfs(args.data)):
+        parser.error("--save and --since need quality and --data DIR, a folder with PDFs")
+    if args.save and not args.save.parent.is_dir():
+        parser.error(f"--save needs the folder {args.save.parent}")
+    try:
+        before = page_changes.load(args.since) if args.since else None
+    except ValueError as error:
+        parser.error(str(error))
+    after = page_changes.read_folder(args.data)
+    if before is not None:
+        print(*page_changes.describe_changes(before, after), sep="\n")
+    if args.save:
+        page_changes.save(after, args.save)
+        say(f"saved {len(after)} results in {args.save}")
+
+
 def main(arguments: Sequence[str]) -> int:
     """The exit status: 0 if all ran; whether targets were reached stands in the tables."""
     parser = argparse.ArgumentParser(
@@ -92,11 +111,16 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
     parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")
     parser.add_argument("--filings", type=given_path, metavar="DIR", help="for quality: PDFs of company filings")
+    parser.add_argument("--save", type=given_path, metavar="FILE", help="for quality: only save each page's result")
+    parser.add_argument("--since", type=given_path, metavar="FILE", help="for quality: only show the changed pages")
     typeset.add_arguments(parser, given_path)
     parser.add_argument("--quick", action="store_true", help="one short round: shows that it runs, writes nothing")
     parser.add_argument("--rounds", type=int, default=ROUNDS, metavar="N", help=f"of each comparison ({ROUNDS})")
     parser.add_argument("--list", action="store_true", help="name the comparisons")
     args = parser.parse_args(arguments)
+    if args.save or args.since:
+        show_page_changes(parser, args)
+        return 0
     inputs = quality.Inputs(args.data, args.recorded, args.filings)
     comparisons: Mapping[str, Comparison] = {
         **COMPARISONS,

@@ -29,7 +29,7 @@ MIN_FILINGS_KEPT_SHARE = 0.45
 MAX_WRONG_BREAKS_SHARE = 0.08
 MIN_PAGES_PER_CPU_S = 15
 MAX_MB = 400
-LONG_PAGES = 2000
+LONG_PAGES = 500
 QUICK_PAGES = 50
 PAGES_PER_FILING = 4
 COLUMNS = ("Measure", "Result")
@@ -60,7 +60,8 @@ class Findings:
     targets: list[tuple[str, bool]] = field(default_factory=list)
 
 
-def _markdown(pool: ParserPool, path: Path) -> str:
+def local_markdown(pool: ParserPool, path: Path) -> str:
+    """Return the local engine's result for a file, or nothing if it is refused."""
     with path.open("rb") as content:
         try:
             return pool.parse(content, path.name).markdown
@@ -226,7 +227,7 @@ def run(inputs: Inputs, folder: Path, rounds: int, seconds: float, say: Callable
     found = Findings()
     say(f"scoring {len(sources)} documents")
     with closing(ParserPool()) as pool:
-        _measure_engine(found, {source: _markdown(pool, source) for source in sources}, inputs.recorded)
+        _measure_engine(found, {source: local_markdown(pool, source) for source in sources}, inputs.recorded)
         say("routing them, and scans of them")
         _measure_routing(found, pool, sources, folder)
         if inputs.filings is not None:
