@@ -14,10 +14,10 @@ from typing import Final
 import pypdfium2
 
 from bench.kit import Table, is_full
+from bench.typeset import programs
 from bench.typeset.compare import Comparison, compare
 from bench.typeset.languages import LANGUAGES, FontSet
 from bench.typeset.pages import PROGRAMS, Page, compose
-from bench.typeset.programs import SETTERS
 from parsegate_local.classifier.pages import classify_pdf
 
 MAX_WRONG_SHARE: Final = 0.005
@@ -82,11 +82,11 @@ def route(pages: Sequence[Page], folder: Path) -> Iterator[Outcome]:
 
 
 def _typeset(pages: Sequence[Page], program: str, folder: Path) -> Path:
-    digest = hashlib.sha256(repr(pages).encode()).hexdigest()[:8]
+    digest = hashlib.sha256(repr(pages).encode() + Path(programs.__file__).read_bytes()).hexdigest()[:8]
     path = folder / f"{program}-{digest}.pdf"
     if not path.exists():
         folder.mkdir(parents=True, exist_ok=True)
-        SETTERS[program](pages, path)
+        programs.SETTERS[program](pages, path)
     with closing(pypdfium2.PdfDocument(path)) as document:
         if len(document) != len(pages):
             raise RuntimeError(f"{path} has {len(document)} pages instead of {len(pages)}: a text is too long.")

@@ -140,6 +140,7 @@ def _odf_style(page: Page, name: str, paragraph: str, size_pt: float, weight: in
         text += f' fo:language="{code}" fo:country="{country}" fo:hyphenate="{str(design.is_hyphenated).lower()}"'
     return (
         f'<style:style style:name="{name}" style:family="paragraph"><style:paragraph-properties {paragraph}'
+        ' style:punctuation-wrap="simple"'  # LibreOffice does not print punctuation that hangs out of a section
         f' fo:line-height="{design.leading * size_pt:.1f}pt"/><style:text-properties {text}/></style:style>'
     )
 

@@ -14,6 +14,7 @@ import pypdfium2.raw as pdfium_c
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.annotations import flatten, has_annotations
+from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, page_objects
@@ -87,6 +88,7 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
     evidence = Evidence(Box(0, 0, *page.get_size()))
     text_objects, marks, has_drawings = page_objects(page)
     glyphs = restore_repeats(glyphs, text_objects)
+    mark_unlisted_spaces(glyphs, text_objects)
     evidence.has_too_many_marks = len(marks) == MAX_MARKS
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)

@@ -19,7 +19,8 @@ from parsegate_local.pdf.ink.fonts import describe_font
 from parsegate_local.pdf.style import Font, Style
 
 UNKNOWN: Final = "\ufffd"
-_LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", 0xAD: "-"}
+_SOFT_HYPHEN: Final = 0xAD
+_LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", _SOFT_HYPHEN: "-"}
 """PDFium's marks for a hyphen at the end of a line. A soft hyphen that is not printed has no ink, and is dropped."""
 _INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
 _MIN_INK_EM: Final = 0.15
@@ -38,6 +39,7 @@ class Glyph(Box):
         start, end: the room that it takes on its baseline.
         source: PDFium's handle of the object that draws it.
         follows_space: PDFium has white space before it, which may be a guess.
+        precedes_space: the file itself has a space character after it.
     """
 
     text: str
@@ -48,6 +50,7 @@ class Glyph(Box):
     source: int
     follows_space: bool
     is_struck: bool = False
+    precedes_space: bool = False
 
     @property
     def is_raised(self) -> bool:
@@ -94,8 +97,10 @@ def read_glyphs(page: pdfium.PdfPage, text: pdfium.PdfTextPage) -> list[Glyph]:
         style = styles[source]
         if character == " " and min(bottom_pt - top_pt, right_pt - left_pt) < _MIN_INK_EM * style.size:
             follows_space = True
+            if last and right_pt > left_pt:  # a space that PDFium guessed has no width
+                last.precedes_space = True
         elif last and last.start == start and last.source == source and _is_same_shape(last, left_pt, baseline):
-            last.text += character
+            last.text += "" if code == _SOFT_HYPHEN else character
             last.right = max(last.right, right_pt)
             last.end = max(last.end, end)
             follows_space = False
@@ -239,7 +244,10 @@ def _measure_unnamed_fonts(glyphs: list[Glyph]) -> None:
     for glyph in glyphs:
         if not glyph.style.font.name:
             heights[glyph.style].append(glyph.baseline - glyph.top)
-    for style, found in heights.items():
-        measured = sorted(found)[len(found) * 9 // 10] / _CAP_HEIGHT_EM
-        if not style.angle and measured > 0 and not 0.4 < measured / style.size < 1.6:
-            style.size = round(measured, 2) or 0.01
+    measured = {style: sorted(found)[len(found) * 9 // 10] / _CAP_HEIGHT_EM for style, found in heights.items()}
+    # A font may hold nothing but a full stop. Its size is right if another font bears the same size out.
+    confirmed = {style.size for style, size in measured.items() if 0.4 < size / style.size < 1.6}
+    confirmed |= {glyph.style.size for glyph in glyphs if glyph.style.font.name}
+    for style, size in measured.items():
+        if not style.angle and size > 0 and (style.size not in confirmed or size / style.size >= 1.6):
+            style.size = round(size, 2) or 0.01

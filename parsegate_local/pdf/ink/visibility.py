@@ -29,6 +29,8 @@ _MAX_RUN_GAP_EM: Final = 0.7
 _MAX_STRIKE_EM: Final = 0.3
 _MIN_LEGIBLE_PT: Final = 3.0
 _MIN_VISIBLE_PT: Final = 1.0
+_MAX_HAIRLINE_PX: Final = 2.0
+"""PDFium moves a glyph to the nearest pixel, so all the ink of a thinner one may lie beside its box."""
 _BLEED_EM: Final = 0.1
 _TYPED_STROKES: Final = frozenset("-–—=/")
 _MAX_COMPARED_RUNS: Final = 200
@@ -87,7 +89,7 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: 
     on_picture = [glyph for glyph, sight in sights.items() if sight is _Sight.ON_PICTURE]
     result.is_ocr_layer = 2 * len(on_picture) > len(glyphs)
     hidden = sum(sight is _Sight.HIDDEN and glyph.text.isalnum() for glyph, sight in sights.items())
-    if hidden > _MAX_HIDDEN_SHARE * len(glyphs) or (hidden and _has_half_hidden_word(runs, sights)):
+    if hidden > _MAX_HIDDEN_SHARE * len(glyphs) or _has_half_hidden_word(runs, sights):
         result.doubts.add(Doubt.UNCLEAR_TEXT)
     if not sights:
         result.glyphs = glyphs
@@ -103,9 +105,15 @@ def _is_on_artwork(box: Box, size: float, artwork: list[Box]) -> bool:
 
 
 def _has_half_hidden_word(runs: list[list[Glyph]], sights: dict[Glyph, _Sight]) -> bool:
+    """Whether a shape leaves no trace, although it stands against a letter or digit that does."""
+    hidden = {glyph for glyph, sight in sights.items() if sight is _Sight.HIDDEN and glyph.width > 0 < glyph.height}
+    if not hidden:
+        return False
     neighbours = (pair for run in runs for pair in pairwise(run) if not pair[1].follows_space)
     return any(
-        (first in sights) != (second in sights) and (first.text + second.text).isalnum() for first, second in neighbours
+        one in hidden and other not in sights and other.text.isalnum()
+        for first, second in neighbours
+        for one, other in ((first, second), (second, first))
     )
 
 
@@ -201,6 +209,8 @@ def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sig
     if glyph.width <= 0 or glyph.height * picture.scale < 0.1:
         return _Sight.HIDDEN if _can_be_drawn(glyph) else _Sight.UNDRAWABLE
     inset = min(glyph.width / 8, 1 / picture.scale)  # a neighbour's ink may reach the edge
+    if glyph.width * picture.scale < _MAX_HAIRLINE_PX:
+        inset = -1 / picture.scale
     inner = Box(glyph.left + inset, glyph.top, glyph.right - inset, glyph.bottom)
     core = inner if glyph.style.angle else _core(glyph, inner.left, inner.right)
     backdrop = picture.crop(picture.backdrop, core)
@@ -210,6 +220,8 @@ def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sig
     # The tips of tall letters may show above and below a box that hides a word.
     if glyph.text.isalnum() and glyph.top < core.middle < glyph.bottom:
         inner = core
+    elif glyph.height * picture.scale < _MAX_HAIRLINE_PX:
+        inner = Box(inner.left, inner.top - 1 / picture.scale, inner.right, inner.bottom + 1 / picture.scale)
     strength = levels(picture.crop(ink, inner))[1]
     if strength > _MAX_HIDDEN_CONTRAST:
         if strength < MIN_CONTRAST:

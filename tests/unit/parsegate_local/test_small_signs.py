@@ -1,0 +1,24 @@
+"""No printed sign vanishes from a page that routing keeps."""
+
+from tests.support.samples.drawn_pages import LEASE, box, paragraph, pdf, reasons, text
+from tests.support.samples.expensive_pdfs import stream
+from tests.support.samples.local_parsing import parse
+
+
+def test_a_decimal_point_that_is_thinner_than_a_pixel_is_kept():
+    font = (
+        b"/Subtype/Type3/FontBBox[0 0 1000 1000]/FontMatrix[.001 0 0 .001 0 0]/FirstChar 46/LastChar 46/Widths[280]"
+        b"/Encoding<</Differences[46/period]>>/CharProcs<</period 3 0 R>>"
+    )
+    dot = stream(b"", b"280 0 120 0 155 45 d1 120 0 35 45 re f")
+    drawing = paragraph(60, 100, LEASE)
+    for row in range(12):
+        left = 60 + row / 23
+        top = 200 + 30.07 * row
+        drawing += text(left, top, "2") + text(left + 6.1, top, ".", font="X") + text(left + 9.2, top, "75 metres")
+    assert parse(pdf(drawing, font=font, objects=[dot]), "a.pdf").text.count("2.75 metres") == 12
+
+
+def test_a_number_whose_point_is_covered_is_paid_for():
+    drawing = paragraph(60, 100, LEASE) + text(60, 200, "2.75 metres") + box(66, 197, 3.2, 4, grey=1)
+    assert reasons(pdf(drawing)) == ["layout"]
