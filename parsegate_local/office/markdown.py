@@ -115,7 +115,7 @@ class _Renderer:
     def _list(self, items: List) -> str:
         lines = []
         for number, item in enumerate(items.items, start=items.start):
-            label = "" if items.marker == "bullet" else item.marker_label or f"{_numeral(items.marker, number)}."
+            label = "" if items.marker == "bullet" else item.marker_label or f"{numeral(items.marker, number)}."
             blocks = item.blocks
             body = self.blocks(blocks, "\n" if all(block.kind == "list" for block in blocks[1:]) else None)
             if not body:
@@ -219,14 +219,15 @@ def _indent(text: str, width: int) -> str:
     return re.sub(r"\n(?=.)", "\n" + " " * width, text)
 
 
-def _numeral(marker: str, number: int) -> str:
+def numeral(marker: str, number: int) -> str:
+    """Write a number in the numerals of one of anydoc's list markers."""
     if marker == "decimal" or not 0 < number <= _MAX_ROMAN:
         return str(number)
     if marker.endswith("alpha"):  # Word continues with aa, bb, cc
-        numeral = chr(ord("a") + (number - 1) % 26) * ((number - 1) // 26 + 1)
+        written = chr(ord("a") + (number - 1) % 26) * ((number - 1) // 26 + 1)
     else:
-        numeral = ""
+        written = ""
         for value, letters in _ROMAN:
             count, number = divmod(number, value)
-            numeral += letters * count
-    return numeral.upper() if marker.startswith("upper") else numeral
+            written += letters * count
+    return written.upper() if marker.startswith("upper") else written

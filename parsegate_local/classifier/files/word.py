@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
@@ -17,6 +18,7 @@ from parsegate_local.classifier.files.checks import (
     names,
 )
 from parsegate_local.classifier.files.word_drawings import Drawings
+from parsegate_local.classifier.files.word_numbers import ClauseNumbers
 from parsegate_local.estimates.layout import MAX_PAGE_CHARACTERS
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word import symbol_text
@@ -52,7 +54,8 @@ _FIELDS: Final = names(
 """Word stores the text that these show. It computes others, such as EQ, SYMBOL and LISTNUM, whenever it draws them."""
 _FIELDS_WITHOUT_TEXT: Final = names("PAGE NUMPAGES XE TC TA")
 """Page numbers and the marks for an index, which need no stored text."""
-_NUMBER_FORMATS: Final = names("none bullet decimal lowerLetter upperLetter lowerRoman upperRoman")
+_DATA_STORE: Final = re.compile(r"docProps/\w+\.xml|customXml/item\d*\.xml", re.I)
+_LAST_STEP: Final = re.compile(r"([\w.-]+)(?:\[\d+\])?$")
 _DRAWINGS: Final = ("drawing", "pict", "background")
 _STORIES: Final = ("txbxContent", "footnote", "endnote")
 
@@ -67,17 +70,19 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
         for name in package.related(main, "styles")
         for style in descendants(package.read(name), "style")
     }
+    numbering = next(map(package.read, package.related(main, "numbering")), Element("numbering"))
     running = _running_margins(package, main, roots[main])
     stories: list[list[str]] = []
     has_logo = False
     for name, root in roots.items():
-        _check_fields(root)
         if descendants(root, *_TRACKED_CHANGES):
             raise NeedsProvider(PageReason.COMMENT)
-        part = _Part(root, styles, Drawings(may_have_logo=name in running), is_margin=name in margins)
+        _check_fields(root)
+        _check_bound_texts(package, root)
+        drawings = Drawings(may_have_logo=name in running)
+        part = _Part(root, styles, ClauseNumbers(numbering, styles), drawings, is_margin=name in margins)
         stories += part.stories
-        has_logo |= part.drawings.has_logo
-    _check_numbering(package, main, list(roots.values()), styles)
+        has_logo |= drawings.has_logo
 
     pages = read_word_pages(package, main)
     text = "\n".join(page.text for page in pages)
@@ -94,9 +99,12 @@ class _Part:
         stories: the pieces of text of the part itself, and of each note and text box in it.
     """
 
-    def __init__(self, root: Element, styles: dict[str, Element], drawings: Drawings, *, is_margin: bool) -> None:
+    def __init__(
+        self, root: Element, styles: dict[str, Element], numbers: ClauseNumbers, drawings: Drawings, *, is_margin: bool
+    ) -> None:
         self.stories: list[list[str]] = []
-        self.drawings = drawings
+        self._drawings = drawings
+        self._numbers = numbers
         self._styles = styles
         self._is_margin = is_margin
         # The reader replaces these with the number of the page that it puts them on.
@@ -114,7 +122,7 @@ class _Part:
         if name in _STORIES:
             self._read_story(element)
         elif name in _DRAWINGS:
-            for text_box in self.drawings.check(element):
+            for text_box in self._drawings.check(element):
                 self._read_story(text_box)
         elif name == "t":
             check_font(font, element.text or "")
@@ -122,9 +130,22 @@ class _Part:
                 yield element.text or ""
         elif name not in _ELEMENTS.formatting and name not in {"pPr", "rPr"}:
             self._check_content(element, name)
-            font = self._font(element) or font
-            for inner in element:
-                yield from self._texts(inner, font)
+            yield from self._inner_texts(element, name, font)
+
+    def _inner_texts(self, element: Element, name: str, font: str) -> Iterator[str]:
+        """Yield the pieces of text in an element. The number of a paragraph is joined to its first piece."""
+        label = ""
+        if name in {"p", "r"}:
+            style = attribute(child(element, f"{name}Pr", f"{name}Style"), "val")
+            holders = [element, *_style_chain(self._styles, style)]
+            fonts = (attribute(child(holder, "rPr", "rFonts"), "ascii") for holder in holders)
+            font = next(filter(None, fonts), font)
+            label = self._numbers.next_label(holders) if name == "p" else ""
+        for inner in element:
+            for text in self._texts(inner, font):
+                if text.strip():
+                    yield label + text
+                    label = ""
 
     def _check_content(self, element: Element, name: str) -> None:
         if name == "tbl":
@@ -133,15 +154,6 @@ class _Part:
             raise NeedsProvider(PageReason.GARBLED)
         elif name == "p" and not self._is_margin and child(element, "pPr", "framePr") is not None:
             raise NeedsProvider(PageReason.LAYOUT)  # a drop cap, or a paragraph that is placed anywhere on the page
-
-    def _font(self, element: Element) -> str:
-        """Return the font that a paragraph or run sets, itself or through its style."""
-        name = local_name(element)
-        if name not in {"p", "r"}:
-            return ""
-        style = attribute(child(element, f"{name}Pr", f"{name}Style"), "val")
-        holders = (element, *_style_chain(self._styles, style))
-        return next(filter(None, (attribute(child(holder, "rPr", "rFonts"), "ascii") for holder in holders)), "")
 
 
 def _check_table(table: Element) -> None:
@@ -162,22 +174,18 @@ def _check_fields(root: Element) -> None:
             raise NeedsProvider(PageReason.UNKNOWN_CONTENT)
 
 
-def _check_numbering(package: Package, main: str, roots: list[Element], styles: dict[str, Element]) -> None:
-    """Raise `NeedsProvider` if a list in use has numerals that the reader does not write."""
-    users = list(roots)
-    for style_id in {attribute(use, "val") for root in roots for use in descendants(root, "pStyle")}:
-        users += _style_chain(styles, style_id)
-    used = {attribute(number, "val") for user in users for number in descendants(user, "numId")}
-    for numbering in map(package.read, package.related(main, "numbering")):
-        lists = [entry for entry in descendants(numbering, "num") if attribute(entry, "numId") in used]
-        definitions = {attribute(child(entry, "abstractNumId"), "val") for entry in lists}
-        is_linked = any(descendants(entry, "numStyleLink") for entry in numbering)
-        for entry in descendants(numbering, "abstractNum"):
-            if attribute(entry, "abstractNumId") in definitions or (is_linked and descendants(entry, "styleLink")):
-                lists.append(entry)
-        formats = {attribute(number, "val") for entry in lists for number in descendants(entry, "numFmt")}
-        if formats - _NUMBER_FORMATS:
-            raise NeedsProvider(PageReason.NUMBER_FORMAT)
+def _check_bound_texts(package: Package, root: Element) -> None:
+    """A content control that is bound to stored data shows that data, although a program may have left its text."""
+    for control in descendants(root, "sdt"):
+        path = attribute(child(control, "sdtPr", "dataBinding"), "xpath")
+        name = _LAST_STEP.search(path)
+        if name is None or child(control, "sdtPr", "date") is not None:
+            continue
+        stores = (package.read(part) for part in package.parts if _DATA_STORE.fullmatch(part))
+        values = {"".join((found.text or "").split()) for store in stores for found in descendants(store, name[1])}
+        shown = "".join("".join(text.text or "" for text in descendants(control, "t")).split())
+        if any(values) and shown not in values:
+            raise NeedsProvider(PageReason.OMITTED_CONTENT)
 
 
 def _running_margins(package: Package, main: str, body: Element) -> set[str]:

@@ -162,6 +162,32 @@ def test_a_word_list_in_unknown_numerals_goes_to_the_provider():
     assert reason_of(edited(content, "word/numbering.xml", '"decimal"', '"bahtText"'), "a.docx") == "number_format"
 
 
+def test_a_word_file_is_never_kept_with_a_wrong_clause_number():
+    """The heading's level is stated only in its style, which the reader's library overlooks."""
+    levels = "".join(
+        f'<w:lvl w:ilvl="{index}"><w:start w:val="1"/><w:numFmt w:val="decimal"/><w:lvlText w:val="{label}"/></w:lvl>'
+        for index, label in enumerate(("%1.", "%1.%2."))
+    )
+    document = word_document()
+    append(
+        document.part.numbering_part.element,
+        f'<w:abstractNum w:abstractNumId="90">{levels}</w:abstractNum>',
+        '<w:num w:numId="90"><w:abstractNumId w:val="90"/></w:num>',
+    )
+    for index, title in enumerate(("Rent", "Due date")):
+        style = document.add_heading(title, index + 1).style
+        append(style.element.pPr, f'<w:numPr><w:ilvl w:val="{index}"/><w:numId w:val="90"/></w:numPr>')
+    assert [page.text for page in classify(saved(document), "a.docx").pages] in ([], ["1. Rent\n1.1. Due date"])
+
+
+@pytest.mark.parametrize(("shown", "reason"), [("Lease", "plain_text"), ("An old title", "omitted_content")])
+def test_a_content_control_must_show_the_data_that_it_is_bound_to(shown, reason):
+    binding = '<w:sdtPr><w:dataBinding w:xpath="/ns1:coreProperties[1]/ns0:title[1]"/></w:sdtPr>'
+    document = word_document(f"<w:sdt>{binding}<w:sdtContent>{paragraph(run(shown))}</w:sdtContent></w:sdt>")
+    document.core_properties.title = "Lease"
+    assert reason_of(saved(document), "a.docx") == reason
+
+
 @pytest.mark.parametrize(
     ("place", "width_in", "pages", "reason"),
     [

@@ -1,0 +1,119 @@
+"""Counts the numbered paragraphs of a Word document, as a second source for the reader's clause numbers.
+
+The file stores no clause number, only the rules for counting, so a wrong one would look like any other.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from domain.job.page_classes import PageReason
+from parsegate_local.classifier.files.checks import NeedsProvider
+from parsegate_local.office.markdown import numeral
+from parsegate_local.office.package import attribute, child, descendants
+
+_MARKERS: Final = {
+    "decimal": "decimal",
+    "lowerLetter": "lower_alpha",
+    "upperLetter": "upper_alpha",
+    "lowerRoman": "lower_roman",
+    "upperRoman": "upper_roman",
+}
+_PLACEHOLDER: Final = re.compile(r"%([1-9])")
+
+
+class ClauseNumbers:
+    """The lists of one document. Give it the paragraphs in order."""
+
+    def __init__(self, numbering: Element, styles: dict[str, Element]) -> None:
+        self._styles = styles
+        self._lists = {attribute(entry, "numId"): entry for entry in descendants(numbering, "num")}
+        self._definitions = {
+            attribute(entry, "abstractNumId"): entry for entry in descendants(numbering, "abstractNum")
+        }
+        self._counts: dict[Element, dict[int, int]] = {}
+        self._begun: set[tuple[Element, int]] = set()
+
+    def next_label(self, holders: list[Element]) -> str:
+        """Count a paragraph, given with its styles, and return its number. That of a bullet or a plain one is empty.
+
+        Raises:
+            NeedsProvider: the number has numerals that are not known.
+        """
+        entry = self._lists.get(_setting(holders, "numId"))
+        definition = None if entry is None else self._definition(entry)
+        if entry is None or definition is None:
+            return ""
+        levels = {int(attribute(level, "ilvl")): level for level in descendants(definition, "lvl")}
+        levels |= {int(attribute(level, "ilvl")): level for level in descendants(entry, "lvl")}
+        depth = _depth(holders, levels)
+        counts = self._count(entry, definition, levels, depth)
+        level = levels.get(depth)
+        if level is None or _value(level, "numFmt") == "bullet":
+            return ""
+        is_legal = child(level, "isLgl") is not None
+
+        def write(placeholder: re.Match[str]) -> str:
+            index = int(placeholder[1]) - 1
+            name = "decimal" if is_legal else _format(levels.get(index))
+            return _write_number(name, counts.get(index, 0))
+
+        return _PLACEHOLDER.sub(write, _value(level, "lvlText"))
+
+    def _definition(self, entry: Element) -> Element | None:
+        """Return a list's levels. A definition may only name a style, whose own list has them."""
+        definition = self._definitions.get(_value(entry, "abstractNumId"))
+        style = self._styles.get(_value(definition, "numStyleLink"))
+        if style is not None:
+            return self._definitions.get(_value(self._lists.get(_setting([style], "numId")), "abstractNumId"))
+        return definition
+
+    def _count(self, entry: Element, definition: Element, levels: dict[int, Element], depth: int) -> dict[int, int]:
+        """Lists with the same definition continue each other, unless one says where it starts."""
+        counts = self._counts.setdefault(definition, {})
+        starts = {index: int(_value(level, "start") or 0) for index, level in levels.items()}
+        for override in descendants(entry, "lvlOverride"):
+            if start := _value(override, "startOverride"):
+                index = int(attribute(override, "ilvl"))
+                starts[index] = int(start)
+                if index == depth and (entry, depth) not in self._begun:
+                    counts.pop(depth, None)
+        self._begun.add((entry, depth))
+        counts[depth] = counts[depth] + 1 if depth in counts else starts.get(depth, 1)
+        for index, level in levels.items():
+            if index < depth:
+                counts.setdefault(index, starts[index])
+            elif index > depth and depth < int(_value(level, "lvlRestart") or index):
+                counts.pop(index, None)
+        return counts
+
+
+def _depth(holders: list[Element], levels: dict[int, Element]) -> int:
+    if stated := _setting(holders, "ilvl"):
+        return int(stated)
+    style_ids = {attribute(style, "styleId") for style in holders[1:]}
+    return next((index for index, level in levels.items() if _value(level, "pStyle") in style_ids), 0)
+
+
+def _format(level: Element | None) -> str:
+    """Return a level's kind of numerals. A custom one comes first, and its stand-in for older programs second."""
+    formats = [] if level is None else descendants(level, "numFmt")
+    return attribute(formats[0], "val") if formats else "decimal"
+
+
+def _write_number(format_name: str, number: int) -> str:
+    if format_name in {"none", "bullet"}:
+        return ""
+    if format_name not in _MARKERS:
+        raise NeedsProvider(PageReason.NUMBER_FORMAT)
+    return numeral(_MARKERS[format_name], number)
+
+
+def _setting(holders: list[Element], name: str) -> str:
+    return next(filter(None, (attribute(child(holder, "pPr", "numPr", name), "val") for holder in holders)), "")
+
+
+def _value(element: Element | None, name: str) -> str:
+    return attribute(child(element, name), "val")
