@@ -45,7 +45,7 @@ COMMANDS: Final = {
     "clock": LazyCommand("parsegate.cli.commands.run", "clock", "Run only the scheduler."),
     "simulator": LazyCommand("parsegate.cli.commands.run", "simulator", "Run a LlamaCloud-compatible simulator."),
     "submit": LazyCommand("parsegate.cli.commands.client", "submit", "Submit documents for parsing."),
-    "quote": LazyCommand("parsegate.cli.commands.money", "quote", "Show what documents would cost."),
+    "quote": LazyCommand("parsegate.cli.commands.money", "quote", "Show what files cost, and what routing saves."),
     "jobs": LazyCommand("parsegate.cli.commands.jobs", "jobs", "List, show, wait for, cancel, retry and delete jobs."),
     "result": LazyCommand("parsegate.cli.commands.result", "result", "Print a job's result, or save its files."),
     "budget": LazyCommand("parsegate.cli.commands.money", "budget", "Show or set budgets."),

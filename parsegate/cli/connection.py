@@ -108,6 +108,20 @@ def is_server_running(settings: Settings) -> bool:
     return is_known and server.token is not None and _uses_trial_data(server) is not None
 
 
+def has_server(settings: Settings) -> bool:
+    """Whether there is a token, and a server to use it with. A configured server counts even if it is down."""
+    server = find_server(settings)
+    if server.token is None:
+        return False
+    if server.is_configured or is_locked(settings.data_dir):
+        return True
+    try:
+        connect(settings, max_retries=0).close()
+    except ConnectionFailed:
+        return False
+    return True
+
+
 def _uses_trial_data(server: Server) -> bool | None:
     """Ask a server whether it uses the trial's data. Return None if it cannot be reached."""
     try:

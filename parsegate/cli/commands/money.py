@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime
@@ -17,8 +18,9 @@ from domain.errors import RequestRejected
 from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
 from domain.money.budgets import parse_budget_key
 from domain.money.upper_bounds import MayCostMore
+from domain.settings import Settings, read_settings
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
-from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
+from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect, has_server
 from parsegate.cli.data_choice import reads_money
 from parsegate.cli.formatting import format_dollars, pluralize
 from parsegate.cli.output import json_option, print_json, print_result
@@ -36,19 +38,55 @@ GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "p
 
 
 @click.command()
-@click.argument("files", nargs=-1, required=True, type=DOCUMENT)
+@click.argument("paths", metavar="PATH...", nargs=-1, required=True)
 @submission_options
+@click.option("--offline", is_flag=True, help="Show the saving on each tier even if a server is running.")
 @json_option
-def quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:
-    """Show the price of documents and when parsing could start. Nothing is stored or billed.
+def quote(paths: Sequence[str], fields: Mapping[str, Any], offline: bool, as_json: bool) -> None:
+    """Show what documents would cost, and what routing would save. Nothing is stored or billed.
 
-    Files count against the budget in the order given. A file that cannot be priced, such as audio, is listed with the
-    reason, and the exit status is 1.
+    PATH is a file, a folder or a quoted pattern. No server, token, API key or budget is needed. For each tier, you get
+    the price at LlamaParse and the price with routing. Many pages are sampled, so that it takes about a minute at most.
 
-    Example: parsegate quote policy.pdf contract.pdf --tier agentic
+    If a server is running and every PATH is a file, the server quotes them instead: each file's price, and when parsing
+    could start. Files count against the budget in the order given.
+
+    The exit status is 1 if a file that you name cannot be priced, such as audio.
+
+    Example: parsegate quote contracts
     """
-    check_document_id(fields, len(files))
-    show_quote(files, fields, as_json)
+    from parsegate.cli.parse.inputs import is_pattern
+
+    names = [path for path in paths if not os.path.isdir(path) and not is_pattern(path)]
+    for name in names:
+        if not os.path.isfile(name):
+            raise click.BadParameter(f"{name!r} is not a file or a folder.", param_hint="PATH")
+    settings = read_settings()
+    if offline or len(names) < len(paths) or not has_server(settings):
+        _show_estimate(paths, fields, settings, as_json=as_json)
+        return
+    check_document_id(fields, len(paths))
+    show_quote([DOCUMENT.convert(path, None, click.get_current_context()) for path in paths], fields, as_json)
+
+
+def _show_estimate(paths: Sequence[str], fields: Mapping[str, Any], settings: Settings, *, as_json: bool) -> None:
+    """Print what routing would save, without a server."""
+    from parsegate.cli.savings.estimate import estimate_savings
+    from parsegate.cli.savings.report import describe_left_out, estimate_json, print_estimate
+
+    # A script may read the JSON and the progress as one stream.
+    estimate = estimate_savings(paths, fields, settings, logs_progress=not as_json)
+    left_out = estimate.inventory.left_out
+    if not estimate.savings:
+        if not left_out:
+            raise RequestRejected("Found no documents to quote. Hidden files and earlier results are skipped.")
+        raise RequestRejected("\n".join(["No file can be priced:", *describe_left_out(left_out)]))
+    if as_json:
+        print_json(estimate_json(estimate))
+    else:
+        print_estimate(estimate, paths)
+    if not left_out.keys().isdisjoint(paths):
+        raise click.exceptions.Exit(1)
 
 
 def show_quote(files: Sequence[Path], fields: Mapping[str, Any], as_json: bool) -> None:

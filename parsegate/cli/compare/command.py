@@ -7,29 +7,33 @@ import signal
 import tempfile
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
 from domain.errors import BadSetting, RequestRejected
-from domain.money.amounts import format_usd
-from domain.money.pricing import DEFAULT_TIER, TIERS
-from domain.settings import read_settings
+from domain.money.amounts import format_usd, from_credits, to_usd
+from domain.money.prices import Prices
+from domain.money.pricing import DEFAULT_TIER, TIERS, pricing_terms
+from domain.settings import Settings, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.compare.page import check_writable, compare_page, write_report
 from parsegate.cli.compare.provider import parse_sample
-from parsegate.cli.compare.savings import Savings, price_savings
 from parsegate.cli.compare.survey import Survey
-from parsegate.cli.parse.inputs import Finder
+from parsegate.cli.connection import has_server
+from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server, open_server
-from parsegate_local.pool import ParserPool
+from parsegate.cli.quote_notes import read_rate
+from parsegate.cli.savings.files import CountedFile, count_files
+from parsegate.cli.savings.pages import Verdicts
+from parsegate.cli.savings.prices import Saving, price_saving
+from parsegate.cli.savings.readers import Readers
 
 DEFAULT_SAMPLE: Final = 20
 MAX_SAMPLE: Final = 500
@@ -47,10 +51,9 @@ REPORT_MARK: Final = b'<meta name="generator" content="parsegate compare">'
 @click.option(
     "-o",
     "--output",
-    required=True,
     metavar="REPORT.html",
     type=click.Path(dir_okay=False, readable=False, path_type=Path),
-    help="The report to write.",
+    help="The report to write. Required except with --dry-run.",
 )
 @click.option(
     "--sample",
@@ -63,9 +66,9 @@ REPORT_MARK: Final = b'<meta name="generator" content="parsegate compare">'
 @click.option("--seed", type=int, default=0, show_default=True, help="Another number samples other pages.")
 @click.option("--tier", type=Choice(list(TIERS)), default=DEFAULT_TIER, show_default=True, help="The LlamaParse tier.")
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
-@click.option("--dry-run", is_flag=True, help="Show the saving and the quote without submitting.")
+@click.option("--dry-run", is_flag=True, help="Show the saving and the quote without submitting. Needs no API key.")
 def compare(
-    paths: Sequence[str], output: Path, size: int, seed: int, tier: str, simulator: bool, dry_run: bool
+    paths: Sequence[str], output: Path | None, size: int, seed: int, tier: str, simulator: bool, dry_run: bool
 ) -> None:
     """Check routing on your own documents: compare the local parser with LlamaParse on a sample of pages.
 
@@ -75,32 +78,33 @@ def compare(
 
     Example: parsegate compare contracts -o report.html --tier agentic
     """
-    _check_output(output)
-    settings, console = read_settings(), Report(output.parent, ())
+    if output is not None:
+        _check_output(output, dry_run=dry_run)
+    elif not dry_run:
+        raise click.UsageError("Name the report with -o REPORT.html, or add --dry-run.")
+    settings, console = read_settings(), Report(Path(), ())
     fields = {"tier": tier, "routing": "provider", "tags": ["compare"]}
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    is_complete = True
     try:
         with contextlib.ExitStack() as stack:
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="parsegate-compare-"))
             manifest = stack.enter_context(open_manifest(Path(scratch), console.note))
-            survey = Survey(stack.enter_context(contextlib.closing(ParserPool())), size, seed)
-            run = _Run(output, console, manifest, survey, fields)
-            inputs = Finder(manifest, settings.data_dir, run.skip, console.note).find(paths)
-            inputs = [item for item in inputs if item.is_url or not _is_report(Path(item.location))]
-            if any(item.source == str(output.resolve()) for item in inputs):
-                raise click.BadParameter("That file is one of the documents.", param_hint="--output")
-            if not inputs:
-                raise RequestRejected("Found no documents to compare. Hidden files and earlier results are skipped.")
-            server = stack.enter_context(open_server(settings, simulator=simulator, dry_run=dry_run, note=console.note))
-            _check_server(server, fields)
-            with console.progress("Reading"):
-                for item in inputs:
-                    if problem := survey.add(item):
-                        run.skip(item.shown, problem)
-            savings = run.quote(server)
-            is_complete = dry_run or run.compare(server, savings)
+            survey = Survey(stack.enter_context(contextlib.closing(Readers())), size, seed)
+            run = _Run(settings, console, manifest, survey, fields)
+            inputs = run.find(paths, output)
+            server = None
+            if not dry_run or simulator or _has_budget(settings):
+                opening = open_server(settings, simulator=simulator, dry_run=dry_run, note=console.note)
+                server = stack.enter_context(opening)
+                _check_server(server, fields, dry_run=dry_run)
+            run.read(inputs)
+            prices = run.quote(server)
+            if not dry_run and server is not None and output is not None:
+                is_complete = run.compare(server, prices, output)
     except KeyboardInterrupt:
-        console.note("Interrupted. Submitted pages stay queued. Run the same command to resume; none is paid twice.")
+        advice = "" if dry_run else " Submitted pages stay queued. Run the same command to resume; none is paid twice."
+        console.note(f"Interrupted.{advice}")
         raise click.exceptions.Exit(130) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
@@ -108,11 +112,18 @@ def compare(
         raise click.exceptions.Exit(1)
 
 
-def _check_output(output: Path) -> None:
+def _has_budget(settings: Settings) -> bool:
+    """Whether a dry run has a budget to check its quote against. Otherwise it needs no server."""
+    can_start_server = settings.api_key is not None and settings.budget_is_set
+    return can_start_server or has_server(settings)
+
+
+def _check_output(output: Path, *, dry_run: bool) -> None:
     """Refuse a name that is probably a document's, as in ``-o *.pdf``."""
     if output.suffix.lower() not in {".html", ".htm"}:
         raise click.BadParameter("Name a file that ends in .html.", param_hint="--output")
-    check_writable(output)
+    if not dry_run:
+        check_writable(output)
 
 
 def _is_report(path: Path) -> bool:
@@ -121,8 +132,8 @@ def _is_report(path: Path) -> bool:
     return False
 
 
-def _check_server(server: Server, fields: Mapping[str, Any]) -> None:
-    if server.origin == Origin.LOCAL_PARSER:
+def _check_server(server: Server, fields: Mapping[str, Any], *, dry_run: bool) -> None:
+    if server.origin == Origin.LOCAL_PARSER and not dry_run:
         raise BadSetting(
             "The server is in local (mock) mode, so the local parser would be compared with itself. "
             "Set LLAMA_CLOUD_API_KEY and the mode real or hybrid, or try the command with --simulator."
@@ -132,63 +143,111 @@ def _check_server(server: Server, fields: Mapping[str, Any]) -> None:
 
 @dataclass(frozen=True)
 class _Run:
-    output: Path
+    """The steps of one run. `skipped` has the name of each file that is left out, and why."""
+
+    settings: Settings
     console: Report
     manifest: Manifest
     survey: Survey
     fields: Mapping[str, Any]
+    skipped: dict[str, str] = field(default_factory=dict)
 
-    def skip(self, name: str, problem: str) -> None:
-        self.survey.skipped.append((name, problem))
-        self.console.failed(name, problem)
+    def find(self, paths: Sequence[str], output: Path | None) -> list[Input]:
+        inputs = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note).find(paths)
+        inputs = [item for item in inputs if item.is_url or not _is_report(Path(item.location))]
+        if output is not None and any(item.source == str(output.resolve()) for item in inputs):
+            raise click.BadParameter("That file is one of the documents.", param_hint="--output")
+        if not inputs:
+            raise RequestRejected("Found no documents to compare. Hidden files and earlier results are skipped.")
+        return inputs
 
-    def quote(self, server: Server) -> Savings:
-        """Show what routing would save, and what the comparison costs."""
-        if not self.survey.files:
+    def read(self, inputs: Sequence[Input]) -> None:
+        """Count and classify the files' pages, and draw the sample."""
+        inventory = count_files(self.survey.readers, inputs, {}, self.settings.max_file_bytes)
+        problems = inventory.left_out | self.survey.read(inventory.files)
+        for name, problem in sorted(problems.items()):
+            self._skip(name, problem)
+        self.skipped.update({name: f"It is a copy of {original}." for name, original in inventory.copies.items()})
+        if not self.survey.verdicts:
             raise RequestRejected("None of the files could be read, so there is nothing to compare.")
-        savings = price_savings(server.client, self.survey.files, self.fields)
-        total, say = savings.total, self.console.say
-        about = "about " if savings.is_estimate else ""
+
+    def quote(self, server: Server | None) -> Prices:
+        """Show what routing would save, and what the comparison costs. Return the prices that apply."""
+        prices = self._prices(server)
+        total = self._saving(self.survey.verdicts, prices)
+        tier = self.fields["tier"]
+        say = self.console.say
+        about = "about " if self._is_estimate else ""
         say(
             f"Routing would keep {total.local_pages:,} of {about}{count(total.pages, 'page')} in "
-            f"{count(len(savings.files), 'file')} local, and save {format_usd(total.saved_usd)} of "
-            f"{about}{format_usd(total.full_usd)} ({total.share:.0%}) on {savings.tier}."
+            f"{count(len(self.survey.verdicts), 'file')} local, and save {format_usd(total.saved_usd)} of "
+            f"{about}{format_usd(total.full_usd)} ({total.share:.0%}) on {tier}."
         )
-        if not self.survey.sample:
-            say("There is no page to compare, and nothing to pay.")
-            return savings
-        quote = price_counts(server.client, [{"pages": 1}] * len(self.survey.sample), self.fields)
+        sampled = len(self.survey.sample)
+        if not sampled:
+            say("There is no page of a PDF to compare, and nothing to pay.")
+            return prices
+        usd = to_usd(sampled * prices.tiers[tier], prices.usd_per_credit)
         say(
-            f"Quote: {count(len(self.survey.sample), 'sampled page')} on {savings.tier}, at most "
-            f"{format_usd(Decimal(str(quote['usd'])))}. Pages that were compared before are free."
+            f"Quote: {count(sampled, 'sampled page')} on {tier}, at most {format_usd(usd)}. "
+            "Pages that were compared before are free."
         )
-        for line in (savings.rate_note, *budget_lines(quote), f"Pages are parsed by {server.parser}."):
+        say(f"Dollars assume {prices.rate}.")
+        if server is None or server.origin == Origin.LOCAL_PARSER:
+            say("To compare them, set LLAMA_CLOUD_API_KEY and PARSEGATE_DAILY_BUDGET_USD, and pass -o REPORT.html.")
+            return prices
+        for line in budget_lines(price_counts(server.client, [{"pages": 1}] * sampled, self.fields)):
             say(line)
-        return savings
+        say(f"Pages are parsed by {server.parser}.")
+        return prices
 
-    def compare(self, server: Server, savings: Savings) -> bool:
+    def compare(self, server: Server, prices: Prices, output: Path) -> bool:
         """Parse the sample and write the report. Return whether every page was compared."""
         sample = self.survey.sample
         results = parse_sample(sample, server, self.manifest, self.fields)
+        parsers = self.survey.readers.parsers
         with self.console.progress("Comparing"):
-            pages = [compare_page(self.survey.parsers, *pair) for pair in zip(sample, results.pages, strict=True)]
+            pages = [compare_page(parsers, *pair) for pair in zip(sample, results.pages, strict=True)]
         verdicts = Counter(page.verdict for page in pages)
         is_simulated = server.origin == Origin.SIMULATOR
+        files = sorted(self.survey.verdicts.items(), key=lambda pair: pair[0].input.shown)
         values = {
             "pages": pages,
             "verdicts": verdicts,
-            "savings": savings,
-            "skipped": self.survey.skipped,
+            "tier": self.fields["tier"],
+            "total": self._saving(self.survey.verdicts, prices),
+            "files": [(file, self._saving({file: verdicts}, prices)) for file, verdicts in files],
+            "is_estimate": self._is_estimate,
+            "skipped": sorted(self.skipped.items()),
             "seed": self.survey.seed,
             "cost": results.usd,
             "is_simulated": is_simulated,
             "is_stand_in": server.origin == Origin.LOOPBACK_PROVIDER,
             "created": datetime.now(UTC),
         }
-        write_report(self.output, values)
+        write_report(output, values)
         outcomes = ", ".join(f"{verdicts[name]:,} {label}" for name, label in _VERDICTS.items() if verdicts[name])
         cost = format_usd(results.usd) + (" (simulated)" if is_simulated else "")
-        self.console.say(f"{outcomes or 'No pages compared'}. Cost: {cost}. The report is in {self.output}.")
+        self.console.say(f"{outcomes or 'No pages compared'}. Cost: {cost}. The report is in {output}.")
         if is_simulated:
             self.console.note("The simulator stood in for LlamaParse, so the differences say nothing about quality.")
         return not verdicts["skipped"]
+
+    @property
+    def _is_estimate(self) -> bool:
+        return any(file.count.guessed for file in self.survey.verdicts)
+
+    def _skip(self, name: str, problem: str) -> None:
+        self.skipped[name] = problem
+        self.console.failed(name, problem)
+
+    def _prices(self, server: Server | None) -> Prices:
+        """Return the configured prices, with the server's price for a page and a credit if there is a server."""
+        prices = self.settings.prices_at(datetime.now(UTC))
+        if server is None:
+            return prices
+        page = price_counts(server.client, [{"pages": 1}], self.fields)
+        return replace(prices, tiers={page["tier"]: from_credits(str(page["credits"]))}, rate=read_rate(page))
+
+    def _saving(self, verdicts: Mapping[CountedFile, Verdicts], prices: Prices) -> Saving:
+        return price_saving(verdicts, pricing_terms(self.fields["tier"], {}, prices), prices.rate)

@@ -6,33 +6,28 @@ import hashlib
 import heapq
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import BinaryIO
 
-from domain.errors import RequestRejected
-from domain.job.documents import PageCount, ParsedPage
-from domain.job.page_classes import PageReason
+from domain.job.documents import ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageReason
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import file_signature
-from parsegate_local.pool import ParserInternalError, ParserPool
+from parsegate.cli.savings.files import CountedFile, describe_read_error
+from parsegate.cli.savings.pages import Verdicts, classify, verdicts_of
+from parsegate.cli.savings.readers import Readers
 
 
 @dataclass(frozen=True)
 class SurveyedFile:
-    """What routing would do with a file.
+    """A file that pages are sampled from.
 
     Args:
         digest: the SHA-256 of its content.
         signature: its size and modification time when it was read.
-        local_pages: how many pages would be parsed locally, blank ones included.
-        note: why routing does not apply to it.
     """
 
     input: Input
     digest: str
     signature: tuple[int, int]
-    count: PageCount
-    local_pages: int = 0
-    note: str = ""
 
 
 @dataclass(frozen=True)
@@ -54,66 +49,56 @@ class SampledPage:
 
 @dataclass
 class Survey:
-    """Reads one file after another, and keeps only the pages of the sample in memory.
+    """Classifies every page, and keeps only the pages of the sample in memory.
 
     Every file gives one page before any gives a second, and blank pages come last. A page's rank depends only on the
     seed and its file's content, so a larger sample includes a smaller one.
 
     Args:
-        skipped: the name of each file that is left out, and why.
+        verdicts: where routing would parse the pages of each file.
     """
 
-    parsers: ParserPool
+    readers: Readers
     size: int
     seed: int
-    files: list[SurveyedFile] = field(default_factory=list)
-    skipped: list[tuple[str, str]] = field(default_factory=list)
+    verdicts: dict[CountedFile, Verdicts] = field(default_factory=dict)
     _sample: list[SampledPage] = field(default_factory=list)
-    _names: dict[str, str] = field(default_factory=dict)
 
     @property
     def sample(self) -> list[SampledPage]:
         """The sampled pages, by file and page number."""
         return sorted(self._sample, key=lambda page: (page.file.input.shown, page.number))
 
-    def add(self, item: Input) -> str | None:
-        """Read a file. Return what is wrong with it, if it cannot be used."""
-        if item.is_url:
-            return "A URL cannot be compared. Download the file first."
+    def read(self, files: Sequence[CountedFile]) -> dict[str, str]:
+        """Classify the files. Return the name of each that can no longer be read, with the error."""
+        self.verdicts |= {file: {file.unrouted: file.pages} for file in files if file.unrouted}
+        routed = [file for file in files if not file.unrouted]
+        problems = {}
+        for file, outcome in self.readers.run("Checking pages", self._classify, routed, size=lambda file: file.pages):
+            if isinstance(outcome, OSError):
+                problems[file.input.shown] = describe_read_error(outcome)
+                continue
+            surveyed, classified = outcome
+            self.verdicts[file] = verdicts_of(classified, file.pages)
+            if file.count.kind == "pdf":  # Only in a PDF do both parsers mean the same by a page's number.
+                self._draw(surveyed, classified)
+        return problems
+
+    def _classify(self, file: CountedFile) -> tuple[SurveyedFile, ClassifiedPages] | OSError:
         try:
-            signature = file_signature(item.location)
-            if not signature[0]:
-                return "The file is empty."
-            with open(item.location, "rb") as content:
-                return self._read(item, content, signature)
+            signature = file_signature(file.input.location)
+            with open(file.input.location, "rb") as content:
+                digest = hashlib.file_digest(content, "sha256").hexdigest()
         except OSError as error:
-            return f"Cannot read it: {error.strerror}."
-        except (RequestRejected, ParserInternalError) as error:
-            return str(error)
+            return error
+        return SurveyedFile(file.input, digest, signature), classify(self.readers, file, with_text=True)
 
-    def _read(self, item: Input, content: BinaryIO, signature: tuple[int, int]) -> str | None:
-        digest = hashlib.file_digest(content, "sha256").hexdigest()  # type: ignore[arg-type]
-        if digest in self._names:
-            self.skipped.append((item.shown, f"It is a copy of {self._names[digest]}."))
-            return None
-        count = self.parsers.count(content, item.filename)
-        if count.kind != "pdf":
-            self.files.append(SurveyedFile(item, digest, signature, count, note="Not a PDF, so routing keeps no page"))
-        elif not count.guessed and (classified := self.parsers.classify(content)).classes:
-            file = SurveyedFile(item, digest, signature, count, len(classified.pages))
-            blank = {page.page_number for page in classified.classes if page.reason is PageReason.BLANK}
-            self.files.append(file)
-            self._draw(file, classified.pages, blank)
-        else:
-            return "The PDF is damaged or protected. Routing would send all of it to the provider."
-        self._names[digest] = item.shown
-        return None
-
-    def _draw(self, file: SurveyedFile, pages: Sequence[ParsedPage], blank: set[int]) -> None:
+    def _draw(self, file: SurveyedFile, classified: ClassifiedPages) -> None:
         def lot(page: ParsedPage) -> bytes:
             return hashlib.sha256(f"{self.seed} {file.digest} {page.page_number}".encode()).digest()
 
-        shuffled = sorted(pages, key=lambda page: (page.page_number in blank, lot(page)))
+        blank = {page.page_number for page in classified.classes if page.reason is PageReason.BLANK}
+        shuffled = sorted(classified.pages, key=lambda page: (page.page_number in blank, lot(page)))
         drawn = [
             SampledPage((page.page_number in blank, turn, lot(page)), file, page) for turn, page in enumerate(shuffled)
         ]

@@ -61,12 +61,13 @@ class Finder:
     """Finds inputs. It never returns earlier results or the files of a data folder, which include secrets.
 
     Args:
+        manifest: of the output folder. Without one, standard input cannot be read.
         fail: called with a name and a message for each argument or file that cannot be used.
         note: called with a message for each folder that is left out.
     """
 
     def __init__(
-        self, manifest: Manifest, data_dir: Path, fail: Callable[[str, str], None], note: Callable[[str], None]
+        self, manifest: Manifest | None, data_dir: Path, fail: Callable[[str, str], None], note: Callable[[str], None]
     ) -> None:
         self._manifest, self._data_dir, self._fail, self._note = manifest, data_dir.resolve(), fail, note
         self._visited: set[str] = set()
@@ -77,8 +78,8 @@ class Finder:
         files: dict[str, str] = {}
         roots: set[str] = set()
         for argument in dict.fromkeys(arguments):
-            if argument == STDIN:
-                others.append(self._read_stdin(stdin_name))
+            if argument == STDIN and self._manifest is not None:
+                others.append(_read_stdin(self._manifest.scratch, stdin_name))
             elif _URL.match(argument):
                 others.extend(self._url(argument))
             else:
@@ -90,8 +91,8 @@ class Finder:
         return [Input(path, source, os.path.relpath(path, base), path) for source, path in files.items()] + others
 
     def _expand(self, argument: str) -> tuple[str, list[str]]:
-        """Return the folder that an argument starts from, and its paths. An existing name is never a pattern."""
-        if os.path.lexists(argument) or not _WILDCARD.search(argument):
+        """Return the folder that an argument starts from, and its paths."""
+        if not is_pattern(argument):
             return argument if os.path.isdir(argument) else os.path.dirname(argument), [argument]
         root, pattern = os.path.split(os.path.expanduser(argument))
         while _WILDCARD.search(root) and not os.path.isdir(root):
@@ -111,7 +112,8 @@ class Finder:
         if not os.path.isdir(os.path.join(path, STATE_FOLDER)):
             return is_internal(Path(_source(path)), self._data_dir)
         real = os.path.realpath(path)
-        if real != str(self._manifest.folder) and real not in self._visited:
+        is_own_output = self._manifest is not None and real == str(self._manifest.folder)
+        if not is_own_output and real not in self._visited:
             self._note(f"Skipping {path}, which holds the results of another run. Name it to parse its files.")
         self._visited.add(real)
         return True
@@ -122,7 +124,7 @@ class Finder:
         while pending:
             path = pending.pop()
             source = Path(_source(path))
-            if is_internal(source, self._data_dir) or self._manifest.is_output(source):
+            if is_internal(source, self._data_dir) or (self._manifest is not None and self._manifest.is_output(source)):
                 continue
             try:
                 mode = os.stat(path).st_mode
@@ -156,16 +158,22 @@ class Finder:
         name = posixpath.basename(path.rstrip("/")) or parts.hostname or "document"
         yield Input(redact_url(url), f"url:{digest}", name, url)
 
-    def _read_stdin(self, name: str | None) -> Input:
-        path = self._manifest.scratch / "stdin"
-        with path.open("wb") as file:
-            shutil.copyfileobj(sys.stdin.buffer, file)
-        if name := os.path.basename(name or ""):
-            return Input("standard input", f"stdin:{name}", name, str(path))
-        # Without a name, other content is another document, whose result must not replace this one's.
-        with path.open("rb") as file:
-            digest = file_digest(file, "sha256").hexdigest()
-        return Input("standard input", f"stdin:/{digest}", f"stdin.{_guess_extension(path)}", str(path))
+
+def _read_stdin(scratch: Path, name: str | None) -> Input:
+    path = scratch / "stdin"
+    with path.open("wb") as file:
+        shutil.copyfileobj(sys.stdin.buffer, file)
+    if name := os.path.basename(name or ""):
+        return Input("standard input", f"stdin:{name}", name, str(path))
+    # Without a name, other content is another document, whose result must not replace this one's.
+    with path.open("rb") as file:
+        digest = file_digest(file, "sha256").hexdigest()
+    return Input("standard input", f"stdin:/{digest}", f"stdin.{_guess_extension(path)}", str(path))
+
+
+def is_pattern(argument: str) -> bool:
+    """Whether an argument has wildcards. An existing name is never a pattern."""
+    return not os.path.lexists(argument) and _WILDCARD.search(argument) is not None
 
 
 def _source(path: str) -> str:

@@ -141,7 +141,7 @@ def test_billing_discrepancy_can_be_listed_and_explained(start_program: Start, t
         (("budget", "set", "--extra", "unlimited", "--until", "2030-01-01T00:00:00Z"), "unlimited"),
         (("budget", "set", "--extra", "5", "--until", "tomorrow"), "'tomorrow'"),
         (("budget", "set", "5", "--budget", "acme"), "tenant:"),
-        (("quote",), "FILES"),
+        (("quote",), "PATH"),
         (("quote", "nowhere.pdf"), "nowhere.pdf"),
         (("usage", "--by", "planet"), "planet"),
         (("usage", "--csv", "--json"), "--csv"),

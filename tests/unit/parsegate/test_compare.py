@@ -1,6 +1,7 @@
 """The differences and the sample of ``parsegate compare``."""
 
 from collections import Counter
+from contextlib import closing
 
 import pytest
 
@@ -8,9 +9,16 @@ from parsegate.cli.compare.differences import align
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.compare.words import read_words
 from parsegate.cli.parse.inputs import Input
+from parsegate.cli.savings.files import count_files
+from parsegate.cli.savings.readers import Readers
 from parsegate_local.safe_html import render_markdown
 from tests.support.samples.mixed_pdfs import mixed_pdf
-from tests.support.samples.parsers import shared_parsers
+
+
+@pytest.fixture
+def readers():
+    with closing(Readers()) as opened:
+        yield opened
 
 
 def kinds(local, provider):
@@ -52,17 +60,17 @@ def test_words_numbers_punctuation_and_order_are_differences(local, provider, ex
     assert set(kinds(local, provider)) == expected
 
 
-def test_the_sample_is_spread_over_the_files_and_repeatable(tmp_path):
+def test_the_sample_is_spread_over_the_files_and_repeatable(tmp_path, readers):
     for name, layout in {"long": "ppppTppp", "short": "Tp", "hard": "T"}.items():
         (tmp_path / name).write_bytes(mixed_pdf(layout, name))
 
     def sample(size, seed=0, order=("long", "short", "hard")):
-        survey = Survey(shared_parsers(), size, seed)
-        for name in order:
-            assert survey.add(Input(name, name, name, str(tmp_path / name))) is None
+        survey = Survey(readers, size, seed)
+        inputs = [Input(name, name, name, str(tmp_path / name)) for name in order]
+        assert survey.read(count_files(readers, inputs, {}, max_bytes=10**6).files) == {}
         return [(page.file.input.shown, page.number) for page in survey.sample]
 
     three = sample(3)
     assert Counter(name for name, _ in three) == {"long": 2, "short": 1}
-    assert three == sample(3, order=("hard", "short", "long", "long")) != sample(3, seed=1)
+    assert three == sample(3, order=("hard", "short", "long")) != sample(3, seed=1)
     assert set(three) < set(sample(20)) == {("short", 2), *(("long", number) for number in (1, 2, 3, 4, 6, 7, 8))}

@@ -1,0 +1,179 @@
+"""Counts the pages of files, and sets aside copies and the files that LlamaParse would not parse."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import os
+import random
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import Any, BinaryIO, Final
+
+from domain.errors import DocumentRefused, RequestRejected
+from domain.job.documents import PageCount
+from domain.job.page_sets import PageSet
+from domain.job.routing import Unrouted, why_unrouted
+from llamaparse.file_names import has_document_extension
+from parsegate.cli.parse.inputs import Input
+from parsegate.cli.savings.readers import Readers
+from parsegate_local.pool import ParserInternalError, ParserPool
+
+PROBE_BYTES: Final = 4096
+"""Files of one size are first compared by this much of their middle, so that few are read in full."""
+
+
+@dataclass(frozen=True, eq=False)
+class CountedFile:
+    """A file that can be priced.
+
+    Args:
+        selected: the pages that the request selects. Never empty.
+        unrouted: why routing would send all of it to the provider, if that is known without classifying it.
+        weight: how many files it stands for. More than 1 only in a sample of files.
+    """
+
+    input: Input
+    count: PageCount
+    selected: PageSet
+    unrouted: Unrouted | None
+    weight: float = 1.0
+
+    @property
+    def pages(self) -> int:
+        return len(self.selected)
+
+
+@dataclass
+class Inventory:
+    """What became of each input.
+
+    Args:
+        copies: for the name of each file that is identical to an earlier one, that one's name.
+        left_out: for the name of each file that cannot be priced, the reason.
+        unread: how many files there was no time for. The weights of `files` make up for them.
+    """
+
+    files: list[CountedFile] = field(default_factory=list)
+    copies: dict[str, str] = field(default_factory=dict)
+    left_out: dict[str, str] = field(default_factory=dict)
+    unread: int = 0
+
+
+def count_files(
+    readers: Readers, inputs: Sequence[Input], options: Mapping[str, Any], max_bytes: int, limit_s: float = math.inf
+) -> Inventory:
+    """Count the pages of every distinct file, or of as large a random sample as `limit_s` allows.
+
+    The sample is a priority sample (Duffield, Lund and Thorup, 2007), which is unbiased wherever it stops. Large files
+    tend to come first, because they have most of the pages.
+    """
+    inventory = Inventory()
+    sizes = _distinct_sizes(readers, _usable_sizes(inputs, max_bytes, inventory), inventory)
+    lots = random.Random(0)  # noqa: S311 - the same files get the same answer
+    priorities = {item: _importance(size) / (1 - lots.random()) for item, size in sizes.items()}
+    ordered = sorted(sizes, key=priorities.__getitem__, reverse=True)
+    read = dict(readers.run("Reading files", partial(_count, readers.parsers, options), ordered, limit_s=limit_s))
+    inventory.unread = len(ordered) - len(read)
+    threshold = priorities[ordered[len(read)]] if inventory.unread else 0.0
+    for item, size in sizes.items():
+        match read.get(item):
+            case CountedFile() as file:
+                inventory.files.append(replace(file, weight=max(1.0, threshold / _importance(size))))
+            case str() as problem:
+                inventory.left_out[item.shown] = problem
+    return inventory
+
+
+def describe_read_error(error: OSError) -> str:
+    return f"Cannot read it: {error.strerror}."
+
+
+def _importance(size: int) -> float:
+    """Pages grow more slowly than bytes, because the largest files are mostly pictures."""
+    return math.sqrt(size)
+
+
+def _usable_sizes(inputs: Sequence[Input], max_bytes: int, inventory: Inventory) -> dict[Input, int]:
+    """Return the size of each file that has an acceptable one, and leave out the others."""
+    sizes = {}
+    for item in inputs:
+        if item.is_url:
+            inventory.left_out[item.shown] = "It is a URL. Download the file first."
+            continue
+        try:
+            size = os.path.getsize(item.location)
+        except OSError as error:
+            inventory.left_out[item.shown] = describe_read_error(error)
+            continue
+        if not size:
+            inventory.left_out[item.shown] = "The file is empty."
+        elif size > max_bytes:
+            inventory.left_out[item.shown] = f"It is larger than {max_bytes // 10**6:,} MB (PARSEGATE_MAX_FILE_MB)."
+        else:
+            sizes[item] = size
+    return sizes
+
+
+def _distinct_sizes(readers: Readers, sizes: Mapping[Input, int], inventory: Inventory) -> dict[Input, int]:
+    """Record the copies, and return the sizes of the other files."""
+    keys: dict[Input, object] = dict(sizes)
+    for fingerprint in (_probe, _digest):
+        occurrences = Counter(keys.values())
+        alike = [item for item, key in keys.items() if occurrences[key] > 1]
+        keys = {}
+        with readers.progress("Looking for copies", len(alike)) as advance:
+            for item in alike:
+                # Counting the pages of an unreadable file reports the error.
+                with suppress(OSError), open(item.location, "rb") as content:
+                    keys[item] = fingerprint(content)
+                advance(1)
+    originals: dict[object, Input] = {}
+    for item, key in keys.items():
+        if (original := originals.setdefault(key, item)) is not item:
+            inventory.copies[item.shown] = original.shown
+    return {item: size for item, size in sizes.items() if item.shown not in inventory.copies}
+
+
+def _probe(content: BinaryIO) -> object:
+    size = content.seek(0, os.SEEK_END)
+    content.seek(max(0, size - PROBE_BYTES) // 2)
+    return size, hash(content.read(PROBE_BYTES))
+
+
+def _digest(content: BinaryIO) -> object:
+    return hashlib.file_digest(content, "sha256").digest()  # type: ignore[arg-type]
+
+
+def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> CountedFile | str:
+    """Count a file's pages, or return why it cannot be priced."""
+    try:
+        with open(item.location, "rb") as content:
+            count = parsers.count(content, item.filename)
+            if count.kind == "pdf" and count.guessed:
+                return _why_unreadable(parsers, content, item.filename)
+            if not has_document_extension(item.filename) and parsers.detect_extension(content) is None:
+                return "LlamaParse does not read this type of file."
+    except OSError as error:
+        return describe_read_error(error)
+    except RequestRejected as error:
+        is_media = error.reason == "not_priced"
+        return "Audio and video are billed by the minute, not by the page." if is_media else str(error)
+    except ParserInternalError as error:
+        return f"Its pages could not be counted: {error}"
+    selected = PageSet.selected_by(options).up_to(count.pages)
+    if not selected:
+        return "It has none of the selected pages."
+    return CountedFile(item, count, selected, why_unrouted(count, options))
+
+
+def _why_unreadable(parsers: ParserPool, content: BinaryIO, filename: str) -> str:
+    try:
+        parsers.parse(content, filename, max_pages=1)
+    except DocumentRefused as error:
+        if error.reason == "PDF_IS_PROTECTED":
+            return "The PDF is password-protected."
+    return "The PDF is damaged, so its pages cannot be counted."

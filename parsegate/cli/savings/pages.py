@@ -1,0 +1,164 @@
+"""Finds out where routing would parse the pages of counted files: by classifying all of them, or a random sample."""
+
+from __future__ import annotations
+
+import bisect
+import itertools
+import random
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Final
+
+from domain.job.page_classes import ClassifiedPages, PageReason
+from parsegate.cli.savings.files import CountedFile
+from parsegate.cli.savings.margins import Observation, share_margin
+from parsegate.cli.savings.readers import Readers
+
+FULL_COUNT_PAGES: Final = 800
+"""Up to this many pages are all classified. Two cores need about 20 seconds for them."""
+FULL_COUNT_LIMIT_S: Final = 25.0
+"""The files that a slow machine has not finished by then are sampled after all."""
+SAMPLE_PAGES: Final = 1500
+"""Enough for a margin of about three percentage points. Halving that would take four times as long."""
+MIN_SAMPLE_S: Final = 15.0
+"""The sample gets this long even if finding and reading the files took all the time."""
+RUN_PAGES: Final = 2
+"""Pages are sampled with a neighbour, because a logo is decoration only if another page has it too."""
+
+LOCAL: Final = "local"
+Verdicts = Mapping[str, float]
+"""The number of pages that are `LOCAL`, and of those that are paid for each `PageReason` or `Unrouted` reason."""
+
+
+@dataclass(frozen=True)
+class Division:
+    """Where routing would parse the pages of some files.
+
+    Args:
+        verdicts: for each file. Those of a sampled file have the proportions of the whole sample.
+        classified_pages: how many pages were classified.
+        margin: of the local share of all pages, from 0 to 1, at 95% confidence. None if nothing was sampled.
+    """
+
+    verdicts: Mapping[CountedFile, Verdicts]
+    classified_pages: int
+    margin: float | None
+
+    def total(self) -> Verdicts:
+        """Return the verdicts on all files, including those that a sample of files stands for."""
+        return _weighted_sum(self.verdicts.items())
+
+
+@dataclass(frozen=True)
+class _Run:
+    """Neighbouring pages that are sampled together."""
+
+    file: CountedFile
+    numbers: Sequence[int]
+
+
+def divide_pages(readers: Readers, files: Sequence[CountedFile], deadline: float) -> Division:
+    """Classify the files' pages, or a sample of them if they are many. `deadline` is a `time.monotonic` value."""
+    known: dict[CountedFile, Verdicts] = {file: {file.unrouted: file.pages} for file in files if file.unrouted}
+    routed = [file for file in files if file not in known]
+    if sum(file.pages for file in routed) <= FULL_COUNT_PAGES:
+        known |= readers.run(
+            "Checking pages",
+            lambda file: verdicts_of(classify(readers, file), file.pages),
+            routed,
+            size=lambda file: file.pages,
+            limit_s=FULL_COUNT_LIMIT_S,
+        )
+    counted_pages = sum(file.pages for file in routed if file in known)
+    rest = [file for file in routed if file not in known]
+    sample = _classify_sample(readers, rest, max(deadline - time.monotonic(), MIN_SAMPLE_S)) if rest else []
+    proportions = _weighted_sum((run.file, verdicts) for run, verdicts in sample)
+    verdicts = known | {file: _scale(proportions, file.pages) for file in rest}
+    sampled_pages = sum(len(run.numbers) for run, _ in sample)
+    margin = None
+    if sampled_pages < sum(file.pages for file in rest) or any(file.weight > 1 for file in files):
+        margin = share_margin(
+            files=[_observe(file, verdicts[file]) for file in files],
+            runs=[_observe(run.file, run_verdicts) for run, run_verdicts in sample],
+            sampled_from=sum(file.weight * file.pages for file in rest),
+        )
+    return Division(verdicts, counted_pages + sampled_pages, margin)
+
+
+def classify(
+    readers: Readers, file: CountedFile, numbers: Sequence[int] | None = None, *, with_text: bool = False
+) -> ClassifiedPages:
+    """Classify some of a file's selected pages, or all, as a worker would. A file that is gone has no classes."""
+    pages = list(file.selected) if numbers is None else numbers
+    try:
+        with open(file.input.location, "rb") as content:
+            return readers.parsers.classify(
+                content, file.input.filename, pages=pages, with_text=with_text, on_wait=readers.check_time
+            )
+    except OSError:
+        return ClassifiedPages()
+
+
+def verdicts_of(classified: ClassifiedPages, pages: int) -> Verdicts:
+    """Return the verdicts on `pages` pages, in the proportions of the classified ones."""
+    if classified.file_reason is not None and not classified.classes:
+        return {classified.file_reason: pages}
+    verdicts: defaultdict[str, float] = defaultdict(float)
+    for page in classified.classes:
+        verdicts[LOCAL if page.is_easy else page.reason] += 1
+    return _scale(verdicts, pages)
+
+
+def _classify_sample(readers: Readers, files: Sequence[CountedFile], limit_s: float) -> list[tuple[_Run, Verdicts]]:
+    classify_whole = cache(lambda file: classify(readers, file))
+
+    def classify_run(run: _Run) -> Verdicts:
+        is_judged_by_page = run.file.count.kind == "pdf"
+        classified = classify(readers, run.file, run.numbers) if is_judged_by_page else classify_whole(run.file)
+        return verdicts_of(classified, len(run.numbers))
+
+    activity = f"Sampling pages for up to {limit_s:.0f} s"
+    return list(
+        readers.run(activity, classify_run, _draw_runs(files), size=lambda run: len(run.numbers), limit_s=limit_s)
+    )
+
+
+def _draw_runs(files: Sequence[CountedFile]) -> list[_Run]:
+    """Divide the files into runs, and draw `SAMPLE_PAGES` pages. The order is random, so any prefix is a sample too."""
+    starts = [0, *itertools.accumulate(max(1, file.pages // RUN_PAGES) for file in files)]
+    lots = random.Random(0)  # noqa: S311 - the same files get the same answer
+    runs: list[_Run] = []
+    pages = 0
+    for lot in lots.sample(range(starts[-1]), min(starts[-1], SAMPLE_PAGES)):
+        index = bisect.bisect_right(starts, lot) - 1
+        first = (lot - starts[index]) * RUN_PAGES
+        is_last_of_file = lot + 1 == starts[index + 1]
+        numbers = list(itertools.islice(files[index].selected, first, None if is_last_of_file else first + RUN_PAGES))
+        runs.append(_Run(files[index], numbers))
+        pages += len(numbers)
+        if pages >= SAMPLE_PAGES:
+            break
+    return runs
+
+
+def _scale(verdicts: Verdicts, pages: int) -> Verdicts:
+    """Scale verdicts to a number of pages. Without any, all pages are paid for."""
+    total = sum(verdicts.values())
+    if not total:
+        return {PageReason.UNREADABLE: pages}
+    return {reason: number * pages / total for reason, number in verdicts.items()}
+
+
+def _weighted_sum(parts: Iterable[tuple[CountedFile, Verdicts]]) -> Verdicts:
+    total: defaultdict[str, float] = defaultdict(float)
+    for file, verdicts in parts:
+        for reason, pages in verdicts.items():
+            total[reason] += file.weight * pages
+    return dict(total)
+
+
+def _observe(file: CountedFile, verdicts: Verdicts) -> Observation:
+    return Observation(pages=sum(verdicts.values()), local_pages=verdicts.get(LOCAL, 0), weight=file.weight)

@@ -1,0 +1,50 @@
+"""Prices counted files with and without routing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from decimal import Decimal
+
+from domain.money.amounts import Millicredits, to_usd
+from domain.money.page_limits import plan_pages
+from domain.money.prices import CreditRate
+from domain.money.pricing import Terms
+from parsegate.cli.savings.files import CountedFile
+from parsegate.cli.savings.pages import LOCAL, Verdicts
+
+
+@dataclass(frozen=True)
+class Saving:
+    """The price of some pages at LlamaParse, and how much of it routing saves."""
+
+    pages: int
+    local_pages: int
+    full: Millicredits
+    saved: Millicredits
+    rate: CreditRate
+
+    @property
+    def full_usd(self) -> Decimal:
+        return to_usd(self.full, self.rate.usd_per_credit)
+
+    @property
+    def saved_usd(self) -> Decimal:
+        return to_usd(self.saved, self.rate.usd_per_credit)
+
+    @property
+    def share(self) -> float:
+        return self.saved / self.full if self.full else 0.0
+
+
+def price_saving(verdicts: Mapping[CountedFile, Verdicts], terms: Terms, rate: CreditRate) -> Saving:
+    """Price the files together. A file whose pages are estimated counts at its expected price, without headroom."""
+    pages = local_pages = full = saved = 0.0
+    for file, file_verdicts in verdicts.items():
+        local = file_verdicts.get(LOCAL, 0)
+        price = plan_pages(file.count, terms).estimate
+        pages += file.weight * file.pages
+        local_pages += file.weight * local
+        full += file.weight * price
+        saved += file.weight * price * local / file.pages
+    return Saving(round(pages), round(local_pages), Millicredits(round(full)), Millicredits(round(saved)), rate)

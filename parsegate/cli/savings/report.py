@@ -1,0 +1,229 @@
+"""Shows an `Estimate` to a person, or as JSON."""
+
+from __future__ import annotations
+
+import math
+import shlex
+import shutil
+import sys
+import textwrap
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from decimal import ROUND_HALF_UP, Decimal
+from typing import Any, Final
+
+import click
+
+from domain.job.page_classes import PageReason
+from domain.job.routing import Unrouted
+from domain.money.amounts import CENT, to_credits
+from parsegate.cli.formatting import pluralize
+from parsegate.cli.savings.estimate import Estimate
+from parsegate.cli.savings.files import Inventory
+from parsegate.cli.savings.prices import Saving
+from parsegate.cli.tables import printable
+
+MAX_WIDTH: Final = 100
+"""Longer lines of text are hard to read, however wide the terminal is."""
+MAX_NAMES: Final = 3
+"""How many files are named for each reason to leave one out. The JSON names all."""
+
+REASONS: Final[Mapping[str, str]] = {
+    PageReason.SCAN: "Scans",
+    PageReason.TABLE: "Tables without a plain grid",
+    PageReason.PICTURE: "Pictures and charts",
+    PageReason.FORMULA: "Formulas",
+    PageReason.FORM: "Forms, comments and stamps",
+    PageReason.GARBLED: "Characters that cannot be verified",
+    PageReason.LAYOUT: "Complex or uncertain layout",
+    PageReason.UNREADABLE: "Unreadable for the local parser",
+    PageReason.COMMENT: "Comments or tracked changes",
+    PageReason.SCRIPT: "Scripts that may add content",
+    PageReason.NUMBER_FORMAT: "Unusual number formats",
+    PageReason.OMITTED_CONTENT: "Content that the local parser omits",
+    PageReason.UNKNOWN_CONTENT: "Content of an unknown kind",
+    Unrouted.NOT_PDF: "File types that are not routed",
+    Unrouted.PROVIDER_OPTION: "An option that needs LlamaParse",
+}
+
+
+def print_estimate(estimate: Estimate, paths: Sequence[str]) -> None:
+    """Print the prices, why pages are paid, what is left out, and what to do next."""
+    sections = [
+        _headline(estimate),
+        _price_table(estimate),
+        _method(estimate),
+        _reason_table(estimate),
+        _not_counted(estimate),
+        _closing(estimate, paths),
+    ]
+    texts = ("\n".join(lines) for lines in sections)
+    click.echo("\n\n".join(text for text in texts if text))
+
+
+def describe_left_out(left_out: Mapping[str, str]) -> Iterator[str]:
+    """Yield each reason for leaving out files, followed by a few of their names."""
+    names = defaultdict(list)
+    for name, problem in sorted(left_out.items()):
+        names[problem].append(name)
+    for problem, affected in names.items():
+        yield _wrap(printable(problem), indent="  ")
+        yield from (f"    {printable(name)}" for name in affected[:MAX_NAMES])
+        if len(affected) > MAX_NAMES:
+            yield f"    and {len(affected) - MAX_NAMES:,} more"
+
+
+def estimate_json(estimate: Estimate) -> dict[str, Any]:
+    """Return the same figures as a JSON object."""
+    inventory = estimate.inventory
+    total = estimate.total
+    return {
+        "documents": _documents(inventory),
+        "pages": total.pages,
+        "pages_guessed": any(file.count.guessed for file in inventory.files),
+        "local_pages": total.local_pages,
+        "paid_pages": total.pages - total.local_pages,
+        "paid_reasons": estimate.paid_pages,
+        "tiers": [_tier_json(tier, saving) for tier, saving in estimate.savings.items()],
+        "sample": _sample_json(estimate),
+        "copies": [{"path": name, "copy_of": original} for name, original in inventory.copies.items()],
+        "left_out": [{"path": name, "reason": problem} for name, problem in sorted(inventory.left_out.items())],
+        "usd_per_credit": float(total.rate.usd_per_credit),
+    }
+
+
+def _sample_json(estimate: Estimate) -> dict[str, Any] | None:
+    if estimate.division.margin is None:
+        return None
+    return {
+        "documents": len(estimate.inventory.files),
+        "pages": estimate.division.classified_pages,
+        "margin_points": round(100 * estimate.division.margin, 1),
+        "price_margin_percent": round(100 * (estimate.pages_margin or 0), 1),
+    }
+
+
+def _tier_json(tier: str, saving: Saving) -> dict[str, Any]:
+    return {
+        "tier": tier,
+        "credits": float(to_credits(saving.full)),
+        "usd": float(saving.full_usd),
+        "routed_credits": float(to_credits(saving.full - saving.saved)),
+        "routed_usd": float(saving.full_usd - saving.saved_usd),
+        "saved_credits": float(to_credits(saving.saved)),
+        "saved_usd": float(saving.saved_usd),
+        "saved_percent": round(100 * saving.share, 1),
+    }
+
+
+def _documents(inventory: Inventory) -> int:
+    """Count the files that the prices cover, or that they were scaled to."""
+    return len(inventory.files) + inventory.unread
+
+
+def _headline(estimate: Estimate) -> Iterator[str]:
+    inventory = estimate.inventory
+    total = estimate.total
+    is_guessed = inventory.unread or any(file.count.guessed for file in inventory.files)
+    pages = ("about " if is_guessed else "") + pluralize(total.pages, "page")
+    yield _wrap(f"{pluralize(_documents(inventory), 'file')} with {pages}.")
+    about = "" if estimate.division.margin is None else "about "
+    if total.local_pages:
+        verdict = f"Routing would parse {about}{total.local_pages:,} of them locally, for free."
+    else:
+        verdict = "Routing would save nothing on them."
+    yield _wrap(verdict)
+
+
+def _price_table(estimate: Estimate) -> Iterator[str]:
+    step = _dollar_step(estimate)
+    rows = []
+    for tier, saving in estimate.savings.items():
+        full = saving.full_usd.quantize(step, ROUND_HALF_UP)
+        saved = saving.saved_usd.quantize(step, ROUND_HALF_UP)
+        rows.append((tier, f"${full:,f}", f"${full - saved:,f}", f"${saved:,f}", _percent(saving.share)))
+    return _table(("Tier", "At LlamaParse", "With routing", "You save", ""), rows)
+
+
+def _dollar_step(estimate: Estimate) -> Decimal:
+    """Return what the table rounds to: cents, unless a price is below a dollar and cents would distort it."""
+    savings = estimate.savings.values()
+    if estimate.division.margin is not None or all(saving.full_usd >= 1 for saving in savings):
+        return CENT
+    exponents = (
+        usd.normalize().as_tuple().exponent for saving in savings for usd in (saving.full_usd, saving.saved_usd)
+    )
+    return min(CENT, Decimal(1).scaleb(min(map(int, exponents))))
+
+
+def _method(estimate: Estimate) -> Iterator[str]:
+    inventory = estimate.inventory
+    if margin := estimate.division.margin:
+        points = pluralize(math.ceil(100 * margin), "percentage point")
+        sample = pluralize(estimate.division.classified_pages, "page")
+        yield _wrap(f"This comes from a random sample of {sample}. The saving's margin is ±{points} (95% confidence).")
+    if (pages_margin := estimate.pages_margin) is not None:
+        yield _wrap(
+            f"There was time to count {len(inventory.files):,} of the files. "
+            f"The pages and prices are scaled up from those, with a margin of ±{math.ceil(100 * pages_margin)}%."
+        )
+    if guessed := sum(file.count.guessed for file in inventory.files):
+        files = "some files" if inventory.unread else pluralize(guessed, "file")
+        yield _wrap(f"The pages of {files} are estimated, because only PDFs and images have a fixed number.")
+
+
+def _reason_table(estimate: Estimate) -> Iterator[str]:
+    rows = [
+        (REASONS.get(reason, reason), f"{pages:,}", _percent(pages / estimate.total.pages))
+        for reason, pages in estimate.paid_pages.items()
+    ]
+    return _table(("Why pages are paid", "Pages", "Of all"), rows) if rows else iter(())
+
+
+def _not_counted(estimate: Estimate) -> Iterator[str]:
+    inventory = estimate.inventory
+    if inventory.copies:
+        yield _wrap(
+            f"Left out {pluralize(len(inventory.copies), 'duplicate file')}. "
+            "LlamaParse serves an identical request free for 48 hours, so that is not counted as a saving."
+        )
+    if inventory.left_out:
+        yield f"Left out {pluralize(len(inventory.left_out), 'file')} that cannot be priced:"
+        yield from describe_left_out(inventory.left_out)
+    yield from (_wrap(printable(note)) for note in estimate.notes)
+
+
+def _closing(estimate: Estimate, paths: Sequence[str]) -> Iterator[str]:
+    yield _wrap(f"Dollars assume {estimate.total.rate}.")
+    yield "Nothing was uploaded or stored."
+    if estimate.total.local_pages:
+        named = printable(shlex.join(paths)) if len(paths) <= MAX_NAMES else "PATH..."
+        yield ""
+        yield _wrap("Routing is off until you pass --routing auto. To check its quality first, with an API key:")
+        yield f"  parsegate compare {named} -o report.html"
+
+
+def _percent(share: float) -> str:
+    """Format a share. Only nothing is 0%, and only everything is 100%."""
+    text = f"{share:.0%}"
+    if text == "0%" and share > 0:
+        return "<1%"
+    return ">99%" if text == "100%" and share < 1 else text
+
+
+def _table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
+    """Lay out a column of names and columns of numbers, without ever cutting a value."""
+    cells = [headings, *rows]
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    for row in cells:
+        numbers = (cell.rjust(width) for cell, width in zip(row[1:], widths[1:], strict=True))
+        line = "  " + "   ".join([row[0].ljust(widths[0]), *numbers]).rstrip()
+        yield click.style(line, bold=True) if row is headings else line
+
+
+def _wrap(text: str, indent: str = "") -> str:
+    """Wrap a paragraph for a terminal. A program that reads the output gets it on one line."""
+    if not sys.stdout.isatty():
+        return indent + text
+    width = min(shutil.get_terminal_size().columns, MAX_WIDTH)
+    return textwrap.fill(text, width, initial_indent=indent, subsequent_indent=indent, break_on_hyphens=False)

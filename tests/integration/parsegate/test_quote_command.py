@@ -1,0 +1,127 @@
+"""``parsegate quote`` and ``compare --dry-run`` without a server, a token, a key or a budget."""
+
+import json
+import os
+import re
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from domain.errors import RequestRejected
+from domain.job.page_classes import PageClass, PageReason
+from domain.job.routing import Unrouted
+from parsegate.cli import cli
+from parsegate.cli.savings import pages
+from parsegate.cli.savings.report import REASONS
+from tests.support.samples.documents import new_pdf
+from tests.support.samples.mixed_pdfs import mixed_pdf
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in os.environ:
+        if name.startswith(("PARSEGATE_", "LLAMA_")):
+            monkeypatch.delenv(name)
+    Path("in/sub").mkdir(parents=True)
+    Path("in/a.pdf").write_bytes(mixed_pdf("ppTp"))
+    Path("in/sub/b.pdf").write_bytes(mixed_pdf("Sp", "letter"))
+
+
+def run(*arguments, status=0):
+    result = CliRunner().invoke(cli, arguments, catch_exceptions=False)
+    assert result.exit_code == status, result.output
+    return result.stdout
+
+
+def quote(*arguments, status=0):
+    return json.loads(run("quote", *arguments, "--json", status=status))
+
+
+def protected_pdf():
+    pdf = new_pdf()
+    pdf.add_page()
+    pdf.set_encryption(owner_password="owner", user_password="reader")
+    return bytes(pdf.output())
+
+
+def test_a_folder_is_priced_on_every_tier_and_nothing_is_stored():
+    before = sorted(Path().rglob("*"))
+    output = run("quote", "in")
+    assert re.search(r"agentic +\$0\.090* +\$0\.030* +\$0\.060* +67%", output)
+    rows = re.findall(r"(\w+) +\$([\d.]+) +\$([\d.]+) +\$([\d.]+)", output)
+    assert [tier for tier, *_ in rows] == ["fast", "cost_effective", "agentic", "agentic_plus"]
+    assert all(Decimal(full) == Decimal(routed) + Decimal(saved) for _, full, routed, saved in rows)
+    assert "\x1b" not in output
+    assert sorted(Path().rglob("*")) == before
+
+
+def test_copies_are_no_saving_and_files_without_a_price_are_named():
+    original = Path("in/a.pdf").read_bytes()
+    unusable = {
+        "in/broken.pdf": b"%PDF-1.7",
+        "in/empty.pdf": b"",
+        "in/locked.pdf": protected_pdf(),
+        "in/program.exe": b"MZ\0\1\2\3" * 50,
+        "in/talk.mp3": b"ID3",
+    }
+    same_size = original.replace(b"%PDF-1.3", b"%PDF-1.7", 1)
+    for name, content in {**unusable, "in/sub/copy.pdf": original, "in/other.pdf": same_size}.items():
+        Path(name).write_bytes(content)
+    answer = quote("in", "--tier", "agentic")
+    assert (answer["documents"], answer["pages"], answer["local_pages"], answer["sample"]) == (3, 10, 7, None)
+    assert answer["paid_reasons"] == {"table": 2, "scan": 1}
+    assert [(tier["credits"], tier["saved_credits"]) for tier in answer["tiers"]] == [(100, 70)]
+    assert answer["copies"] == [{"path": "in/sub/copy.pdf", "copy_of": "in/a.pdf"}]
+    reasons = {file["path"]: file["reason"] for file in answer["left_out"]}
+    assert reasons.keys() == unusable.keys()
+    assert len(set(reasons.values())) == len(unusable)
+
+
+def test_a_named_file_without_a_price_fails_the_command():
+    Path("talk.mp3").write_bytes(b"ID3")
+    assert quote("in/a.pdf", "talk.mp3", status=1)["pages"] == 4
+
+
+def test_a_folder_with_nothing_to_price_is_an_error():
+    Path("nothing").mkdir()
+    with pytest.raises(RequestRejected):
+        run("quote", "nothing")
+    Path("nothing/empty.pdf").touch()
+    with pytest.raises(RequestRejected, match=r"nothing/empty\.pdf"):
+        run("quote", "nothing")
+
+
+def test_the_page_selection_and_the_options_apply():
+    assert quote("in", "--pages", "3-4")["paid_reasons"] == {"table": 1}
+    prompted = quote("in", "--options", '{"agentic_options": {"custom_prompt": "Be brief."}}')
+    assert (prompted["local_pages"], prompted["paid_reasons"]) == (0, {"provider_option": 6})
+
+
+def test_many_pages_are_sampled_and_the_margin_covers_the_full_count(monkeypatch):
+    Path("in/long.pdf").write_bytes(mixed_pdf("ppT" * 20))
+    monkeypatch.setattr(pages, "FULL_COUNT_PAGES", 10)
+    monkeypatch.setattr(pages, "SAMPLE_PAGES", 20)
+    answer = quote("in")
+    assert (answer["pages"], answer["sample"]["pages"]) == (66, 20)
+    assert abs(answer["tiers"][0]["saved_percent"] - 100 * 44 / 66) < answer["sample"]["margin_points"] < 30
+    assert sum(answer["paid_reasons"].values()) == answer["paid_pages"]
+    assert "±" in run("quote", "in")
+
+
+def test_files_that_a_full_count_has_no_time_for_are_sampled(monkeypatch):
+    monkeypatch.setattr(pages, "FULL_COUNT_LIMIT_S", 0)
+    assert quote("in")["local_pages"] == 4
+
+
+def test_a_dry_run_of_compare_needs_no_key_and_no_report():
+    assert "keep 4 of 6 pages" in run("compare", "in", "--dry-run")
+    assert [path.name for path in Path().iterdir()] == ["in"]
+    run("compare", "in", status=2)
+
+
+def test_every_reason_to_pay_for_a_page_has_words():
+    paid = {reason for reason in PageReason if not PageClass(1, reason).is_easy}
+    assert paid | set(Unrouted) - {Unrouted.DUPLICATE} <= REASONS.keys()
