@@ -50,6 +50,8 @@ class Document(Base):
     store. After a correction, `pending_bytes` counts towards the storage quota until then.
 
     `external_id` and `external_user_id` are the caller's ids if they are not UUIDs (`domain.ids`).
+
+    `charset` is the encoding that the upload's `Content-Type` stated.
     """
 
     document_id = UUIDField(primary_key=True)
@@ -67,6 +69,7 @@ class Document(Base):
     external_user_id = TextField(null=True)
     metadata = JSONField(null=True)
     pending_bytes = BigIntegerField(default=0)
+    charset = TextField(null=True)
 
     @property
     def counted_bytes(self) -> int:

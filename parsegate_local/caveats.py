@@ -17,6 +17,7 @@ class Caveat(Enum):
 
     GUESSED_ENCODING = auto()
     UNKNOWN_NUMBER_FORMAT = auto()
+    IGNORED_STYLES = auto()
 
 
 _collections: ContextVar[tuple[dict[Caveat, str], ...]] = ContextVar("caveats", default=())

@@ -26,7 +26,7 @@ from typing import Any, BinaryIO, Final
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages
-from parsegate_local.child_handle import LENGTH_PREFIX, STOP_SIGNALS, resource_limit_error, send_message
+from parsegate_local.child_handle import LENGTH_PREFIX, STOP_SIGNALS, resource_limit_error, send_message, send_page
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
 from parsegate_local.file_kind import file_kind
@@ -147,7 +147,7 @@ def _classify(task: dict[str, Any], content: BinaryIO, steps: Steps) -> Classifi
 
 def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:
     for page in pages:  # one message for all would take several times their size in both processes
-        send_message(parent, {"page": astuple(page)})
+        send_page(parent, astuple(page))
 
 
 class _DescriptorReader(io.RawIOBase):

@@ -22,7 +22,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from domain.errors import DocumentRefused, StoreUnavailable
+from parsegate_local.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 START_TIMEOUT_S: Final = 60.0
@@ -33,6 +36,8 @@ MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
 """What each page of a PDF or an image adds to that limit, up to `MAX_PAGED_RESPONSE_BYTES`."""
 MAX_PAGED_RESPONSE_BYTES: Final = 256 * 1024 * 1024
+RESPONSE_BYTES_PER_TEXT_BYTE: Final = 7
+"""What each byte of a text file adds. A Thai letter takes one in the file, and three each in the text and Markdown."""
 
 _POLL_S: Final = 1.0
 _CHUNK_BYTES: Final = 1024 * 1024
@@ -127,12 +132,14 @@ class Child:
         step: list[int] = []
         announced: set[int] = set()
         pages: list[list[Any]] = []
+        text_allowance = _text_allowance(descriptor) if task["do"] == "parse" else 0
         try:
             self._socket.settimeout(self._stall_s)
             socket.send_fds(self._socket, [LENGTH_PREFIX.pack(len(body))], [descriptor])
             self._socket.sendall(body)
             while True:
-                response = self._receive(_max_response_bytes(len(announced)) - watch.received_bytes, watch)
+                max_bytes = _max_response_bytes(len(announced)) + text_allowance
+                response = self._receive(max_bytes - watch.received_bytes, watch)
                 if "page" in response:
                     pages.append(response["page"])
                 elif "step" in response:
@@ -220,6 +227,13 @@ def _max_response_bytes(pages: int) -> int:
     return min(MAX_RESPONSE_BYTES + pages * RESPONSE_BYTES_PER_PAGE, MAX_PAGED_RESPONSE_BYTES)
 
 
+def _text_allowance(descriptor: int) -> int:
+    """Return the bytes that a file adds to the limit on the response. A compressed format adds none."""
+    if not may_be_text(os.pread(descriptor, HEAD_BYTES, 0)):
+        return 0
+    return min(os.fstat(descriptor).st_size, MAX_TEXT_BYTES) * RESPONSE_BYTES_PER_TEXT_BYTE
+
+
 def resource_limit_error() -> DocumentRefused:
     """Return the error for a document that exceeded the memory or time limit."""
     return DocumentRefused(
@@ -230,6 +244,17 @@ def resource_limit_error() -> DocumentRefused:
 
 def send_message(peer: socket.socket, message: Any) -> None:
     """Send a JSON value with its length."""
-    body = json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
+    _send(peer, json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass"))
+
+
+def send_page(peer: socket.socket, page: Sequence[Any]) -> None:
+    """Send a page's fields. For a long text with one emoji, `send_message` would take several times the memory."""
+    try:
+        _send(peer, msgspec.json.encode({"page": page}))
+    except UnicodeEncodeError:  # a lone surrogate
+        send_message(peer, {"page": page})
+
+
+def _send(peer: socket.socket, body: bytes) -> None:
     peer.sendall(LENGTH_PREFIX.pack(len(body)))
     peer.sendall(body)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from typing import Final
 
 from domain.job.documents import ParsedPage
@@ -29,14 +30,28 @@ _UNPRINTABLE: Final = re.compile(
     r"\x1b\[[0-9;]{0,32}[mK]"  # a terminal's colour codes
     r"|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\x80-\x9f\ud800-\udfff\ufff9-\ufffb\ufffe\uffff]"
 )
-_BLOCK_START: Final = re.compile(r" {0,3}(?=#{1,6}(?:\s|$)|>|\+\s|```|~~~|(?:-+|=+)\s*$|(?:[-_*]\s*){3,}$)")
+_BLOCK_START: Final = re.compile(
+    r"^ {0,3}(?=#{1,6}(?:\s|$)|>|\+[^\S\n]|```|~~~|(?:-++|=++)[^\S\n]*+$|(?:[-_*][^\S\n]*+){3,}+$)", re.M
+)
+BLOCK_CHARACTERS: Final = 1024 * 1024
+"""A long text is processed in blocks, because a list of all its lines or matches takes many times its memory."""
 
 
 def clean(text: str) -> str:
     """Remove control characters, colour codes and soft hyphens, expand ligatures and normalize line ends."""
     if text.isascii() and text.isprintable():
         return text
-    return _UNPRINTABLE.sub("", text.replace("\r\n", "\n").translate(_REPLACEMENTS))
+    blocks = text_blocks(text.replace("\r\n", "\n"), before="\n")
+    return "".join(_UNPRINTABLE.sub("", block.translate(_REPLACEMENTS)) for block in blocks)
+
+
+def text_blocks(text: str, *, before: str) -> Iterator[str]:
+    """Yield a text in blocks of at least `BLOCK_CHARACTERS`, each of which ends before the given character."""
+    start = 0
+    while (end := text.find(before, start + BLOCK_CHARACTERS)) >= 0:
+        yield text[start:end]
+        start = end
+    yield text[start:]
 
 
 def escape_markdown_line(line: str) -> str:
@@ -48,7 +63,8 @@ def escape_markdown_line(line: str) -> str:
 def text_page(number: int, text: str) -> ParsedPage:
     """Return a page of plain text. Its Markdown is the same text with block markers escaped."""
     text = text.strip("\n")
-    return ParsedPage(number, markdown="\n".join(escape_markdown_line(line) for line in text.split("\n")), text=text)
+    markdown = "".join(_BLOCK_START.sub(r"\g<0>\\", block) for block in text_blocks(text, before="\n"))
+    return ParsedPage(number, markdown=markdown, text=text)
 
 
 def markdown_table(rows: list[list[str]]) -> str:
@@ -57,7 +73,7 @@ def markdown_table(rows: list[list[str]]) -> str:
         return ""
     width = max(len(row) for row in rows)
     header = rows[0] + [""] * (width - len(rows[0]))
-    lines = [_table_row(header), "|" + " --- |" * width, *(_table_row(row) for row in rows[1:])]
+    lines = [markdown_row(header), "|" + " --- |" * width, *(markdown_row(row) for row in rows[1:])]
     return "\n".join(lines)
 
 
@@ -66,6 +82,7 @@ def plain_table(rows: list[list[str]]) -> str:
     return "\n".join("\t".join(" ".join(cell.split()) for cell in row) for row in rows)
 
 
-def _table_row(cells: list[str]) -> str:
+def markdown_row(cells: list[str]) -> str:
+    """Render one row of a Markdown table."""
     escaped = (cell.strip().replace("|", "\\|").replace("\n", "<br>") for cell in cells)
     return "| " + " | ".join(escaped) + " |"

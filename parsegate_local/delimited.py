@@ -1,4 +1,4 @@
-"""Splits CSV and TSV into rows.
+"""Splits CSV and TSV into rows, and renders them as a table.
 
 Python's reader takes every quote at the start of a cell as an opening one, and then reads on to the next quote,
 however many rows away. Here a quote that does not enclose a whole cell is an ordinary character.
@@ -9,8 +9,18 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
+
+from domain.job.documents import ParsedPage
+from parsegate_local.clean_text import markdown_row, markdown_table, plain_table
+
+MAX_LINES: Final = 4_000_000
+"""A row takes a few microseconds however short it is, so more would exceed the parser's time limit."""
+MAX_CELL_CHARACTERS: Final = 128 * 1024
+"""Excel's cells hold a quarter of this. A file with a longer one is no table."""
+MAX_LINE_CHARACTERS: Final = 4 * 1024 * 1024
+"""Bounds the memory for the cells of one row."""
 
 _DELIMITERS: Final = ",;\t|"
 _SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
@@ -18,8 +28,33 @@ _SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
 _SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
 """A comma that cannot be a decimal separator."""
 _QUOTED_CELL: Final = re.compile(r'(?<![^,;\t|\n])"(?:[^"]++|"")*+"(?![^,;\t|\n])')
+_LONG_LINE: Final = re.compile(rf"^[^\n]{{{MAX_LINE_CHARACTERS}}}", re.M)
+_BATCH_ROWS: Final = 1000
 _SAMPLE_ROWS: Final = 50
 _SAMPLE_CHARS: Final = 64 * 1024
+
+
+def table_page(text: str, default_delimiter: str) -> ParsedPage | None:
+    """Render a text whose lines end in a line feed as a table. Return None if it exceeds one of the limits."""
+    if text.count("\n") > MAX_LINES or _LONG_LINE.search(text):
+        return None
+    rows = (row for row in read_rows(text, default_delimiter) if any(map(str.strip, row)))
+    header = next(rows, None)
+    if header is None:
+        return ParsedPage(1)
+    if max(map(len, header)) > MAX_CELL_CHARACTERS:
+        return None
+    width = len(header)
+    markdown: list[str] = []
+    plain = [plain_table([header])]
+    while batch := list(islice(rows, _BATCH_ROWS)):
+        if max(map(len, chain.from_iterable(batch))) > MAX_CELL_CHARACTERS:
+            return None
+        width = max(width, *map(len, batch))
+        markdown.append("\n".join(map(markdown_row, batch)))
+        plain.append(plain_table(batch))
+    head = markdown_table([header + [""] * (width - len(header))])
+    return ParsedPage(1, markdown="\n".join([head, *markdown]), text="\n".join(plain))
 
 
 def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:

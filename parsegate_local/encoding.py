@@ -1,18 +1,26 @@
-"""Decode text files whose encoding is not known."""
+"""Decodes text by its byte order mark, by the encoding that is stated for it, or else by a guess."""
 
 from __future__ import annotations
 
 import codecs
 import re
-from collections import Counter
+from collections.abc import Iterator
 from typing import Final
 
+import webencodings
 from bs4.dammit import EncodingDetector
-from charset_normalizer import from_bytes
 
 from domain.errors import DocumentRefused
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.file_kind import detect_bomless_utf16
+from parsegate_local.encoding_guess import count_non_ascii, guess_encoding
+from parsegate_local.file_kind import detect_bomless_utf16, has_few_controls
+
+MIN_UTF8_CHARACTERS: Final = 5
+"""With fewer distinct non-ASCII characters, legacy text can be valid UTF-8 by chance, as 茅台 is in GBK."""
+MAX_DAMAGE_IN_UTF8: Final = 0.25
+"""The share of invalid characters among the non-ASCII ones. Legacy text that is read as UTF-8 has more."""
+MAX_DAMAGE_IN_LEGACY: Final = 0.02
+"""The same for a stated legacy encoding. It is lower, because those accept most bytes of any other encoding."""
 
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),
@@ -21,53 +29,21 @@ _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-_DETECTION_BYTES: Final = 256 * 1024
-_DECLARED_BYTES: Final = 16 * 1024
-_MIN_NON_ASCII_BYTES: Final = 12
-"""With fewer non-ASCII bytes, statistical detection is unreliable."""
-_CODE_PAGES: Final = (
-    *("cp1250", "cp1251", "cp1252", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "iso8859_2", "koi8_r"),
-    *("cp932", "euc_jp", "gb18030", "big5", "cp949"),
-)
-"""The common legacy encodings. Allowing rarer ones mostly produces wrong guesses."""
-_WESTERN_ALPHABETS: Final = (
-    *("àâæçéèêëîïôœùûüÿ", "äöüßé", "áéíóúüñªº", "áâãàçéêíóôõúªº", "àèéìíîòóùúªº", "åäöé", "æøåéèòôü"),
-    *("ëïéöüèêáóç", "áéíóúýþæöð"),
-)
-"""French, German, Spanish, Portuguese, Italian, Swedish and Finnish, Danish and Norwegian, Dutch, Icelandic."""
-_CENTRAL_ALPHABETS: Final = (*("áčďéěíňóřšťúůýž", "ąćęłńóśźż", "áéíóöőúüű", "áäčďéíľňóôšťúýž", "čćđšž", "ăâîşţ"),)
-"""Czech, Polish, Hungarian, Slovak, Croatian and Slovene, Romanian."""
-_LATIN_CODE_PAGES: Final = {
-    "cp1250": _CENTRAL_ALPHABETS,
-    "iso8859_2": _CENTRAL_ALPHABETS,
-    "cp1254": ("çğıöşüâîû",),
-    "cp1252": _WESTERN_ALPHABETS,
-    "cp1257": ("ąčęėįšųūž", "āčēģīķļņšūž", "äöõüšž"),
-    "cp850": _WESTERN_ALPHABETS,
-    "mac_roman": _WESTERN_ALPHABETS,
-}
-"""Statistical detection confuses these, so they are told apart by their languages' alphabets, in this order."""
-_NOT_WESTERN: Final = re.compile(
-    r"[šžýþðÿ]|õ(?!e)|[ìù](?=[a-z])|ã(?![oes])|œ(?![uin])|[à-ÿ]{3}"
-    r"|(?<=[a-z])[^\x00-\x7fß-ÿœ‘’´–—·…•™®©°«»€\xa0\xad](?=[a-zà-ÿ])"
-    r"|(?<![^\s,;])[£³¹º¯](?=[a-zà-ÿ])"
-)
-"""Spellings that are rare in Western languages, but common where another code page is read as cp1252."""
-_ISOLATED_LETTER: Final = re.compile(r"(?<![a-z])[^\W\d_a-z](?=[^\x00-\x7f](?![a-z]))")
-_NON_ASCII_LETTER: Final = re.compile(r"[^\W\d_a-zµ²³¹¼½¾]|(?<=[a-z])[^\x00-\x7f‘’–—·](?=[a-z])")
-_BROWSER_ENCODINGS: Final = {
-    **{"ascii": "cp1252", "iso8859-1": "cp1252", "iso8859-9": "cp1254"},
-    **{"gb2312": "gb18030", "gbk": "gb18030", "shift_jis": "cp932", "euc_kr": "cp949"},
-}
-"""How browsers interpret these declared encodings (https://encoding.spec.whatwg.org/#names-and-labels)."""
-_IGNORED_ENCODINGS: Final = re.compile(r"utf-?(?:7|16|32)|.*escape|punycode|idna", re.I)
-"""Ignored if declared: UTF-16 and UTF-32 would have a byte order mark, and the rest are not web encodings."""
-_NON_ASCII_BYTE: Final = re.compile(rb"[\x80-\xff]")
-_CONTROLS: Final = re.compile(r"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
+_DECLARATION_BYTES: Final = 16 * 1024
+_CODING_COMMENT: Final = re.compile(rb"(?:.*\n)?[ \t]*(?:#|//|/\*|--|;|%).*?\b(?:file|en)?coding[:=][ \t]*([-\w.]+)")
+"""As in the first two lines of Python and Ruby files, and for Emacs and Vim."""
+_SUPERSETS: Final = {"gbk": "gb18030", "iso2022_jp": "iso2022_jp_ext"}
+_NOT_CHARSETS: Final = re.compile(r".*escape|punycode|idna|charmap|undefined|utf-8-sig")
+_WIDE: Final = ("utf-16", "utf-32")
+_JAPANESE_ESCAPE: Final = re.compile(rb"\x1b\$[@B]")
+_NON_ASCII_CHARACTER: Final = re.compile(r"[^\x00-\x7f]")
 
 
-def decode_text(raw: bytes, declared: str | None = None) -> str:
-    """Decode by byte order mark, then as UTF-16 or UTF-8, then by the declared encoding, then by detection.
+def decode_text(raw: bytes, *stated: str | None) -> str:
+    """Decode text. If the encoding is uncertain, or some bytes do not fit it, note `Caveat.GUESSED_ENCODING`.
+
+    Args:
+        stated: the charsets that are stated for the text. The first that fits the bytes wins.
 
     Raises:
         DocumentRefused: the content is not text.
@@ -75,91 +51,136 @@ def decode_text(raw: bytes, declared: str | None = None) -> str:
     for mark, encoding in _BYTE_ORDER_MARKS:
         if raw.startswith(mark):
             return raw.decode(encoding, errors="replace")
-    if utf16 := detect_bomless_utf16(raw):
-        return raw.decode(utf16, errors="replace")
-    text = _try_decode(raw, "utf-8")
-    if text is None:
-        text = _decode_damaged_utf8(raw)
-    if text is None:
-        text = _try_decode(raw, declared)
-    if text is None:
-        guess = _detect_encoding(raw)
-        text = _try_decode(raw, guess)
-        warning = f"The text's encoding is not stated, and was assumed to be {guess}. If it is wrong, save it as UTF-8."
-        note_caveat(Caveat.GUESSED_ENCODING, warning)
-    if text is None:
-        raise DocumentRefused("The file is neither text nor a supported document type.", reason="UNSUPPORTED_FILE_TYPE")
-    return text
-
-
-def _try_decode(raw: bytes, encoding: str | None, errors: str = "strict") -> str | None:
-    if encoding is None:
-        return None
-    try:
-        text = raw.decode(encoding, errors)
-    except (LookupError, UnicodeError, ValueError):
-        return None
-    return None if len(_CONTROLS.findall(text)) * 20 > len(text) else text
-
-
-def _decode_damaged_utf8(raw: bytes) -> str | None:
-    """Decode text that is UTF-8 except for a few bytes, such as a truncated last character."""
-    text = _try_decode(raw, "utf-8", errors="replace")
-    if text is None:
-        return None
-    replaced = text.count("\ufffd")
-    non_ascii = len(text) - len(text.encode("ascii", errors="ignore"))
-    return text if non_ascii > 3 * replaced else None
+    encodings = [name for label in stated if (name := _codec_name(label))]
+    if wide := _wide_encoding(raw, encodings):
+        return raw.decode(wide, errors="replace")
+    if not has_few_controls(raw):
+        raise _not_text_error()
+    for encoding in _likely_encodings(raw, encodings):
+        if (text := _decode_if_fitting(raw, encoding)) is not None:
+            return text
+    guess = guess_encoding(raw)
+    if guess is None:
+        raise _not_text_error()
+    if not guess.is_certain:
+        note_caveat(
+            Caveat.GUESSED_ENCODING,
+            f"The text's encoding is uncertain, and was assumed to be {_display_name(guess.encoding)}. "
+            "If letters are wrong, save the file as UTF-8.",
+        )
+    return _decode_with_replacements(raw, guess.encoding)
 
 
 def declared_encoding(raw: bytes) -> str | None:
-    """Return the encoding that a web page declares, as browsers interpret it."""
-    name = EncodingDetector.find_declared_encoding(raw[:_DECLARED_BYTES], is_html=True)
-    if name is None or _IGNORED_ENCODINGS.match(name):
+    """Return the charset that a web page or an XML document declares at its start."""
+    head = raw[:_DECLARATION_BYTES]
+    return _if_ascii_based(EncodingDetector.find_declared_encoding(head, is_html=True, search_entire_document=True))
+
+
+def source_encoding(raw: bytes) -> str | None:
+    """Return the charset that plain text declares, if it is source code or markup."""
+    head = raw[:_DECLARATION_BYTES]
+    if comment := _CODING_COMMENT.match(head):
+        return _if_ascii_based(comment[1].decode())
+    return declared_encoding(head) if head.lstrip().startswith(b"<") else None
+
+
+def _if_ascii_based(label: str | None) -> str | None:
+    """Return a declared charset, unless the declaration itself would not be readable in it, as in UTF-16."""
+    encoding = _codec_name(label)
+    return encoding if encoding and _try_decode(b"<a+b>", encoding) == "<a+b>" else None
+
+
+def _codec_name(label: str | None) -> str | None:
+    """Return Python's name for a charset as browsers interpret it: they read Latin-1 as Windows-1252, for example."""
+    if not label:
         return None
     try:
-        canonical = codecs.lookup(name).name
+        name = _web_codec_name(label) or codecs.lookup(label).name
+        "".encode(name)  # fails for codecs such as base64
     except (LookupError, ValueError):
         return None
-    return _BROWSER_ENCODINGS.get(canonical, canonical)
+    name = _web_codec_name(name) or name  # for Python's own labels, such as "latin_1"
+    return None if _NOT_CHARSETS.fullmatch(name) else _SUPERSETS.get(name, name)
 
 
-def _detect_encoding(raw: bytes) -> str | None:
-    """Return the most likely code page, or None if the content is not text."""
-    first = _NON_ASCII_BYTE.search(raw)
-    start = raw.rfind(b"\n", 0, first.start()) + 1 if first else 0
-    sample = raw[start : start + _DETECTION_BYTES]
-    if len(raw) > start + len(sample):
-        sample = sample[: sample.rfind(b"\n") + 1] or sample
-    non_ascii = len(_NON_ASCII_BYTE.findall(sample))
-    readings = {
-        name: sample.decode(name).replace("İ", "i").lower()
-        for name in _LATIN_CODE_PAGES
-        if _try_decode(raw, name) is not None
-    }
-    western = readings.get("cp1252")
-    # Lists of names and places mix languages, so no single alphabet fits them.
-    oddities = len(_NOT_WESTERN.findall(western)) if western is not None and _is_latin(western) else non_ascii + 1
-    if 25 * oddities <= non_ascii:
-        return "cp1252"
-    for name, text in readings.items():
-        if _is_latin(text) and _fits_an_alphabet(text, _LATIN_CODE_PAGES[name]):
-            return name
-    if western is not None and (non_ascii < _MIN_NON_ASCII_BYTES or 5 * oddities <= non_ascii):
-        return "cp1252"
-    best = from_bytes(sample, cp_isolation=list(_CODE_PAGES)).best()
-    return best.encoding if best is not None else None
+def _web_codec_name(label: str) -> str | None:
+    web = webencodings.lookup(label)
+    # Browsers refuse to decode ISO-2022-KR and a few others, which e-mail still uses.
+    return None if web is None or web.name in {"replacement", "x-user-defined"} else str(web.codec_info.name)
 
 
-def _is_latin(text: str) -> bool:
-    """Whether most non-ASCII letters are next to an ASCII one. In other scripts, whole words are non-ASCII."""
-    return 2 * len(_ISOLATED_LETTER.findall(text)) <= len(_NON_ASCII_LETTER.findall(text))
+def _wide_encoding(raw: bytes, stated: list[str]) -> str | None:
+    """Return the encoding of UTF-16 or UTF-32 text that has no byte order mark."""
+    wide = next((encoding for encoding in stated if encoding.startswith(_WIDE)), None)
+    if wide is not None and wide.startswith("utf-32"):
+        return wide if b"\0" in raw else None
+    # Any bytes decode as UTF-16, so a label on text that is plainly UTF-8 is not believed.
+    is_believed = wide is not None and (b"\0" in raw or _try_decode(raw, "utf-8") is None)
+    return detect_bomless_utf16(raw) or (wide if is_believed else None)
 
 
-def _fits_an_alphabet(text: str, alphabets: tuple[str, ...]) -> bool:
-    """Whether nearly all non-ASCII letters belong to one language."""
-    letters = Counter(_NON_ASCII_LETTER.findall(text))
-    return bool(letters) and any(
-        25 * sum(number for letter, number in letters.items() if letter not in alphabet) <= letters.total()
-        for alphabet in alphabets
+def _likely_encodings(raw: bytes, stated: list[str]) -> Iterator[str]:
+    for encoding in stated:
+        if not encoding.startswith(_WIDE) and not _is_mislabelled_utf8(raw, encoding):
+            yield encoding
+    if raw.isascii() and _JAPANESE_ESCAPE.search(raw):
+        yield "iso2022_jp_ext"
+    yield "utf-8"
+
+
+def _is_mislabelled_utf8(raw: bytes, stated: str) -> bool:
+    """Whether text is evidently UTF-8. Editors convert a file but keep its declaration, and Latin-1 is a default."""
+    if stated == "utf-8" or raw.isascii() or (text := _try_decode(raw, "utf-8")) is None:
+        return False
+    distinct: set[str] = set()
+    for character in _NON_ASCII_CHARACTER.finditer(text):
+        distinct.add(character[0])
+        if len(distinct) >= MIN_UTF8_CHARACTERS:
+            return True
+    return stated == "cp1252"
+
+
+def _decode_if_fitting(raw: bytes, encoding: str) -> str | None:
+    """Decode text in which at most a few bytes are invalid, such as those of a truncated last character."""
+    if (text := _try_decode(raw, encoding)) is not None:
+        return text
+    text = raw.decode(encoding, errors="replace")
+    max_damage = MAX_DAMAGE_IN_UTF8 if encoding == "utf-8" else MAX_DAMAGE_IN_LEGACY
+    if text.count("\ufffd") > max_damage * count_non_ascii(text):
+        return None
+    _note_damage(encoding)
+    return text
+
+
+def _decode_with_replacements(raw: bytes, encoding: str) -> str:
+    if (text := _try_decode(raw, encoding)) is not None:
+        return text
+    _note_damage(encoding)
+    return raw.decode(encoding, errors="replace")
+
+
+def _try_decode(raw: bytes, encoding: str) -> str | None:
+    try:
+        return raw.decode(encoding)
+    except UnicodeError:
+        return None
+
+
+def _note_damage(encoding: str) -> None:
+    note_caveat(
+        Caveat.GUESSED_ENCODING,
+        f"The text was read as {_display_name(encoding)}, but some bytes are invalid in it and were replaced.",
     )
+
+
+def _display_name(encoding: str) -> str:
+    """Return the name that editors show, such as "windows-1251 (cp1251)"."""
+    web = webencodings.lookup(encoding)
+    if web is not None and web.name != encoding:
+        return f"{web.name} ({encoding})"
+    return encoding.replace("_", "-")
+
+
+def _not_text_error() -> DocumentRefused:
+    return DocumentRefused("The file is neither text nor a supported document type.", reason="UNSUPPORTED_FILE_TYPE")

@@ -16,6 +16,11 @@ FileKind = Literal[
 ]
 
 HEAD_BYTES: Final = 8192
+MAX_TEXT_BYTES: Final = 64 * 1024 * 1024
+"""For every format that is stored as text. Reading it takes 10 to 15 times its size in memory."""
+MAX_CONTROL_SHARE: Final = 0.05
+"""Logs and exports have a few control characters. In random or compressed data, they are a tenth of the bytes."""
+ZIP_MAGIC: Final = (b"PK\x03\x04", b"PK\x05\x06")
 _PDF_MAGIC: Final = b"%PDF-"
 _PDF_SEARCH_BYTES: Final = 1024
 """PDF readers accept this many bytes before the header."""
@@ -38,6 +43,9 @@ _PROLOG: Final = rb"(?>\s*)(?><\?xml[^>]*>)?(?>(?>\s*<!--.*?-->)*)(?>\s*)"
 _HTML: Final = re.compile(_PROLOG + rb"<(?:!doctype\s+html|html)\b", re.I | re.S)
 _SVG: Final = re.compile(_PROLOG + rb"(?:<!doctype\s+svg[^>]*>\s*)?<svg\b", re.I | re.S)
 _BINARY: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
+_CONTROLS_BUT_NULL: Final = bytes([*range(0x01, 0x09), *range(0x10, 0x1B), *range(0x1C, 0x20)])
+"""Also without the shift codes of ISO 2022."""
+_CONTROL_RUN: Final = re.compile(_BINARY.pattern + b"+")
 
 _OFFICE_PARTS: Final[tuple[tuple[re.Pattern[str], FileKind], ...]] = (
     (re.compile(r"word/document\d*\.xml"), "docx"),
@@ -55,6 +63,20 @@ _TEXT_SUFFIXES: Final[dict[str, FileKind]] = {
     ".tsv": "csv",
     ".tab": "csv",
 }
+_SOURCES: Final = (
+    "astro bash bat c cc cfg cjs cmd conf cpp cs cshtml css dart diff ejs env erb ex exs ftl go gsp h haml handlebars "
+    "hbs heex hpp hs ini j2 java jinja jinja2 js json jsonl jsx kt liquid log lua mdx mjs mustache ndjson njk patch "
+    "phtml pl pm properties ps1 py r razor rb rs rst scala scss sh sql svelte swift tex tmpl toml tpl ts tsx twig vb "
+    "vm vue yaml yml"
+)
+_SOURCE_SUFFIXES: Final = frozenset(f".{name}" for name in _SOURCES.split())
+"""Source code, templates and logs. They are plain text, even if they start with HTML or SVG."""
+_SERVER_PAGE_SUFFIXES: Final = frozenset({".php", ".asp", ".aspx", ".ascx", ".jsp", ".cfm"})
+"""Either source code, or the page that it produced, named after its address."""
+_SERVER_CODE: Final = re.compile(rb"<\?(?:php|=|\s)|<%|<cf[a-z]|<jsp:|<asp:", re.I)
+_SERVER_PAGE_BYTES: Final = 1024 * 1024
+_NAME_ENDING: Final = re.compile(r"(?:\.txt|[.-][0-9]+)+$", re.I)
+"""What log rotation or the gateway appends to a name."""
 _MEDIA: Final = (
     "3g2 3ga 3gp 3gpp aac ac3 adts aif aifc aiff alac amr ape asf au avi awb caf divx dss dts dv eac3 f4a f4v flac flv "
     "gsm m1v m2a m2ts m2v m4a m4b m4p m4r m4v mid midi mka mkv mov mp1 mp2 mp3 mp4 mpa mpc mpe mpeg mpg mpga mts "
@@ -95,15 +117,39 @@ def file_kind(content: BinaryIO, filename: str) -> FileKind:
         return "empty"
     kind = _kind_by_magic(head) or _kind_by_container(content, head, filename)
     if kind is not None:
-        return kind
+        is_markup = kind == "html" or _SVG.match(head) is not None
+        return _kind_of_markup(content, filename, kind) if is_markup else kind
     suffix = file_suffix(filename)
     if suffix == ".pdf" or (_PDF_MAGIC in head[:_PDF_SEARCH_BYTES] and _is_binary(head)):
         return "pdf"
-    # Exports and logs often contain a few control characters.
-    is_named_text = suffix in {".txt", *_TEXT_SUFFIXES} and 20 * len(_BINARY.findall(head)) <= len(head)
-    if _is_binary(head) and not is_named_text and not detect_bomless_utf16(head):
+    if _is_binary(head) and not detect_bomless_utf16(head) and not _is_text_with_controls(content, filename):
         return "unknown"
     return _TEXT_SUFFIXES.get(suffix, "text")
+
+
+def may_be_text(head: bytes) -> bool:
+    """Whether a file that starts with `head` is in none of the binary formats. This opens no archive."""
+    return not head.startswith(ZIP_MAGIC) and _kind_by_magic(head) in {None, "html"}
+
+
+def is_source_name(filename: str) -> bool:
+    """Whether a name is that of source code or a log, such as ``index.php`` or ``app.log.1``."""
+    return _source_suffix(filename) in _SOURCE_SUFFIXES | _SERVER_PAGE_SUFFIXES
+
+
+def has_few_controls(raw: bytes) -> bool:
+    """Whether bytes may be text. Null bytes do not count, because a crash leaves whole blocks of them in a log."""
+    controls = len(raw) - len(raw.translate(None, _CONTROLS_BUT_NULL))
+    return controls <= MAX_CONTROL_SHARE * (len(raw) - raw.count(0))
+
+
+def text_too_large_error(size: int, limit: int = MAX_TEXT_BYTES) -> DocumentRefused:
+    """Return the error for a file of more than `limit` bytes."""
+    return DocumentRefused(
+        f"The document is {size:,} bytes. The local parser's limit for this file type is {limit:,} bytes. "
+        "Split it into smaller files.",
+        reason="DOCUMENT_TOO_LARGE",
+    )
 
 
 def preview_kind(head: bytes) -> Literal["pdf", "image"] | None:
@@ -159,8 +205,44 @@ def _kind_by_magic(head: bytes) -> FileKind | None:
     return "html" if _HTML.match(head.removeprefix(b"\xef\xbb\xbf")) else None
 
 
+def _kind_of_markup(content: BinaryIO, filename: str, kind: FileKind) -> FileKind:
+    """Return `kind` for a file that starts with HTML or SVG, unless that is part of source code or of Markdown."""
+    suffix = _source_suffix(filename)
+    if suffix in _SERVER_PAGE_SUFFIXES:
+        content.seek(0)
+        return "text" if _SERVER_CODE.search(content.read(_SERVER_PAGE_BYTES)) else kind
+    if _TEXT_SUFFIXES.get(file_suffix(filename)) == "markdown":
+        return "markdown"
+    return "text" if suffix in _SOURCE_SUFFIXES else kind
+
+
+def _source_suffix(filename: str) -> str:
+    return file_suffix(_NAME_ENDING.sub("", filename))
+
+
+def _is_text_with_controls(content: BinaryIO, filename: str) -> bool:
+    """Whether a file that has control characters is text all the same."""
+    head = _head_after_nulls(content)
+    if not head or not has_few_controls(head):
+        return False
+    if file_suffix(filename) in {".txt", *_TEXT_SUFFIXES} or is_source_name(filename):
+        return True
+    # Binary formats with much text in them, such as TAR and dBASE, have control characters in their first bytes.
+    first_line, _, rest = head.partition(b"\n")
+    return not _is_binary(first_line) and len(_CONTROL_RUN.findall(rest)) <= head.count(b"\n")
+
+
+def _head_after_nulls(content: BinaryIO) -> bytes:
+    """Return the first bytes after any null bytes, with which a log starts if it was truncated while it was open."""
+    content.seek(0)
+    while content.tell() < MAX_TEXT_BYTES and (block := content.read(HEAD_BYTES)):
+        if start := block.lstrip(b"\0"):
+            return start + content.read(HEAD_BYTES - len(start))
+    return b""
+
+
 def _kind_by_container(content: BinaryIO, head: bytes, filename: str) -> FileKind | None:
-    if not head.startswith((b"PK\x03\x04", b"PK\x05\x06")):
+    if not head.startswith(ZIP_MAGIC):
         return None
     try:
         with Archive(content) as archive:

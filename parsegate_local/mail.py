@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from email import message_from_bytes
 from email.errors import HeaderParseError
 from email.header import decode_header
@@ -15,11 +14,8 @@ from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.clean_text import clean, text_page
 from parsegate_local.encoding import declared_encoding, decode_text
-from parsegate_local.text import MAX_HTML_BYTES, MAX_TEXT_BYTES, read_all
+from parsegate_local.text import read_all
 from parsegate_local.web.reader import html_page
-
-MAX_MAIL_BYTES: Final = 64 * 1024 * 1024
-"""With attachments. The body has the limit of its own type."""
 
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
@@ -28,10 +24,6 @@ _BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
 """With spaces, it would continue the last header instead of ending the headers."""
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
 _MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
-_STATEFUL_CHARSET: Final = re.compile(r"iso-?2022|utf-?(?:7|16|32)|hz", re.I)
-"""Their bytes can also be valid UTF-8, so they must not be detected."""
-_SUPERSETS: Final = {"iso-8859-1": "cp1252", "gb2312": "gb18030", "ks_c_5601-1987": "cp949", "shift_jis": "cp932"}
-"""Mail programs declare these, and then use the characters of the larger set."""
 
 
 def read_mail(content: BinaryIO) -> list[ParsedPage]:
@@ -40,7 +32,7 @@ def read_mail(content: BinaryIO) -> list[ParsedPage]:
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE (encrypted or damaged) or DOCUMENT_TOO_LARGE.
     """
-    raw = read_all(content, MAX_MAIL_BYTES)
+    raw = read_all(content)
     if b"\0" in raw[:4]:  # an editor saved it as UTF-16
         raw = decode_text(raw).encode()
     raw = _BLANK_LINE.sub(b"", raw.removeprefix(b"\xef\xbb\xbf").lstrip())
@@ -104,13 +96,7 @@ def _best_alternative(children: list[Message], attachments: list[str]) -> list[P
 
 def _body(part: Message, stylesheets: Sequence[str] = ()) -> ParsedPage:
     text = _text(part)
-    is_html = part.get_content_type() == "text/html"
-    limit = MAX_HTML_BYTES if is_html else MAX_TEXT_BYTES
-    if len(text) > limit:
-        raise DocumentRefused(
-            f"The message's text exceeds the local parser's limit of {limit:,} bytes.", reason="DOCUMENT_TOO_LARGE"
-        )
-    if is_html:
+    if part.get_content_type() == "text/html":
         return html_page(text, stylesheets)
     text = clean(text)
     if str(part.get_param("format")).lower() == "flowed":  # RFC 3676: a line that ends in a space continues
@@ -124,14 +110,8 @@ def _text(part: Message) -> str:
         part.replace_header("Content-Transfer-Encoding", str(encoding).strip(' \t\r\n;"'))
     payload = part.get_payload(decode=True)
     raw = payload if isinstance(payload, bytes) else b""
-    return _decode(raw, part.get_content_charset() or declared_encoding(raw))
-
-
-def _decode(raw: bytes, charset: str | None) -> str:
-    if charset and _STATEFUL_CHARSET.match(charset):
-        with suppress(LookupError, ValueError):
-            return raw.decode(charset)
-    return decode_text(raw, _SUPERSETS.get(charset or "", charset))
+    declared = declared_encoding(raw) if part.get_content_type() == "text/html" else None
+    return decode_text(raw, part.get_content_charset(), declared)
 
 
 def _decode_header(value: str) -> str:
@@ -140,7 +120,7 @@ def _decode_header(value: str) -> str:
     def decode_words(words: re.Match[str]) -> str:
         try:
             pieces = decode_header(words[0])
-            return "".join(_decode(raw, charset) if isinstance(raw, bytes) else raw for raw, charset in pieces)
+            return "".join(decode_text(raw, charset) if isinstance(raw, bytes) else raw for raw, charset in pieces)
         except (HeaderParseError, DocumentRefused, ValueError):
             return words[0]
 

@@ -20,15 +20,19 @@ _REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
 }
 
 
-def read_other_format(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> ParsedDocument:
+def read_other_format(
+    content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector, charset: str | None = None
+) -> ParsedDocument:
     """Read the selected pages. Raises the same errors as `parse_locally`."""
     with collect_caveats() as caveats:
-        pages = tuple(_read(content, filename, kind, select_pages))
+        pages = tuple(_read(content, filename, kind, select_pages, charset))
     lost_formatting = old_word_warnings(content) if kind == "old_office" else ()
     return ParsedDocument(pages, warnings=(*caveats.values(), *lost_formatting))
 
 
-def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector) -> list[ParsedPage]:
+def _read(
+    content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector, charset: str | None
+) -> list[ParsedPage]:
     match text_kind(content, filename, kind):
         case "mail":
             return _filter_pages(read_mail(content), select_pages)
@@ -37,13 +41,13 @@ def _read(content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSe
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":
             return read_office(content, kind, select_pages)
         case "html":
-            return _filter_pages(read_html(content), select_pages)
+            return _filter_pages(read_html(content, charset), select_pages)
         case "csv":
-            return _filter_pages(read_csv(content, filename), select_pages)
+            return _filter_pages(read_csv(content, filename, charset), select_pages)
         case "markdown":
-            return _filter_pages(read_markdown(content), select_pages)
+            return _filter_pages(read_markdown(content, charset), select_pages)
         case "text":
-            return _filter_pages(read_text(content), select_pages)
+            return _filter_pages(read_text(content, charset), select_pages)
         case _:
             reason, message = _REFUSALS[kind]
             raise DocumentRefused(message, reason=reason)

@@ -23,6 +23,7 @@ def parse_locally(
     max_pages: int | None = None,
     target_pages: str | None = None,
     languages: Sequence[str] = (),
+    charset: str | None = None,
     verify: bool = True,
     steps: Steps | None = None,
 ) -> ParsedDocument:
@@ -36,6 +37,7 @@ def parse_locally(
         max_pages: the maximum number of pages to read.
         target_pages: the pages to read, such as ``1,3,5-8``. Overrides `max_pages`, as at the provider.
         languages: the provider's codes of the languages for OCR.
+        charset: the encoding that was stated for a text file.
         verify: check the pages of a PDF against pictures of them. Without that, the result has a warning.
         steps: set by the child process.
 
@@ -61,7 +63,7 @@ def parse_locally(
         # Imported late, because these readers take as long to load as several pages of a PDF take to read.
         from parsegate_local.other_formats import read_other_format  # noqa: PLC0415
 
-        parsed = read_other_format(content, filename, kind, select_pages)
+        parsed = read_other_format(content, filename, kind, select_pages, charset)
     pages = parsed.pages
     if not pages:
         raise DocumentRefused(

@@ -108,6 +108,7 @@ class ParserPool:
         max_pages: int | None = None,
         target_pages: str | None = None,
         languages: Sequence[str] = (),
+        charset: str | None = None,
         verify: bool = True,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ParsedDocument:
@@ -124,6 +125,7 @@ class ParserPool:
             ParserInternalError: the parser raised an unexpected exception.
         """
         options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages, "verify": verify}
+        options["charset"] = charset
         task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
         with _as_file(content) as descriptor, self._parse_permit():
             response = self._parse_around_bad_pages(task, descriptor, on_wait)

@@ -6,7 +6,7 @@ import re
 from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused
-from parsegate_local.file_kind import FileKind, detect_bomless_utf16, file_suffix
+from parsegate_local.file_kind import FileKind, detect_bomless_utf16, file_suffix, is_source_name
 
 TextKind = FileKind | Literal["mail", "xml_workbook"]
 
@@ -30,7 +30,7 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
         DocumentRefused: the file is named like an Office document, but is XML of an unknown kind.
     """
     suffix = file_suffix(filename)
-    if kind not in {"text", "csv", "html", "unknown"}:
+    if kind not in {"text", "csv", "html", "unknown"} or is_source_name(filename):
         return kind
     head = _read_head(content)
     if (headers := _HEADER_BLOCK.match(head)) and (suffix in _MAIL_SUFFIXES or _TRANSPORT_HEADER.search(headers[0])):

@@ -102,6 +102,7 @@ def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) 
             max_pages=job.pages if target is None else None,
             target_pages=target,
             languages=ocr.get("languages") or (),
+            charset=job.document.charset,
             verify=context.settings.verify_pages,
             on_wait=lease_renewer(context, job, lease_s),
         )

@@ -11,7 +11,7 @@ from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
 
 from domain.errors import RequestRejected
 from domain.job.submission import safe_filename
-from gateway.http.bodies import check_text, media_type
+from gateway.http.bodies import check_text, media_type, stated_charset
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.openapi.description import FORM
@@ -20,8 +20,8 @@ MAX_FIELD_BYTES: Final = 64 * 1024
 
 Fields = dict[str, list[str]]
 """Text values by name, in the order received."""
-OnFile = Callable[[AsyncIterable[bytes], str | None], Awaitable[None]]
-"""Consumes a part named ``file``, given its content and the client's name for it, without folders."""
+OnFile = Callable[[AsyncIterable[bytes], str | None, str | None], Awaitable[None]]
+"""Consumes a part named ``file``, given its content, the client's name for it without folders, and its charset."""
 
 
 async def read_form(
@@ -46,7 +46,7 @@ async def read_form(
         except UnicodeDecodeError:
             raise Problem(400, "malformed_form", "The headers of a form part are not valid UTF-8.") from None
         if name == "file":
-            await on_file(part.stream, safe_filename(filename) if filename else None)
+            await on_file(part.stream, safe_filename(filename) if filename else None, _charset(part))
         elif allowed is None or name in allowed:
             fields.setdefault(name, []).append(await _text(part, name))
         else:
@@ -56,6 +56,13 @@ async def read_form(
 
 def file_missing() -> RequestRejected:
     return RequestRejected("The form has no file. Send it in a part named 'file'.", reason="file_missing")
+
+
+def _charset(part: BodyPart) -> str | None:
+    try:
+        return stated_charset(part.content_type)
+    except (UnicodeDecodeError, falcon.MediaMalformedError):
+        return None
 
 
 async def _text(part: BodyPart, name: str) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterable, AsyncIterator, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 from uuid import uuid4
 
@@ -45,7 +45,7 @@ class Upload:
     Args:
         filename: the client's name for the file, without folders.
         path: the staging path in the store.
-        content: the file's hash and size.
+        content: the file's hash, size and stated charset.
     """
 
     fields: Fields
@@ -146,7 +146,7 @@ class UploadReceiver:
             try:
                 fields = await read_form(req, staged.write, self._fields, self._max_parts)
                 if staged.writer is not None:
-                    content = await run_in(self._pool, staged.writer.commit)
+                    content = await staged.commit()
                     upload = Upload(fields, staged.filename, staged.path, content)
                 await recheck_token(req)
                 yield fields, upload
@@ -156,7 +156,7 @@ class UploadReceiver:
 
     @asynccontextmanager
     async def receive_stream(
-        self, req: falcon.asgi.Request, content: AsyncIterable[bytes]
+        self, req: falcon.asgi.Request, content: AsyncIterable[bytes], charset: str | None = None
     ) -> AsyncIterator[Upload | None]:
         """Like `receive`, for a file without a name that is not in a form. Yields None if `content` is empty."""
         bearer = bearer_of(req)
@@ -164,9 +164,9 @@ class UploadReceiver:
         staged = _StagedFile(self._store, self._pool, self._max_bytes)
         try:
             async with self._bulkhead.permit(bearer.tenant, bearer.token_id):
-                await staged.write(content, None)
+                await staged.write(content, None, charset)
             if staged.writer is not None and staged.writer.content.size:
-                upload = Upload({}, None, staged.path, await run_in(self._pool, staged.writer.commit))
+                upload = Upload({}, None, staged.path, await staged.commit())
             await recheck_token(req)
             yield upload
         finally:
@@ -182,10 +182,10 @@ class UploadReceiver:
         fields: Fields = {}
         files: list[Upload | RefusedFile] = []
 
-        async def receive_file(content: AsyncIterable[bytes], filename: str | None) -> None:
+        async def receive_file(content: AsyncIterable[bytes], filename: str | None, charset: str | None) -> None:
             if len(files) == max_files:
                 raise RequestRejected(f"The form has more than {max_files} files. Submit fewer at a time.")
-            files.append(await self._stage(content, filename, fields))
+            files.append(await self._stage(content, filename, charset, fields))
 
         async with self._bulkhead.permit(bearer.tenant, bearer.token_id):
             try:
@@ -199,12 +199,13 @@ class UploadReceiver:
                     if isinstance(file, Upload) and not file.is_moved:
                         await run_in(self._pool, self._store.discard, file.path)
 
-    async def _stage(self, content: AsyncIterable[bytes], filename: str | None, fields: Fields) -> Upload | RefusedFile:
+    async def _stage(
+        self, content: AsyncIterable[bytes], filename: str | None, charset: str | None, fields: Fields
+    ) -> Upload | RefusedFile:
         staged, stored = _StagedFile(self._store, self._pool, self._max_bytes), None
         try:
-            await staged.write(content, filename)
-            assert staged.writer is not None
-            stored = await run_in(self._pool, staged.writer.commit)
+            await staged.write(content, filename, charset)
+            stored = await staged.commit()
         except RequestRejected as error:
             # Its traceback would keep the last chunk in memory.
             return RefusedFile(filename, error.with_traceback(None))
@@ -225,13 +226,19 @@ class _StagedFile:
     max_bytes: int
     path: str = field(default_factory=lambda: f"{STAGING}/{uuid4()}")
     filename: str | None = None
+    charset: str | None = None
     writer: Writer | None = None
 
-    async def write(self, content: AsyncIterable[bytes], filename: str | None) -> None:
+    async def write(self, content: AsyncIterable[bytes], filename: str | None, charset: str | None) -> None:
         if self.writer is not None:
             detail = "The form has more than one file. Submit each document in its own request."
             raise RequestRejected(detail, reason="two_files")
         self.filename = filename
+        self.charset = charset
         self.writer = await run_in(self.pool, self.store.new_writer, self.path, max_bytes=self.max_bytes)
         async for chunk in in_chunks(content):
             await run_in(self.pool, self.writer.write, chunk)
+
+    async def commit(self) -> StoredFile:
+        assert self.writer is not None
+        return replace(await run_in(self.pool, self.writer.commit), charset=self.charset)

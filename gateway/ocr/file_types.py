@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from io import BytesIO
-from typing import Final
+from typing import BinaryIO, Final
 
 from domain.job.submission import extension, safe_filename
 from gateway.dependencies import Dependencies
@@ -15,10 +15,9 @@ from gateway.resource import Service
 from gateway.v1.money.page_counts import PageCounter
 from llamaparse.file_names import has_document_extension, with_extension
 from parsegate_local.file_extension import detect_extension
-from parsegate_local.file_kind import HEAD_BYTES, FileKind, file_kind
+from parsegate_local.file_kind import HEAD_BYTES, ZIP_MAGIC, FileKind, file_kind, is_source_name
 
 DETECTION_WAIT_S: Final = 60.0
-_ZIP_MAGIC: Final = (b"PK\x03\x04", b"PK\x05\x06")
 _TEXT_KINDS: Final = frozenset({"text", "markdown", "csv", "html"})
 _TEXT_EXTENSIONS: Final[Mapping[str, str]] = {
     "text/csv": "csv",
@@ -50,29 +49,39 @@ class FileTypes(Service):
 
     async def identify(self, upload: Upload, name: str | None, media_type: str, tenant: str) -> TypedFile:
         """The bytes decide for a PDF or an image. Otherwise the name does, and without one the bytes or media type."""
-        name = safe_filename(name or "")
-        head = await run_in(self._pool, self._read_head, upload)
-        kind = _kind_of(head, name)
-        detected: str | None
-        if kind == "pdf" or (kind == "text" and media_type == "application/pdf" and b"%PDF-" in head):
-            detected = "pdf"  # Text may come before a PDF's header.
-        elif kind in {"image", "tiff"}:
-            detected = detect_extension(BytesIO(head))  # For these kinds it only compares the first bytes.
-        elif has_document_extension(name):
-            detected = None
-        elif kind in _TEXT_KINDS:
-            detected = _TEXT_EXTENSIONS.get(media_type) or detect_extension(BytesIO(head))
-        else:
-            detected = await self._counting.detect_extension(self._store, upload.path, tenant, DETECTION_WAIT_S)
-        if detected != extension(name):
-            name = with_extension(name, detected)
-        return TypedFile(name, _kind_of(head, name))
+        file = await run_in(self._pool, self._identify_here, upload, safe_filename(name or ""), media_type)
+        if file.kind in {*_TEXT_KINDS, "pdf", "image", "tiff"} or has_document_extension(file.name):
+            return file
+        detected = await self._counting.detect_extension(self._store, upload.path, tenant, DETECTION_WAIT_S)
+        return TypedFile(_renamed(file.name, detected), file.kind)
 
-    def _read_head(self, upload: Upload) -> bytes:
+    def _identify_here(self, upload: Upload, name: str, media_type: str) -> TypedFile:
+        """Identify a file as far as that is safe outside the sandbox, which alone opens archives."""
         with self._store.open(upload.path) as content:
-            return content.read(HEAD_BYTES)
+            head = content.read(HEAD_BYTES)
+            if head.startswith(ZIP_MAGIC):
+                return TypedFile(name, "unknown")
+            name = _renamed(name, _detect_extension(content, head, name, media_type))
+            return TypedFile(name, file_kind(content, name))
 
 
-def _kind_of(head: bytes, name: str) -> FileKind:
-    # An archive is opened only in the sandbox.
-    return "unknown" if head.startswith(_ZIP_MAGIC) else file_kind(BytesIO(head), name)
+def _detect_extension(content: BinaryIO, head: bytes, name: str, media_type: str) -> str | None:
+    """Return the extension for a PDF, an image, or text whose name does not give its format."""
+    kind = file_kind(content, name)
+    if kind == "pdf" or (kind == "text" and media_type == "application/pdf" and b"%PDF-" in head):
+        return "pdf"  # Text may come before a PDF's header.
+    if kind in {"image", "tiff"}:
+        return detect_extension(BytesIO(head))  # For these kinds it only compares the first bytes.
+    if has_document_extension(name):
+        return None
+    if kind == "text" and is_source_name(name):
+        return "txt"
+    if kind == "unknown" and media_type.startswith("text/"):
+        kind = file_kind(content, with_extension(name, "txt"))  # Declared text may have more control characters.
+    if kind not in _TEXT_KINDS:
+        return None
+    return _TEXT_EXTENSIONS.get(media_type) or detect_extension(BytesIO(head)) or "txt"
+
+
+def _renamed(name: str, detected: str | None) -> str:
+    return name if detected == extension(name) else with_extension(name, detected)

@@ -165,4 +165,6 @@ def _call_hash(bearer: Bearer, submission: Submission, work: Work, expects_local
         submission.mode,
         expects_local,
     ]
+    if work.upload is not None and work.upload.content.charset:
+        identity.append(work.upload.content.charset)
     return sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()

@@ -13,7 +13,7 @@ from domain.errors import RequestRejected
 from domain.job.submission import safe_filename
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import in_chunks, media_type
+from gateway.http.bodies import in_chunks, media_type, stated_charset
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
@@ -85,6 +85,7 @@ class Ocr(Resource):
             raise invalid("document", "A data URL is allowed only as document_url or image_url.")
         if upload is None:
             raise RequestRejected("The file is empty.", reason="file_empty")
+        upload.content = replace(upload.content, charset=stated_charset(data_url[0].removesuffix(",")))
         return await self._submit_file(req, work, upload, document.document_name, data_url[1].strip().lower())
 
     async def _submit_reference(self, req: falcon.asgi.Request, document: OcrDocument, work: Work) -> Submitted:

@@ -13,8 +13,9 @@ from pydantic import Field
 from domain.errors import RequestRejected
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import media_type
+from gateway.http.bodies import media_type, stated_charset
 from gateway.http.middleware import header_text
+from gateway.http.problems import Problem
 from gateway.http.responses import JobId, ResponseModel, ResultProvenance
 from gateway.ocr.calls import ERRORS, HEADERS, Calls
 from gateway.ocr.images import relink
@@ -27,6 +28,7 @@ from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE
 from gateway.v1.results import completeness
 from models.admin.tokens import TokenScope
+from parsegate_local.file_kind import MAX_TEXT_BYTES, text_too_large_error
 
 FILENAME: Final = Parameter("X-Filename", str, "The file's name, percent-encoded.", "header")
 MODEL: Final = Parameter("Parsegate-Model", str, "A tier or `local`, like `model` in `POST /v1/ocr`.", "header")
@@ -71,11 +73,16 @@ class Process(Resource):
         calls = self._calls
         model = parse_model(header_text(req, MODEL.name))
         name = unquote(header_text(req, FILENAME.name) or "")
+        charset = stated_charset(header_text(req, "Content-Type"))
         async with calls.permit(req):
-            async with calls.uploads.receive_stream(req, calls.body(req, self._settings.max_file_bytes)) as upload:
+            body = calls.body(req, self._settings.max_file_bytes)
+            async with calls.uploads.receive_stream(req, body, charset) as upload:
                 if upload is None:
                     raise RequestRejected("The file is empty.", reason="file_empty")
                 file = await calls.file_types.identify(upload, name, media_type(req), bearer_of(req).tenant)
+                if file.is_text and upload.content.size > MAX_TEXT_BYTES:
+                    too_large = text_too_large_error(upload.content.size)
+                    raise Problem(422, too_large.reason, str(too_large))
                 work = Work(model=Model.LOCAL if file.is_text else model, upload=upload, filename=file.name)
                 submitted = await calls.jobs.submit(req, work)
             await calls.respond(req, resp, submitted, partial(_pieces, is_plain_text=file.kind == "text"))

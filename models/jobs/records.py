@@ -25,10 +25,11 @@ from models.tables import Document, History, Job
 
 @dataclass(frozen=True)
 class StoredFile:
-    """The hash and size of a document's file in the store."""
+    """The hash and size of a document's file in the store, and the charset that its upload stated."""
 
     sha256: str
     size: int
+    charset: str | None = None
 
 
 @dataclass(frozen=True)
@@ -71,6 +72,7 @@ def accept_submission(
     document_id = placeholder_id or submission.document_uuid
     content_sha256 = content.sha256 if content else None
     document_columns = _document_columns(submission, document_id, content_sha256)
+    document_columns["charset"] = content.charset if content else None
     job_columns = _job_columns(submission, document_id) | {
         "user_metadata": None if user_metadata is None else dict(user_metadata),
         "batch_id": batch_id,

@@ -11,12 +11,19 @@ from bs4.element import PageElement, PreformattedString, Tag
 from markdownify import MarkdownConverter
 
 from domain.job.documents import ParsedPage
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.clean_text import clean, text_page
 from parsegate_local.inline_marks import marks_to_markdown, marks_to_plain
+from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
 from parsegate_local.web.tables import Table, check_table_sizes, read_table
 from parsegate_local.web.visibility import apply_styles
 
+SMALL_PAGE_CHARACTERS: Final = 4 * 1024 * 1024
+"""Such a page is parsed into a tree as it is, which takes about fifty times its size in memory."""
+MAX_TREE_CHARACTERS: Final = 16 * 1024 * 1024
+MAX_TREE_TAGS: Final = 600_000
+"""A larger page gets a tree within both of these, which take about half of the parser's time limit."""
 MAX_CONVERSION_STEPS: Final = 15_000_000
 """A few seconds of markdownify, as `_estimate_steps` counts them. Costlier pages get plain text instead."""
 
@@ -113,6 +120,17 @@ def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
     """
+    if len(markup) > SMALL_PAGE_CHARACTERS:
+        markup = without_inline_files(markup)
+    if _is_too_large_for_tree(markup):
+        markup = without_scripts(markup)
+    if _is_too_large_for_tree(markup):
+        note_caveat(
+            Caveat.IGNORED_STYLES,
+            "The page is too large for its styles to be applied, so it was read as plain text. "
+            "Hidden text is included, and raised or struck-out text is not marked.",
+        )
+        return text_page(1, strip_tags(markup))
     soup = parse_html(markup)
     apply_styles(soup, stylesheets)
     check_table_sizes(soup)
@@ -126,6 +144,12 @@ def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
     except ValueError:  # a heading level with thousands of digits
         return text_page(1, text)
     return ParsedPage(1, markdown=_tidy(marks_to_markdown(clean(markdown))).strip(), text=text)
+
+
+def _is_too_large_for_tree(markup: str) -> bool:
+    if len(markup) <= SMALL_PAGE_CHARACTERS:
+        return False
+    return len(markup) > MAX_TREE_CHARACTERS or markup.count("<") > MAX_TREE_TAGS
 
 
 def _drop_unsafe_attributes(soup: BeautifulSoup) -> None:

@@ -29,6 +29,8 @@ BLOCK_TAGS: Final = frozenset(
     }
 )
 CELL_TAGS: Final = frozenset({"td", "th"})
+READING_TAGS: Final = frozenset({"rt", "rtc", "rp"})
+"""The pronunciation that ruby prints above a word, and the brackets around it."""
 _ENDS_PARAGRAPH: Final = BLOCK_TAGS.difference(
     *(("body", "br", "caption", "dd", "dt", "li", "option", "summary", "title"), ("tbody", "tfoot", "thead", "tr"))
 )
@@ -40,9 +42,12 @@ _IMPLIED_ENDS: Final[dict[str, tuple[frozenset[str], frozenset[str]]]] = {
     "tr": (frozenset({"tr"}), frozenset({"table"})),
     **dict.fromkeys(("tbody", "tfoot", "thead"), (frozenset({"tbody", "tfoot", "thead"}), frozenset({"table"}))),
     "option": (frozenset({"option"}), frozenset({"select"})),
+    **dict.fromkeys(("rb", "rt", "rp"), (frozenset({"rb", "rt", "rp"}), frozenset({"ruby"}))),
 }
 """Maps a start tag to the open elements that it implicitly closes, and to the ancestors that stop the search."""
 _LONG_WHITESPACE: Final = re.compile(r"[ \t\r\n]{64,}")
+_INDENTATION: Final = re.compile(r"\A\s*\n\s*|\n[ \t]*\Z")
+"""Browsers show none between the parts of ruby."""
 _INSTRUCTION: Final = re.compile(r"<\?[^>]*>?")
 _MARKED_SECTION: Final = re.compile(r"<!\[[^>]*>?")
 _COMMENT_END: Final = re.compile(r"--\s*>")
@@ -69,6 +74,8 @@ class _Soup(BeautifulSoup):
         """Collapse long runs of whitespace, on which markdownify takes quadratic time."""
         if self.current_data:
             text = "".join(self.current_data)
+            if self.currentTag is not None and self.currentTag.name == "ruby":
+                text = _INDENTATION.sub("", text)
             self.current_data = [_LONG_WHITESPACE.sub(lambda blank: "\n" if "\n" in blank[0] else " ", text)]
         super().endData(*args, **kwargs)
 

@@ -1,4 +1,7 @@
-"""Applies a page's styles to its text: removes what no reader sees, and marks what is raised or struck out."""
+"""Applies a page's styles to its text: removes what no reader sees, and marks what is raised or struck out.
+
+The readings of ruby are removed too, because they would run into the words that they annotate.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from PIL import ImageColor
 
 from parsegate_local.inline_marks import Marks, Script
 from parsegate_local.web.css import Stylesheet
-from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, READING_TAGS
 
 _ROOTS: Final = frozenset({"[document]", "html", "body"})
 """A page that hides these shows them with a script once it has loaded."""
@@ -57,7 +60,7 @@ def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
     while stack:
         tag, outer = stack.pop()
         properties = stylesheet.properties(tag)
-        if tag.name not in _ROOTS and _is_hidden(tag, properties):
+        if tag.name in READING_TAGS or (tag.name not in _ROOTS and _is_hidden(tag, properties)):
             _hide(tag)
             is_changed = True
         elif tag.name not in _UNMARKED:

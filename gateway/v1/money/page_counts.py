@@ -191,7 +191,7 @@ class PageCounter:
         bearer = bearer_of(req)
         counts = CountedForm(bearer.tenant, remaining_s=self._form_s)
 
-        async def count_file(content: AsyncIterable[bytes], filename: str | None) -> None:
+        async def count_file(content: AsyncIterable[bytes], filename: str | None, charset: str | None) -> None:
             if len(counts.documents) == MAX_FILES:
                 raise RequestRejected(f"The form has more than {MAX_FILES} files. Send fewer files per request.")
             name = filename or safe_filename("")

@@ -13,7 +13,6 @@ import docx
 import openpyxl
 import pptx
 
-from parsegate_local.text import MAX_TEXT_BYTES
 from tests.support.samples.expensive_pdfs import MEGABYTE, nested_forms, packed, packed_catalog, pdf_of, stream
 
 MAIN_PARTS: Final = {
@@ -168,8 +167,8 @@ def _filled(kind: str, text: bytes) -> bytes:
 
 
 def _plain_text() -> bytes:
-    """As much as is taken: it is read whole, and has to be held, stored and served."""
-    return b"".join(b"%063d\n" % number for number in range(MAX_TEXT_BYTES // 64))
+    """It is read whole, and has to be held, stored and served."""
+    return b"".join(b"%063d\n" % number for number in range(6 * MEGABYTE // 64))
 
 
 def without(archive: bytes, part: str) -> bytes:

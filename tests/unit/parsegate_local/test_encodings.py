@@ -1,7 +1,49 @@
 """Text in legacy encodings is read correctly, or the result says which encoding was assumed."""
 
+import pytest
+
 from parsegate_local.caveats import Caveat, collect_caveats
 from parsegate_local.encoding import decode_text
+from tests.support.samples.local_parsing import parse
+
+RUSSIAN = "Код;Товар;Цена\n1;Молоко;89\n2;Хлеб ржаной;45\n3;Сахар;70"
+JAPANESE = "名前;部署\n田中;営業部\n鈴木;経理部です"
+SHORT_FILES = [
+    *((RUSSIAN, encoding) for encoding in ("cp1251", "cp866", "koi8_r", "iso8859_5")),
+    *((RUSSIAN.upper(), encoding) for encoding in ("cp1251", "cp866", "koi8_r")),
+    *((JAPANESE, encoding) for encoding in ("cp932", "euc_jp", "iso2022_jp")),
+    ("ストレージ;ファイル;サービス;パスワード", "cp932"),
+    ("ｺｰﾄﾞ;ｼｮｳﾋﾝ\n1;ﾘﾝｺﾞ\n2;ﾊﾞﾅﾅ", "cp932"),
+    ("id;name\n1;苹果\n2;香蕉", "gbk"),
+    ("姓名;年齡\n張三;25", "big5"),
+    ("이름;나이\n김철수;30", "cp949"),
+    ("ชื่อ;แผนก\nสมชาย;ฝ่ายขาย", "cp874"),
+    ("שם;עיר\nדוד;חיפה", "cp1255"),
+    ("الاسم;المدينة\nأحمد;القاهرة", "cp1256"),
+    ("ΟΝΟΜΑ;ΠΟΛΗ\nΓΙΩΡΓΟΣ;ΑΘΗΝΑ", "cp1253"),
+    ("Άγνωστο σφάλμα", "iso8859_7"),
+    ("Zoë;€713", "cp1252"),
+    ("Il file è vuoto", "cp1252"),
+]
+
+
+@pytest.mark.parametrize(("text", "encoding"), SHORT_FILES)
+def test_short_file_is_read_correctly(text, encoding):
+    assert parse(text.encode(encoding)).text == text
+
+
+@pytest.mark.parametrize(
+    ("text", "encoding"),
+    [(RUSSIAN, "cp1251"), (JAPANESE, "cp932"), ("It’s £5 – “cheap”", "cp1252"), ("Größe", "utf-8")],
+)
+def test_evident_encoding_gets_no_warning(text, encoding):
+    assert parse(text.encode(encoding)).warnings == ()
+
+
+@pytest.mark.parametrize("name", ["a.txt", "a.csv", "a.md", "a.html"])
+def test_uncertain_guess_gets_a_warning_that_names_the_encoding(name):
+    (warning,) = parse("Café".encode("cp1252"), name).warnings
+    assert "windows-1252" in warning
 
 
 def test_uncertain_guess_reaches_every_collector_and_utf8_reaches_none():
@@ -12,3 +54,61 @@ def test_uncertain_guess_reaches_every_collector_and_utf8_reaches_none():
             decode_text(b"a;\xe8\n")
     assert not certain
     assert list(guessed) == list(outer) == [Caveat.GUESSED_ENCODING]
+
+
+def test_letters_far_into_a_file_decide_its_encoding():
+    text = "1;none\n" * 50_000 + RUSSIAN
+    assert parse(text.encode("cp1251")).text == text
+
+
+@pytest.mark.parametrize(
+    ("text", "encoding", "label"),
+    [
+        ("è", "cp1252", "ISO-8859-1"),
+        ("č", "cp1250", "windows-1250"),
+        ("я", "cp866", "IBM866"),
+        ("ก", "cp874", "windows-874"),
+        ("①", "cp932", "x-sjis"),
+        ("茅台", "gbk", "gb2312"),  # also valid UTF-8
+        ("한", "iso2022_kr", "iso-2022-kr"),
+        ("東京", "utf-16-be", "utf-16be"),
+    ],
+)
+def test_stated_charset_wins(text, encoding, label):
+    parsed = parse(text.encode(encoding), charset=label)
+    assert (parsed.text, parsed.warnings) == (text, ())
+
+
+@pytest.mark.parametrize(
+    ("template", "name"),
+    [
+        ('<html><meta charset="{}"><p>č', "a.html"),
+        ('<?xml version="1.0" encoding="{}"?><a>č</a>', "a.xml"),
+        ("#!/usr/bin/python\n# -*- coding: {} -*-\nč", "a.py"),
+        ("MIME-Version: 1.0\nContent-Type: text/plain; charset={}\n\nč", "a.eml"),
+    ],
+)
+def test_charset_that_a_file_declares_wins(template, name):
+    parsed = parse(template.format("windows-1250").encode("cp1250"), name)
+    assert "č" in parsed.text
+    assert parsed.warnings == ()
+
+
+def test_uploads_charset_wins_over_the_declared_one():
+    assert parse('<meta charset="latin1">č'.encode("cp1250"), "a.html", charset="cp1250").text == "č"
+
+
+@pytest.mark.parametrize("label", ["utf-8", "utf-32", "nonsense", "base64", "unicode_escape"])
+def test_charset_that_does_not_fit_is_ignored(label):
+    assert parse(RUSSIAN.encode("cp1251"), charset=label).text == RUSSIAN
+
+
+@pytest.mark.parametrize(("text", "label"), [("Köln", "iso-8859-1"), (RUSSIAN, "windows-1251"), ("Köln", "utf-16")])
+def test_mislabelled_utf8_is_read_as_utf8(text, label):
+    assert parse(text, charset=label).text == text
+
+
+def test_invalid_bytes_get_a_warning():
+    parsed = parse(RUSSIAN.encode() + b"\xff")
+    assert parsed.text == f"{RUSSIAN}\ufffd"
+    assert len(parsed.warnings) == 1

@@ -24,7 +24,7 @@ from hypothesis import strategies as st
 from PIL import Image
 
 from domain.errors import DocumentRefused
-from parsegate_local import archives, text
+from parsegate_local import archives
 from parsegate_local.office import workbook as sheets
 from tests.support.samples.documents import make_documents
 from tests.support.samples.local_parsing import one_page, parse, refused, saved
@@ -171,12 +171,9 @@ def test_excel_features_that_the_library_does_not_know_are_no_warning_and_no_fai
 
 def test_a_workbook_of_too_many_cells(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sheets, "MAX_CELLS", 5)
-    monkeypatch.setattr(text, "MAX_CELLS", 5)
     workbook = openpyxl.Workbook()
     workbook.active["F1"] = "far out"
     assert refused(saved(workbook), "a.xlsx") == "DOCUMENT_TOO_LARGE"
-    assert refused("1,2,3\n4,5,6\n", "a.csv") == "DOCUMENT_TOO_LARGE"
-    assert one_page("1,2,3\n4,5\n", "a.csv").text == "1\t2\t3\n4\t5"
 
 
 def deck() -> Any:
@@ -259,15 +256,13 @@ def test_file_type_is_detected_from_content_not_name(name: str, sent_as: str) ->
         (OLE, "a.docx", "UNSUPPORTED_FILE_TYPE"),
         (b"{\\rtf1 }", "a.txt", "NO_DATA_FOUND_IN_FILE"),
         (b"\x00\x01\x02", "a.csv", "UNSUPPORTED_FILE_TYPE"),
-        (b"text with \x00 in it", "a.txt", "UNSUPPORTED_FILE_TYPE"),
+        (b"text with \x01\x02 in it", "a.txt", "UNSUPPORTED_FILE_TYPE"),
         (b"\x7fELF\x02\x01\x01\x00", "a", "UNSUPPORTED_FILE_TYPE"),
         (b"PK\x05\x06" + bytes(18), "a.zip", "UNSUPPORTED_FILE_TYPE"),
         (b"PK\x03\x04 cut off", "a.docx", "UNSUPPORTED_FILE_TYPE"),
         (b"%PDF-1.7\nnothing more", "a.txt", "PDF_IS_BROKEN"),
         (b"not a PDF at all", "a.pdf", "PDF_IS_BROKEN"),
         (b"\f" * 20_001, "a.txt", "TOO_MANY_PAGES"),
-        (b"x" * (text.MAX_TEXT_BYTES + 1), "a.txt", "DOCUMENT_TOO_LARGE"),
-        (b"x" * (text.MAX_HTML_BYTES + 1), "a.html", "DOCUMENT_TOO_LARGE"),
     ],
     ids=lambda value: value if isinstance(value, str) else repr(value[:16]),
 )
