@@ -136,7 +136,8 @@ class _Slide:
                 raise NeedsProvider(PageReason.UNKNOWN_CONTENT)
         drawn = descendants(self._root, "sp", "cxnSp")
         wordless = [shape for shape in drawn if not _has_text(shape) and _placeholder(shape) is None]
-        if len(wordless) > MAX_WORDLESS_SHAPES or not all(is_plain_shape(child(shape, "spPr")) for shape in drawn):
+        is_diagram = len(wordless) > MAX_WORDLESS_SHAPES or descendants(self._root, "stCxn", "endCxn")
+        if is_diagram or not all(is_plain_shape(child(shape, "spPr")) for shape in drawn):
             raise NeedsProvider(PageReason.PICTURE)
         if any(_has_text(group) for group in descendants(self._root, "grpSp")):
             raise NeedsProvider(PageReason.LAYOUT)

@@ -10,13 +10,13 @@ from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from parsegate_local.caveats import Caveat, collect_caveats
 from parsegate_local.classifier.files.checks import NeedsProvider, check_package_links
 from parsegate_local.classifier.files.slides import read_checked_slides
+from parsegate_local.classifier.files.text import read_checked_text
 from parsegate_local.classifier.files.web import read_checked_html
 from parsegate_local.classifier.files.word import read_checked_word
 from parsegate_local.classifier.files.workbook import read_checked_workbook
 from parsegate_local.file_kind import FileKind, file_kind, file_suffix
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.reader import load_package, translated_errors
-from parsegate_local.text import read_csv, read_markdown, read_text
 from parsegate_local.text_kind import text_kind
 
 _OFFICE_READERS: Final = {"docx": read_checked_word, "xlsx": read_checked_workbook, "pptx": read_checked_slides}
@@ -35,7 +35,6 @@ _CAVEAT_REASONS: Final = {
 }
 _UNDECODED: Final = re.compile("[\ufffd\ue000-\uf8ff]")
 """The replacement character, and the private ones, which mean something only in their font."""
-_EMBEDDED_PICTURE: Final = re.compile(r"data:image/|<svg\b", re.I)
 
 
 def classify_file(content: BinaryIO, filename: str, *, with_text: bool = True) -> ClassifiedPages:
@@ -78,18 +77,10 @@ def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:
 
 
 def _read_checked(content: BinaryIO, filename: str, kind: FileKind) -> list[ParsedPage]:
-    match kind:
-        case "text":
-            return read_text(content)
-        case "csv":
-            return read_csv(content, filename)
-        case "html":
-            return read_checked_html(content)
-        case "markdown":
-            pages = read_markdown(content)
-            if any(_EMBEDDED_PICTURE.search(page.text) for page in pages):
-                raise NeedsProvider(PageReason.PICTURE)
-            return pages
+    if kind == "html":
+        return read_checked_html(content)
+    if kind in _TEXT_SUFFIXES:
+        return read_checked_text(content, filename, kind)
     with translated_errors():
         package = load_package(content, kind)
         check_expansion(package, kind)

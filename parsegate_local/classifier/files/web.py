@@ -37,10 +37,12 @@ _CSS_REASONS: Final = {
     re.compile(
         r"list-style(?:-type)?\s*:(?!(?:\s*(?:none|disc|circle|square|decimal|inside|outside))+\s*(?:[;}!]|$))", re.I
     ): (PageReason.NUMBER_FORMAT),
-    re.compile(r"position\s*:\s*absolute|-reverse\b|(?<![\w-])order\s*:", re.I): PageReason.LAYOUT,
+    re.compile(
+        r"position\s*:\s*absolute|display\s*:\s*(?:grid|table-cell)|-reverse\b|(?<![\w-])order\s*:", re.I
+    ): PageReason.LAYOUT,
     re.compile(r"font-family\s*:\s*[\"']?(?:symbol|wingdings|webdings)", re.I): PageReason.GARBLED,
 }
-"""Styles that add a picture or words, number a list in other numerals, reorder text, or print other signs."""
+"""Styles that add a picture or words, number a list in other numerals, arrange text, or print other signs."""
 
 
 def read_checked_html(content: BinaryIO) -> list[ParsedPage]:
@@ -61,6 +63,7 @@ def read_checked_html(content: BinaryIO) -> list[ParsedPage]:
         raise NeedsProvider(PageReason.LAYOUT)  # The page was too deep or too long to be converted to Markdown.
     pieces = [str(piece) for piece in soup.descendants if isinstance(piece, NavigableString) and _is_text(piece)]
     check_nothing_lost([pieces], page.text)
+    check_nothing_lost([pieces], page.markdown)
     return [page]
 
 

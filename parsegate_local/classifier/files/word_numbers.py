@@ -21,6 +21,8 @@ _MARKERS: Final = {
     "lowerRoman": "lower_roman",
     "upperRoman": "upper_roman",
 }
+_TICKS: Final = frozenset("☐☑☒✗✘")
+"""A bullet that is one of these, or a word, says something about its item."""
 _PLACEHOLDER: Final = re.compile(r"%([1-9])")
 
 
@@ -51,8 +53,11 @@ class ClauseNumbers:
         depth = _depth(holders, levels)
         counts = self._count(entry, definition, levels, depth)
         level = levels.get(depth)
-        if level is None or _value(level, "numFmt") == "bullet":
+        if level is None:
             return ""
+        if _value(level, "numFmt") == "bullet":
+            bullet = _value(level, "lvlText")
+            return bullet if len(bullet) > 1 or bullet in _TICKS else ""
         is_legal = child(level, "isLgl") is not None
 
         def write(placeholder: re.Match[str]) -> str:

@@ -75,6 +75,7 @@ class _Styles:
     Attributes:
         symbols: cell styles with a symbol font.
         worded: cell styles whose number format adds words to a text.
+        unsigned: cell styles that tell a negative number from a positive one only by its colour.
         conditional: conditional styles that strike out a cell or give it another number format.
     """
 
@@ -84,10 +85,14 @@ class _Styles:
         codes = {entry.get("numFmtId"): entry.get("formatCode", "") for entry in _entries(root, "numFmts")}
         self.symbols: set[str] = set()
         self.worded: set[str] = set()
+        self.unsigned: set[str] = set()
         for index, style in enumerate(_entries(root, "cellXfs")):
             if style.get("fontId") in symbols:
                 self.symbols.add(str(index))
-            section = _TEXT_FORMAT.search(codes.get(style.get("numFmtId"), ""))
+            code = codes.get(style.get("numFmtId"), "")
+            if _hides_sign(code):
+                self.unsigned.add(str(index))
+            section = _TEXT_FORMAT.search(code)
             if section and _PADDING.sub("", section[0]):
                 self.worded.add(str(index))
         self.conditional = {str(index) for index, style in enumerate(_entries(root, "dxfs")) if _changes_text(style)}
@@ -154,7 +159,8 @@ class _SheetChecker(XmlReader):
         self._row_of_each_value.append(self._row)
         if style in self._styles.symbols:
             raise NeedsProvider(PageReason.GARBLED)
-        if kind != "n" and style in self._styles.worded:
+        is_unsigned = kind == "n" and self._value.startswith("-") and style in self._styles.unsigned
+        if is_unsigned or (kind != "n" and style in self._styles.worded):
             raise NeedsProvider(PageReason.NUMBER_FORMAT)
 
     def _check_merge(self, reference: str) -> None:
@@ -168,6 +174,12 @@ class _SheetChecker(XmlReader):
 def _entries(styles: Element, name: str) -> list[Element]:
     section = child(styles, name)
     return [] if section is None else list(section)
+
+
+def _hides_sign(code: str) -> bool:
+    """Whether a format's section for negative numbers prints no sign of its own, such as a minus or brackets."""
+    positive, *others = (set(_PADDING.sub("", section)) - set("#0?,.") for section in code.split(";"))
+    return bool(others) and others[0] <= positive and "@" not in code.split(";")[1]
 
 
 def _changes_text(style: Element) -> bool:

@@ -84,6 +84,10 @@ def text_box(text):
         ("a.txt", "Привет, как дела".encode("cp1251"), "garbled"),
         ("a.txt", "Grüße aus Köln für später".encode() + b"\xc3", "garbled"),
         ("a.md", "![plan](data:image/png;base64,AAAA)", "picture"),
+        ("a.txt", "こんにちは世界".encode("iso2022_jp"), "garbled"),
+        ("a.csv", "Prices\n\nitem;price\ntea;1,5", "plain_text"),
+        ("a.csv", "price\n1,5\n2,5", "table"),
+        ("a.csv", "item,price\ntea,3\ntea, green,4", "table"),
         ("a.txt", " \n", "unreadable"),
         ("a.xls", "item\tprice\ntea\t3", None),
         ("a.doc", "<html><p>An export</p></html>", None),
@@ -280,6 +284,16 @@ def test_a_workbook_stays_local_if_every_element_is_understood(feature):
     change, reason = SHEET_FEATURES[feature]
     book = workbook()
     change(book.active)
+    assert reason_of(saved(book), "a.xlsx") == reason
+
+
+@pytest.mark.parametrize(
+    ("code", "reason"),
+    [("0.0;[Red]0.0", "number_format"), ("0.0;[Red]-0.0", "plain_text"), ("0.0_);(0.0)", "plain_text")],
+)
+def test_a_negative_number_is_never_kept_without_its_sign(code, reason):
+    book = workbook([-5])
+    book.active["A1"].number_format = code
     assert reason_of(saved(book), "a.xlsx") == reason
 
 

@@ -1,0 +1,44 @@
+"""Read plain text, Markdown or CSV if it can be read in only one way."""
+
+from __future__ import annotations
+
+import re
+from typing import BinaryIO, Final
+
+from domain.job.documents import ParsedPage
+from domain.job.page_classes import PageReason
+from parsegate_local.classifier.files.checks import NeedsProvider
+from parsegate_local.text import read_csv, read_markdown, read_text
+
+_EMBEDDED_PICTURE: Final = re.compile(r"data:image/|<svg\b", re.I)
+_CHANGE_OF_ENCODING: Final = re.compile(rb"\x1b\$(?:[@AB]|[()][A-H])")
+"""The escape sequences of ISO 2022, whose bytes also pass for ASCII."""
+
+
+def read_checked_text(content: BinaryIO, filename: str, kind: str) -> list[ParsedPage]:
+    """Return the pages of a file of the kind "text", "markdown" or "csv". Raises `NeedsProvider` if in doubt."""
+    if kind == "csv":
+        pages = read_csv(content, filename)
+        _check_columns(pages[0].text)
+    elif kind == "markdown":
+        pages = read_markdown(content)
+        if _EMBEDDED_PICTURE.search(pages[0].text):
+            raise NeedsProvider(PageReason.PICTURE)
+    else:
+        pages = read_text(content)
+    content.seek(0)
+    if _CHANGE_OF_ENCODING.search(content.read()):
+        raise NeedsProvider(PageReason.GARBLED)
+    return pages
+
+
+def _check_columns(table: str) -> None:
+    """Raise `NeedsProvider` if a delimiter may be part of a value, like the comma of 1,5 or one without its quotes.
+
+    The header is the first row with several cells. Rows before it are titles.
+    """
+    rows = table.split("\n")
+    header = next((row for row in rows if "\t" in row), "")
+    lacks_header = header != rows[0] and header.replace("\t", "").lstrip("-").isdecimal()
+    if lacks_header or max(row.rstrip("\t").count("\t") for row in rows) > header.count("\t"):
+        raise NeedsProvider(PageReason.TABLE)
