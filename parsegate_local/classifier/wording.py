@@ -9,12 +9,19 @@ from collections.abc import Sequence
 from typing import Final
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.writing_systems import HAN, HANGUL, KANA, RIGHT_TO_LEFT
 
 _UNDECODED: Final = re.compile(r"[\x00-\x08\x0e-\x1f\x80-\x9f\ue000-\uf8ff\ufffd\U000f0000-\U0010ffff]")
-_MIXED_SCRIPTS: Final = re.compile(
-    r"[a-z][\u0400-\u0dff\u0f00-\u1cff]|[\u0400-\u0dff\u0f00-\u1cff][a-z]|[\u0900-\u109f]"
+_MIXED_SCRIPTS: Final = re.compile(r"[a-z][\u0400-\u052f]|[\u0400-\u052f][a-z]")
+"""A Cyrillic letter inside a Latin word, which is a font's wrong claim."""
+_UNCHECKED_LETTER: Final = re.compile(
+    r"[\u2e80-\u2eff]|[^\W\d\x00-\u052f\u1e00-\u2bff\u3200-\u33ff\ufb00-\ufb06\uff00-\uffef\U0001d400-\U0001d7ff"
+    rf"{HAN}{KANA}{HANGUL}{RIGHT_TO_LEFT}]"
 )
-"""A foreign letter inside a Latin word, or a script whose letters are not drawn in the order in which they are read."""
+"""A letter of a script that `scripts/bench typeset` does not cover, or a radical that stands for an unknown ideograph.
+
+It covers Latin, Greek, Cyrillic, Chinese, Japanese and Korean. Right-to-left text has a doubt of its own.
+"""
 _BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
 _MIN_LETTERS_TO_JUDGE: Final = 100
 _VOWEL_SHARES: Final = (0.27, 0.65)
@@ -40,8 +47,8 @@ _CHECKBOX: Final = re.compile(r"[☐☑☒□❏❑]|\[[ xX]\]")
 
 
 def is_garbled(text: str) -> bool:
-    """Whether characters have no Unicode values, or do not add up to a language."""
-    if not text.strip() or _UNDECODED.search(text) or _MIXED_SCRIPTS.search(text):
+    """Whether characters have no Unicode values, are of an unchecked script, or do not add up to a language."""
+    if not text.strip() or _UNDECODED.search(text) or _MIXED_SCRIPTS.search(text) or _UNCHECKED_LETTER.search(text):
         return True
     counts = Counter(unicodedata.normalize("NFD", text.lower()))
     letters = sum(count for character, count in counts.items() if character.isalpha())

@@ -9,32 +9,30 @@ from importlib.resources import files
 from typing import Final
 
 _COMMON_WORDS: Final = {
-    "en": ("the", "of", "and", "to", "is", "that", "with"),
-    "fr": ("les", "des", "et", "est", "une", "dans", "pour"),
+    "en": ("the", "of", "and", "is", "that", "with", "for", "any"),
+    "fr": ("les", "des", "et", "est", "une", "dans", "pour", "du"),
     "pt": ("não", "uma", "com", "os", "ao", "em", "são"),
     "es": ("el", "los", "las", "y", "del", "por", "una"),
+    "it": ("il", "di", "che", "per", "della", "sono", "gli"),
     "de": ("der", "die", "und", "das", "nicht", "ist", "mit"),
 }
-_LISTED: Final = frozenset({"en", "fr", "pt"})
-"""The languages that join lower-case words with hyphens. In the others, such a hyphen only splits a word."""
+_MIN_COMMON_SHARE: Final = 0.03
+"""A language's common words are about a tenth of its prose. With far fewer, the text is in another language."""
 
 
 def guess_language(word_counts: Mapping[str, int]) -> str:
-    """Return the code of the language whose most common words occur most often. English wins a tie."""
-    return max(_COMMON_WORDS, key=lambda code: sum(word_counts.get(word, 0) for word in _COMMON_WORDS[code]))
-
-
-def has_word_list(language: str) -> bool:
-    """Whether `is_word` knows any words of the language."""
-    return language in _LISTED
+    """Return the code of a text's language, or "" if it is none of those that have a word list."""
+    counts = {code: sum(word_counts.get(word, 0) for word in words) for code, words in _COMMON_WORDS.items()}
+    likeliest = max(counts, key=counts.__getitem__)
+    return likeliest if counts[likeliest] >= _MIN_COMMON_SHARE * sum(word_counts.values()) else ""
 
 
 def is_word(word: str, language: str) -> bool:
-    """Whether the language's list has the word. False if there is no list."""
-    return has_word_list(language) and word.lower().encode("utf-8", "replace") in _words(language)
+    """Whether the language's list has the word. False if `language` is empty."""
+    return bool(language) and word.lower().encode("utf-8", "replace") in _words(language)
 
 
-@lru_cache(maxsize=1)
+@lru_cache(maxsize=2)  # English, and the document's own language
 def _words(language: str) -> frozenset[bytes]:
     """Read the keys of pyspellchecker's list, a JSON object. Its own loader takes four times as long."""
     listed = gzip.decompress(files("spellchecker").joinpath(f"resources/{language}.json.gz").read_bytes())

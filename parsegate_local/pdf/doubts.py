@@ -13,6 +13,7 @@ class Doubt(Enum):
     UNCLEAR_TEXT = "some text is faint, cut off, crossed, overprinted or mixed with drawn signs"
     TURNED_TEXT = "it has sideways or right-to-left text"
     READING_ORDER = "it has text side by side, in an uncertain order"
+    SPACING = "it has a gap that may or may not be a space between words"
     LINE_END = "a word or web address at the end of a line could be joined in two ways"
     ANNOTATION = "it has a comment or a redaction mark that could not be drawn"
     TABLE = "it has a table whose cells could not be verified"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from itertools import groupby, pairwise
+from itertools import groupby
 from typing import Final
 
 from domain.job.documents import ParsedPage
@@ -14,6 +14,7 @@ from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink.examine import Evidence
 from parsegate_local.pdf.ink.glyphs import Glyph
+from parsegate_local.pdf.layout import right_to_left
 from parsegate_local.pdf.layout.arrange import arrange
 from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.drawn_signs import with_drawn_signs
@@ -21,13 +22,20 @@ from parsegate_local.pdf.layout.grids import find_grids
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.words import Word, build_words
+from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.page import write_page
+from parsegate_local.pdf.writing_systems import KANA, RIGHT_TO_LEFT
 
-_RIGHT_TO_LEFT: Final = re.compile(r"[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc]")
+_RIGHT_TO_LEFT: Final = re.compile(f"[{RIGHT_TO_LEFT}]")
 _MAX_RIGHT_TO_LEFT_SHARE: Final = 0.02
+"""With fewer such letters, a page only quotes a word or two, and is arranged from left to right."""
+_KANA: Final = re.compile(f"[{KANA}]+")
+_MAX_RUBY_RATIO: Final = 0.65
+"""A reading is half the size of its word."""
 _MAX_EDGE_NOTES: Final = 3
+"""A stamp along the edge has no more changes of style."""
 _LAYOUT_DOUBTS: Final = frozenset({Doubt.TABLE, Doubt.READING_ORDER})
 
 
@@ -67,7 +75,7 @@ class Draft:
 
     def write(self, number: int, vocabulary: Vocabulary) -> ParsedPage:
         """Return the page of the result. This may add a doubt."""
-        joiner = Joiner(vocabulary)
+        joiner = Joiner(vocabulary, Habits(self.parts))
         page = write_page(number, self.parts, self.page, joiner, self.notes)
         if joiner.has_guessed:
             self.doubts.add(Doubt.LINE_END)
@@ -78,17 +86,21 @@ def draft_page(evidence: Evidence) -> Draft:
     """Arrange what a reader sees on a page."""
     draft = Draft(evidence.page, doubts=set(evidence.doubts))
     glyphs = evidence.glyphs
-    right_to_left = len(_RIGHT_TO_LEFT.findall("".join([glyph.text for glyph in glyphs])))
-    if right_to_left:
+    right_to_left_count = len(_RIGHT_TO_LEFT.findall("".join([glyph.text for glyph in glyphs])))
+    if right_to_left_count:
         draft.doubts.add(Doubt.TURNED_TEXT)
-    if right_to_left > _MAX_RIGHT_TO_LEFT_SHARE * len(glyphs):
-        draft.notes.append(_line_by_line(glyphs))
+    if right_to_left_count > _MAX_RIGHT_TO_LEFT_SHARE * len(glyphs):
+        draft.notes.append(right_to_left.read_lines(glyphs))
         return draft
 
     upright = [glyph for glyph in glyphs if not glyph.style.angle]
     draft.words = build_words(upright)
     if evidence.is_ocr_layer:
         draft.words = steady_words(draft.words)
+    elif any(word.is_unsure for word in draft.words):
+        draft.doubts.add(Doubt.SPACING)
+    if _has_ruby(draft.words):
+        draft.doubts.add(Doubt.READING_ORDER)
     if len(upright) < len(glyphs):
         _add_turned_text(draft, [glyph for glyph in glyphs if glyph.style.angle])
     draft.words, has_stray_stroke = with_drawn_signs(draft.words, evidence.marks)
@@ -101,16 +113,18 @@ def draft_page(evidence: Evidence) -> Draft:
     return draft
 
 
-def _line_by_line(glyphs: list[Glyph]) -> str:
-    """PDFium has put each line in reading order."""
-    text = glyphs[0].text
-    for last, glyph in pairwise(glyphs):
-        if abs(glyph.baseline - last.baseline) > 0.6 * glyph.style.size:
-            text += "\n"
-        elif glyph.follows_space:
-            text += " "
-        text += glyph.text
-    return clean(text)
+def _has_ruby(words: list[Word]) -> bool:
+    """Whether Japanese words have their readings printed above them, which would be taken for lines or superscripts."""
+    readings = [word for word in words if _KANA.fullmatch(word.text)]
+    if not readings:
+        return False
+    smallest = min(readings, key=lambda word: word.size)
+    return any(
+        smallest.size <= _MAX_RUBY_RATIO * word.size
+        and word.shares_column(smallest)
+        and 0 < word.top - smallest.top < word.size
+        for word in words
+    )
 
 
 def _add_turned_text(draft: Draft, glyphs: list[Glyph]) -> None:

@@ -10,14 +10,23 @@ from parsegate_local.pdf.ink.glyphs import Glyph
 
 _MAX_BLANK_WIDTH: Final = 0.01
 """In the object's own units. PDFium skips an object whose ink is narrower."""
+_MIN_SPACE_EM: Final = 0.16
+"""The narrowest space of a font is wider, and the room beside a ligature's ink is not."""
 
 
 def mark_unlisted_spaces(glyphs: list[Glyph], text_objects: list[int]) -> None:
     """Set `precedes_space` on the last glyph of each object that is followed by one without ink."""
-    last_glyphs = {glyph.source: glyph for glyph in glyphs}
+    last_indexes = {glyph.source: index for index, glyph in enumerate(glyphs)}
     for before, skipped in pairwise(text_objects):
-        if skipped not in last_glyphs and before in last_glyphs and _is_space_after(before, skipped):
-            last_glyphs[before].precedes_space = True
+        if skipped not in last_indexes and before in last_indexes and _is_space_after(before, skipped):
+            last, *following = glyphs[last_indexes[before] : last_indexes[before] + 2]
+            if all(_are_apart(last, glyph) for glyph in following):
+                last.precedes_space = True
+
+
+def _are_apart(last: Glyph, glyph: Glyph) -> bool:
+    """A soft hyphen or a joiner has no ink either, but takes no room."""
+    return glyph.follows_space or glyph.start - last.end > _MIN_SPACE_EM * last.style.size
 
 
 def _is_space_after(before: int, skipped: int) -> bool:

@@ -14,7 +14,7 @@ from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
 from parsegate_local.pdf.layout.headings import body_size, join_numbered_headings, mark_headings, mark_list_depths
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.margins import split_margins, without_line_numbers
-from parsegate_local.pdf.layout.paragraphs import column_blocks, continues
+from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
 from parsegate_local.pdf.layout.words import Word
 
 
@@ -32,7 +32,7 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arran
     lines = attach_markers(join_scattered(lines))
     result = Arrangement()
     stand_ins = {_stand_in(table): table for table in tables}
-    header, body, footer = split_margins([*lines, *stand_ins], page)
+    header, body, footer = _with_whole_sentences(*split_margins([*lines, *stand_ins], page))
     is_typewritten = 2 * sum(line.is_monospaced for line in lines) > len(lines)
 
     every_line = [*lines, *(line for table in tables for line in table.lines)]
@@ -54,6 +54,26 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arran
     result.parts = join_numbered_headings([*top, *main, *bottom])
     mark_list_depths([part for part in result.parts if isinstance(part, Block)])
     return result
+
+
+def _with_whole_sentences(
+    header: list[Line], body: list[Line], footer: list[Line]
+) -> tuple[list[Line], list[Line], list[Line]]:
+    """Give a header or footer back to the body if a sentence runs across the gap between them."""
+    if not body:
+        return header, body, footer
+    right = max(line.right for line in (*header, *body, *footer))
+    if header and runs_into(max(header, key=_baseline), min(body, key=_baseline), right):
+        body = [*header, *body]
+        header = []
+    if footer and runs_into(max(body, key=_baseline), min(footer, key=_baseline), right):
+        body = [*body, *footer]
+        footer = []
+    return header, body, footer
+
+
+def _baseline(line: Line) -> float:
+    return line.baseline
 
 
 def _stand_in(table: Table) -> Line:

@@ -10,12 +10,41 @@ from typing import Final
 
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.paragraphs import ends_clause, list_marker
+from parsegate_local.pdf.layout.spaces import MIN_SPACE_EM
 
+_MIN_OFF_BASELINE_EM: Final = 0.1
+"""Fonts of one line may differ by less."""
 _MAX_SCRIPT_LETTERS: Final = 15
+"""Of the whole words that one line may have as superscripts or subscripts."""
+_MAX_SCRIPT_WORD_LETTERS: Final = 3
+"""Such short ones, like "th" and "max", are not counted."""
 _MAX_LOOSE_EM: Final = 2.5
+"""The widest space of a justified line in a narrow column."""
+_LOOSE_TOLERANCE: Final = 1.5
+_LOOSE_SLACK_EM: Final = 0.3
+"""The space after a sentence is wider than the others by up to this factor, and this much more."""
 _MAX_TIGHT_PITCH_EM: Final = 1.5
+"""Between the baselines of single-spaced lines."""
+_MAX_CLAUSE_PITCH_EM: Final = 2.0
+"""Between those of one clause, which may be spaced more widely."""
+_MAX_MISALIGNMENT_EM: Final = 0.3
+_MIN_FULL_SHARE: Final = 0.8
+"""Of the column's width. A line that wraps is at least this long."""
+_MIN_PITCH_EM: Final = 0.7
+"""Lines that are closer are printed into each other."""
+_MIN_OPEN_GAP_EM: Final = 1.3
+"""Wider than an em space or two typed spaces, which may stand within a sentence."""
+_MAX_FIGURES_ROW_EM: Final = 60.0
+"""A longer row that ends in numbers is a line of prose in small print."""
+_END_CHARACTERS: Final = 80
 _MIN_ALIGNED_ROWS: Final = 3
+"""Two rows often line up by chance."""
 _MIN_ALIGNED_GAP_EM: Final = 0.4
+_MIN_ALIGNED_GAP_RATIO: Final = 1.4
+"""A gap between cells is wider than a usual space, and this many times the narrowest space of its row."""
+_MIN_FIRST_CELL_EM: Final = 4.0
+"""Nearer to the start of a row, an aligned gap follows the number of a list's item."""
 _LEADER: Final = re.compile(r"(?:[.·…] ?){5}.*\w\W{0,2}$")
 _TRAILING_NUMBERS: Final = re.compile(r"(?: [^\w\s]?\d(?:[\d.,]{0,15}\d)?[%)]?){2}$")
 
@@ -26,7 +55,7 @@ def is_loose(row: Line) -> bool:
     if len(spaces) < 2 or 2 * sum(map(str.isalpha, row.text)) < len(row.text):
         return False
     widest = max(spaces)
-    return widest < _MAX_LOOSE_EM * row.size and widest < 1.5 * median(spaces) + 0.3 * row.size
+    return widest < _MAX_LOOSE_EM * row.size and widest < _LOOSE_TOLERANCE * median(spaces) + _LOOSE_SLACK_EM * row.size
 
 
 def row_doubts(rows: list[Line]) -> set[Doubt]:
@@ -39,17 +68,36 @@ def row_doubts(rows: list[Line]) -> set[Doubt]:
             doubts |= _gap_doubts(row, above, below)
     if any(first.shares_row(second) and not _is_below(first, second) for first, second in pairwise(rows)):
         doubts.add(Doubt.READING_ORDER)
-    if any(map(_has_text_off_its_baseline, rows)):
+    if any(map(_has_text_off_its_baseline, rows)) or _has_marker_in_sentence(rows):
         doubts.add(Doubt.READING_ORDER)
     if _has_figures_in_columns(rows) or _has_narrow_gutter(rows):
         doubts.add(Doubt.TABLE)
     return doubts
 
 
+def _has_marker_in_sentence(rows: list[Line]) -> bool:
+    """Whether a number or bullet stands beside a later line of its clause, as in a cell that is aligned at its foot."""
+    right = max((row.right for row in rows), default=0.0)
+    is_marked = False
+    for upper, lower in pairwise(rows):
+        is_close = lower.baseline - upper.baseline < _MAX_CLAUSE_PITCH_EM * lower.size
+        is_full = upper.width > _MIN_FULL_SHARE * (right - upper.left)
+        is_marked |= bool(upper.marker or list_marker(upper))
+        if lower.marker and not is_marked and is_close and is_full and not ends_clause(upper):
+            is_aligned = abs(upper.left - lower.text_left) < _MAX_MISALIGNMENT_EM * lower.size
+            if is_aligned and upper.size == lower.size and upper.is_bold == lower.is_bold:
+                return True
+        is_marked &= is_close
+    return False
+
+
 def _has_text_off_its_baseline(row: Line) -> bool:
     """More than a superscript's worth means that two lines have been taken for one."""
-    off = (word for word in row.words if abs(word.baseline - row.baseline) > 0.1 * row.size)
-    return sum(len(word.text) for word in off if word.text.isalpha() and len(word.text) > 3) > _MAX_SCRIPT_LETTERS
+    off = (word for word in row.words if abs(word.baseline - row.baseline) > _MIN_OFF_BASELINE_EM * row.size)
+    return (
+        sum(len(word.text) for word in off if word.text.isalpha() and len(word.text) > _MAX_SCRIPT_WORD_LETTERS)
+        > _MAX_SCRIPT_LETTERS
+    )
 
 
 def _is_tight(upper: Line, lower: Line) -> bool:
@@ -57,7 +105,7 @@ def _is_tight(upper: Line, lower: Line) -> bool:
 
 
 def _is_below(upper: Line, lower: Line) -> bool:
-    return lower.baseline - upper.baseline > 0.7 * min(upper.size, lower.size) and upper.shares_column(lower)
+    return lower.baseline - upper.baseline > _MIN_PITCH_EM * min(upper.size, lower.size) and upper.shares_column(lower)
 
 
 def _gap_doubts(row: Line, above: Line | None, below: Line | None) -> set[Doubt]:
@@ -66,7 +114,7 @@ def _gap_doubts(row: Line, above: Line | None, below: Line | None) -> set[Doubt]
     open_gaps = [
         (left, right)
         for left, right in pairwise(row.parts)
-        if right.left - left.right > 1.3 * row.size
+        if right.left - left.right > _MIN_OPEN_GAP_EM * row.size
         and not any(line.left < left.right and right.left < line.right for line in neighbours)
     ]
     if len(open_gaps) > 1:
@@ -82,9 +130,13 @@ def _gap_doubts(row: Line, above: Line | None, below: Line | None) -> set[Doubt]
 
 def _has_figures_in_columns(rows: list[Line]) -> bool:
     """Whether rows end in several numbers, or in one after a line of dots, however narrow the gaps."""
-    ends = [row.text[-80:] for row in rows if row.width < 60 * row.size or "..." in row.text.replace(" ", "")]
+    ends = [
+        row.text[-_END_CHARACTERS:]
+        for row in rows
+        if row.width < _MAX_FIGURES_ROW_EM * row.size or "..." in row.text.replace(" ", "")
+    ]
     in_figures = [bool(_LEADER.search(end) or _TRAILING_NUMBERS.search(end)) for end in ends]
-    return any(all(in_figures[start : start + 3]) for start in range(len(ends) - 2))
+    return any(all(in_figures[start : start + _MIN_ALIGNED_ROWS]) for start in range(len(ends) - _MIN_ALIGNED_ROWS + 1))
 
 
 def _has_narrow_gutter(rows: list[Line]) -> bool:
@@ -92,12 +144,14 @@ def _has_narrow_gutter(rows: list[Line]) -> bool:
     streaks: Counter[int] = Counter()
     for row in rows:
         gaps = [(b.left - a.right, b.left) for a, b in pairwise(row.words) if a.left >= row.text_left]
-        spaces = [gap for gap, _ in gaps if gap > 0.1 * row.size]
+        spaces = [gap for gap, _ in gaps if gap > MIN_SPACE_EM * row.size]
         if not spaces or row.is_monospaced:
             streaks.clear()
             continue
-        least = max(_MIN_ALIGNED_GAP_EM * row.size, 1.4 * min(spaces))
-        starts = {round(2 * left) for gap, left in gaps if gap > least and left - row.left > 4 * row.size}
+        least = max(_MIN_ALIGNED_GAP_EM * row.size, _MIN_ALIGNED_GAP_RATIO * min(spaces))
+        starts = {
+            round(2 * left) for gap, left in gaps if gap > least and left - row.left > _MIN_FIRST_CELL_EM * row.size
+        }
         streaks = Counter({start: streaks[start] + 1 for start in starts})
         if max(streaks.values(), default=0) >= _MIN_ALIGNED_ROWS:
             return True

@@ -57,6 +57,11 @@ class Line(Box):
         return bool(worded) and all(word.style.is_bold for word in worded)
 
     @property
+    def ends_with_space(self) -> bool:
+        """Whether the file has a space character after its last word."""
+        return self.words[-1].precedes_space
+
+    @property
     def is_monospaced(self) -> bool:
         return all(word.style.font.is_monospaced for word in self.words)
 

@@ -9,21 +9,68 @@ from typing import Final
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
+from parsegate_local.pdf.writing_systems import UNSPACED, is_east_asian, is_unspaced
 
-_SENTENCE_END: Final = re.compile(r"[.!?:。！？：][\"'”’)\]]*[\d,*†–-]{0,7}$")
-_CLAUSE_END: Final = re.compile(r"(?:[;,—]|[;,] (?:and|or|und|oder|et|ou|y|o))$")
+_SENTENCE_END: Final = re.compile(r"[.!?:。．！？：][\"'”’)\]」』）]*[\d,*†–-]{0,7}$")
+_CLAUSE_END: Final = re.compile(r"(?:[;,—；]|[;,] (?:and|or|und|oder|et|ou|y|o))$")
+_END_CHARACTERS: Final = 12
+"""The longest end of a sentence or clause. Searching only these keeps a long line cheap."""
 _INITIAL: Final = re.compile(r"[A-Z]\.")
 _CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$")
+_FIRST_WORD: Final = re.compile(rf"[{UNSPACED}].?|[^ {UNSPACED}]+")
+"""What has to fit on a line. Chinese and Japanese break anywhere, except before punctuation."""
+_DASHES: Final = frozenset("-–−")
+_SOLID_BULLETS: Final = "•●■▪◦"
+_MAX_CODE_CHARACTERS: Final = 200
+_MIN_CODE_SHARE: Final = 0.3
+"""Of a typewritten page's lines that have the signs of code. Typed prose has them in far fewer."""
+_MIN_CODE_PITCH_EM: Final = 1.5
+"""A single line of code is set off from the paragraph above it."""
 _USUAL_PITCH_EM: Final = 1.4
+"""The distance between baselines in single-spaced text is at most this."""
 _MAX_WRAP_PITCH_EM: Final = 2.9
+"""That of double-spaced text."""
+_MAX_EAST_ASIAN_PITCH_EM: Final = 2.1
+"""That of a Chinese or Japanese letter. A running header is further from the text."""
+_MAX_NUMBER_PITCH_EM: Final = 2.0
+"""A number on a line of its own is this close to the text that it numbers."""
+_PITCH_TOLERANCE: Final = 1.08
+_PITCH_SLACK_EM: Final = 0.08
+"""The pitch within a paragraph varies by this factor and this much more, as a tall glyph pushes its line down."""
 _MIN_INDENT_EM: Final = 0.6
+"""Lines that begin closer together are aligned: a quotation mark may hang out by half an em."""
+_MAX_MISALIGNMENT_EM: Final = 0.3
+"""Between the starts, or the centres, of lines that are meant to be aligned."""
+_MAX_FLUSH_EM: Final = 0.03
+"""Justified lines end at one place, up to rounding."""
 _MAX_SIZE_CHANGE: Final = 0.07
+"""As a share of the size. The step from 11 to 10 points is larger."""
 _MIN_FULL_WIDTH_EM: Final = 12.0
+"""A narrower line is a label or part of an address, and not a line of a column."""
+_MIN_EAST_ASIAN_WIDTH_EM: Final = 8.0
+"""The same where each letter is an em wide, and columns may be narrower."""
+_MAX_FULL_SLACK_EM: Final = 2.0
+"""A full line of East Asian text leaves no more room than a letter and its punctuation take."""
+_FIT_MARGIN_EM: Final = 1.2
+"""The space before a word, and the error of estimating its width from its length."""
+_MIN_BREAK_SLACK: Final = 0.3
+"""As a share of a line's width. Ragged text leaves less room, so a line that leaves more was ended on purpose."""
+_MIN_ROW_GAP_EM: Final = 2.0
+"""Wider than the space of any justified line."""
+_MIN_PAGE_NUMBER_INDENT_EM: Final = 4.0
+"""Deeper than the indent of a paragraph."""
+_MIN_NOTE_RAISE_EM: Final = 0.2
+"""A footnote begins with a raised number."""
 
 
 def ends_sentence(line: Line) -> bool:
-    """A footnote's mark may follow the full stop."""
-    return _SENTENCE_END.search(line.text[-12:]) is not None
+    """Whether the line ends a sentence. A footnote's mark may follow the full stop."""
+    return _SENTENCE_END.search(line.text[-_END_CHARACTERS:]) is not None
+
+
+def ends_clause(line: Line) -> bool:
+    """Whether the line ends a sentence, or as the item of a list may end."""
+    return ends_sentence(line) or _CLAUSE_END.search(line.text[-_END_CHARACTERS:]) is not None
 
 
 def list_marker(line: Line) -> str:
@@ -33,7 +80,7 @@ def list_marker(line: Line) -> str:
         return ""  # a page number between dashes
     if is_bullet(first) or is_number(first) or line.marker == "o":
         return first if first != line.text else ""
-    return first[0] if first[0] in "•●■▪◦" and len(first) > 1 else ""
+    return first[0] if first[0] in _SOLID_BULLETS and len(first) > 1 else ""
 
 
 def column_blocks(rows: list[Line], *, is_typewritten: bool) -> list[Block]:
@@ -70,13 +117,13 @@ def _code_and_prose(rows: list[Line], *, is_typewritten: bool) -> list[tuple[boo
 
 
 def _is_code(run: list[Line], before: Line | None, is_typewritten: bool) -> bool:
-    signs = sum(_CODE.search(line.text[:200]) is not None for line in run)
+    signs = sum(_CODE.search(line.text[:_MAX_CODE_CHARACTERS]) is not None for line in run)
     if is_typewritten:
-        return len(run) > 1 and signs >= 0.3 * len(run)
+        return len(run) > 1 and signs >= _MIN_CODE_SHARE * len(run)
     if len(run) > 1:
         return True
     # One such line may be an address or a name that fills a line of its paragraph.
-    return signs > 0 and (before is None or run[0].baseline - before.baseline > 1.5 * before.size)
+    return signs > 0 and (before is None or run[0].baseline - before.baseline > _MIN_CODE_PITCH_EM * before.size)
 
 
 def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
@@ -89,8 +136,8 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
             groups[-1].append(lower)
             continue
         usual = _usual_pitch(upper, wraps, rows)
-        is_spaced = _pitch_em(upper, lower) > 1.08 * usual + 0.08
-        is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < 2
+        is_spaced = _pitch_em(upper, lower) > _PITCH_TOLERANCE * usual + _PITCH_SLACK_EM
+        is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < _MAX_NUMBER_PITCH_EM
         if (
             (is_spaced and not is_numbered_by_upper)
             or not _have_one_size(upper, lower)
@@ -130,9 +177,19 @@ def _wraps(upper: Line, lower: Line, right: float) -> bool:
         return False
     if ends_sentence(upper) or not upper.shares_column(lower):
         return False
+    if _is_east_asian_wrap(upper, lower, right):
+        return True
     if lower.text[0].islower():
         return upper.width > _MIN_FULL_WIDTH_EM * upper.size or _pitch_em(upper, lower) < _USUAL_PITCH_EM
     return upper.width > 2 * _MIN_FULL_WIDTH_EM * upper.size and right - upper.right < upper.size and not upper.parts
+
+
+def _is_east_asian_wrap(upper: Line, lower: Line, right: float) -> bool:
+    """Whether a sentence runs on in a script without capitals. There, only a full line shows it."""
+    if not (is_east_asian(upper.text[-1]) or is_east_asian(lower.text[0])) or ends_sentence(upper):
+        return False
+    is_full = right - upper.right < _MAX_FULL_SLACK_EM * upper.size or not _would_have_fitted(upper, lower, right)
+    return is_full and upper.width > _MIN_EAST_ASIAN_WIDTH_EM * upper.size and not _is_row(upper)
 
 
 def _usual_pitch(line: Line, wraps: list[tuple[Line, float]], rows: list[Line]) -> float:
@@ -174,17 +231,19 @@ def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
     broken = {
         upper
         for upper, lower in pairs
-        if _is_row(upper) or _is_row(lower) or (upper in short and right - upper.right > 0.3 * upper.width)
+        if _is_row(upper) or _is_row(lower) or (upper in short and right - upper.right > _MIN_BREAK_SLACK * upper.width)
     }
     broken |= {line for line in lines[:-1] if line in short and right - line.right > line.width}
+    # Chinese and Japanese lines are joined without a space, so a break that was lost would leave no trace.
+    broken |= {upper for upper, lower in pairs if upper in short and is_unspaced(upper.text[-1])}
     if len(pairs) == len(lines) - 1 and 2 * len(broken) >= len(pairs) > 1:
-        return {upper for upper, _ in pairs}
+        return broken | {upper for upper, lower in pairs if not _is_east_asian_wrap(upper, lower, right)}
     return broken
 
 
 def _is_row(line: Line) -> bool:
     """Whether a line has a gap that sets its parts against each other, like a label and an amount."""
-    return any(right.left - left.right > 2 * line.size for left, right in pairwise(line.parts))
+    return any(right.left - left.right > _MIN_ROW_GAP_EM * line.size for left, right in pairwise(line.parts))
 
 
 def _begin(line: Line) -> Block:
@@ -193,17 +252,16 @@ def _begin(line: Line) -> Block:
 
 def _would_have_fitted(upper: Line, lower: Line, right: float) -> bool:
     """Whether the upper line had room for the lower one's first word, so that it was ended on purpose."""
-    length = len(lower.text.partition(" ")[0])
-    if not lower.text[0].isascii() and not lower.text[0].islower() and not lower.text[0].isupper():
-        length = 2  # a script without spaces
-    first_word = length * lower.width / len(lower.text)
-    return upper.right + first_word + 1.2 * upper.size < right
+    word = _FIRST_WORD.match(lower.text)
+    length = len(word[0]) if word else 0
+    width = length * (lower.size if is_east_asian(lower.text[0]) else lower.width / len(lower.text))
+    return upper.right + width + _FIT_MARGIN_EM * upper.size < right
 
 
 def _is_flush(line: Line, nearby: list[Line]) -> bool:
     """Whether a line ends exactly where its neighbour does, as justified text does beside a picture."""
     others = (other for other in nearby if other is not line and len(other.text) != len(line.text))
-    return len(line.words) > 2 and any(abs(other.right - line.right) < 0.03 * line.size for other in others)
+    return len(line.words) > 2 and any(abs(other.right - line.right) < _MAX_FLUSH_EM * line.size for other in others)
 
 
 def _begins_block(block: Block, line: Line, following: Line | None, *, is_short: bool) -> bool:
@@ -211,10 +269,12 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
     has_ended = ends_sentence(last)
     if _is_split_word(last, line):
         return False
-    if line.text.isdecimal() and line.left - last.left > 4 * line.size:
+    if line.text.isdecimal() and line.left - last.left > _MIN_PAGE_NUMBER_INDENT_EM * line.size:
         return True  # a page number
     if is_number(last.text) and len(block.lines) == 1 and not list_marker(line):
         return False  # a number on a line of its own
+    if _is_dash_in_sentence(block, line, following):
+        return False
     if _begins_item(block, line, is_short=is_short):
         return True
     if last.is_bold != line.is_bold and _is_title_and_text(block, line, is_short=is_short):
@@ -226,19 +286,29 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
     return (has_ended and is_short) or _is_indented_anew(block, line, following, is_short=is_short)
 
 
+def _is_dash_in_sentence(block: Block, line: Line, following: Line | None) -> bool:
+    """Whether a line begins with a dash, but stands flush with the prose above and below it."""
+    last = block.lines[-1]
+    if block.kind is Kind.LIST_ITEM or line.marker or list_marker(line) not in _DASHES or ends_clause(last):
+        return False
+    if following is None or list_marker(following) or last.width < _MIN_FULL_WIDTH_EM * last.size:
+        return False
+    return max(line.left - last.left, following.left - line.left) < _MAX_MISALIGNMENT_EM * line.size
+
+
 def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
     """A number or a dash can also begin a line in the middle of a sentence."""
     last = block.lines[-1]
     first = line.words[0]
-    is_note = line.baseline - first.baseline > 0.2 * line.size and len(line.words) > 1
+    is_note = line.baseline - first.baseline > _MIN_NOTE_RAISE_EM * line.size and len(line.words) > 1
     marker = list_marker(line)
-    if line.marker or (marker and marker[0] in "•●■▪◦"):
+    if line.marker or (marker and marker[0] in _SOLID_BULLETS):
         return True
     if not marker and not is_note:
         return False
     if _INITIAL.fullmatch(marker) and not is_short and not ends_sentence(last) and last.text[-1] != ";":
         return _INITIAL.fullmatch(list_marker(block.lines[0])) is not None and len(block.lines) == 1
-    if is_short or ends_sentence(last) or _CLAUSE_END.search(last.text[-8:]):
+    if is_short or ends_clause(last):
         return (
             is_short
             or block.kind is Kind.LIST_ITEM
@@ -246,9 +316,10 @@ def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
             or last.text.endswith((":", "—"))
             or line.left != last.left
         )
-    is_level = abs(line.left - block.lines[0].left) < line.size and line.left < last.left - 0.3 * line.size
+    is_level = abs(line.left - block.lines[0].left) < line.size
+    hangs_out = len(block.lines) == 1 or line.left < last.left - _MAX_MISALIGNMENT_EM * line.size
     is_bulleted = is_bullet(marker) and marker == list_marker(block.lines[0])
-    return is_note or is_bulleted or (block.kind is Kind.LIST_ITEM and (is_level or len(block.lines) == 1))
+    return is_note or is_bulleted or (block.kind is Kind.LIST_ITEM and is_level and hangs_out)
 
 
 def _is_title_and_text(block: Block, line: Line, *, is_short: bool) -> bool:
@@ -263,7 +334,7 @@ def _is_title_and_text(block: Block, line: Line, *, is_short: bool) -> bool:
 
 def _is_centred(upper: Line, lower: Line) -> bool:
     is_uneven = abs(upper.left - lower.left) > _MIN_INDENT_EM * upper.size
-    return is_uneven and abs(upper.centre - lower.centre) < 0.25 * upper.size
+    return is_uneven and abs(upper.centre - lower.centre) < _MAX_MISALIGNMENT_EM * upper.size
 
 
 def _is_indented_anew(block: Block, line: Line, following: Line | None, *, is_short: bool) -> bool:
@@ -279,7 +350,7 @@ def _is_indented_anew(block: Block, line: Line, following: Line | None, *, is_sh
         # The second line of an indented paragraph, or the text after a short list item.
         return is_short
     goes_back = following is not None and following.left < line.left - _MIN_INDENT_EM * line.size
-    is_hanging = block.kind is Kind.LIST_ITEM or abs(line.left - last.text_left) < 0.3 * line.size
+    is_hanging = block.kind is Kind.LIST_ITEM or abs(line.left - last.text_left) < _MAX_MISALIGNMENT_EM * line.size
     return not is_hanging and (is_short or (goes_back and ends_sentence(last) and line.right > last.right - line.size))
 
 
@@ -288,5 +359,23 @@ def continues(block: Block, following: Block) -> bool:
     if block.kind not in {Kind.PARAGRAPH, Kind.LIST_ITEM} or following.kind is not Kind.PARAGRAPH:
         return False
     last, line = block.lines[-1], following.lines[0]
-    is_long = len(last.words) > 2
-    return is_long and not ends_sentence(last) and line.text[0].islower() and _have_one_size(last, line)
+    if ends_sentence(last) or not _have_one_size(last, line):
+        return False
+    if line.text[0].islower():
+        return len(last.words) > 2 or _is_split_word(last, line)
+    # Without a small letter, it takes a full line, and nothing that sets the next one apart.
+    is_next_column = line.top < last.top and line.left > last.right
+    is_indented = any(line.left - other.left > _MIN_INDENT_EM * line.size for other in following.lines[1:2])
+    if not is_next_column or is_indented or last.is_bold != line.is_bold:
+        return False
+    if len(block.lines) == 1:
+        return _is_east_asian_wrap(last, line, last.left + max(other.width for other in following.lines))
+    right = max(other.right for other in block.lines[:-1])
+    is_full = last.width > _MIN_FULL_WIDTH_EM * last.size and not _would_have_fitted(last, line, right)
+    return is_full or _is_east_asian_wrap(last, line, right)
+
+
+def runs_into(upper: Line, lower: Line, right: float) -> bool:
+    """Whether East Asian text runs on into the next line. It is spaced so widely that it may look like a header."""
+    is_close = _pitch_em(upper, lower) <= _MAX_EAST_ASIAN_PITCH_EM and _have_one_size(upper, lower)
+    return is_close and upper.shares_column(lower) and _is_east_asian_wrap(upper, lower, right)

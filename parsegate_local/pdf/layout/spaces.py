@@ -1,86 +1,238 @@
-"""Find the spaces between the glyphs of a line. Most PDFs have only gaps, and some have spaces inside their words.
+"""Find the spaces between the glyphs of a line. Some PDFs have only gaps, and some have spaces inside their words.
 
-The width of a gap decides where it is clear. Where it is not, or where PDFium disagrees, the word list does.
+There are three sources: the width of a gap, the file's own space characters, and PDFium's guess. Where they disagree,
+the word list decides. Where it cannot, the gap is reported as unsure.
 """
 
 from __future__ import annotations
 
-import re
+from dataclasses import dataclass, field
 from itertools import pairwise
+from statistics import median
 from typing import Final
 
 from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.ink.glyphs import Glyph
+from parsegate_local.pdf.layout.markers import is_number
+from parsegate_local.pdf.writing_systems import is_east_asian, is_hangul, is_unspaced
 
 MIN_SPACE_EM: Final = 0.14
+"""A wider gap looks like a space. The thin space of TeX is 0.167 em."""
 _MIN_TIGHT_SPACE_EM: Final = 0.105
+"""A tightly justified line shrinks its spaces to about this."""
 _MAX_KERN_EM: Final = 0.07
+"""Kerning seldom moves two letters further apart."""
 _MAX_ROUNDING_EM: Final = 0.03
+"""Programs round the places of glyphs by up to this."""
 _MAX_UNEVEN_SHARE: Final = 0.15
+"""If more of a line's letters are off by more than rounding, a narrow gap in it says nothing."""
+_MIN_SHARE_OF_SPACE: Final = 0.6
+"""The spaces of one line are about equally wide, so a gap below this share of them is something else."""
 _MIN_UNSPACED_GAP_EM: Final = 0.45
-_MAX_TRACKING_EM: Final = 0.6
+"""Word processors put a quarter of an em between East Asian and Latin letters, which is no space."""
+_TRACKING_EM: Final = (0.05, 0.6)
+"""Less room between all letters is rounding. With more, they are single letters, as in the head of a table."""
+_TRACKING_SAMPLE_GLYPHS: Final = 30
+_MIN_TRACKING_GAPS: Final = 3
 _MAX_WORD_LETTERS: Final = 30
-_UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3001-\u30ff\u3400-\u9fff\uff01-\uff60]")
+_MAX_NUMBER_GLYPHS: Final = 10
+"""The length of a clause number such as "10.12.3.1."."""
+_LAST_ALPHABETIC: Final = "\u0dff"
+"""No character up to this one is East Asian, which settles most of them without a regex."""
 
 
-def is_unspaced(before: str, after: str) -> bool:
-    """Whether both characters are of a script that has no spaces between words."""
-    return bool(_UNSPACED.match(before) and _UNSPACED.match(after))
+@dataclass(slots=True)
+class Spacing:
+    """The spaces of a run of glyphs.
+
+    Args:
+        spaces: the indexes of the glyphs that have a space before them.
+        is_unsure: some gap between letters or digits could be read in both ways.
+    """
+
+    spaces: set[int] = field(default_factory=set)
+    is_unsure: bool = False
 
 
-def find_spaces(run: list[Glyph]) -> set[int]:
-    """Return the indexes of the glyphs that have a space before them."""
+def omits_space_characters(glyphs: list[Glyph]) -> bool:
+    """Whether a page has words with gaps between them, but no space characters, as pages from TeX have."""
+    if any(glyph.precedes_space for glyph in glyphs):
+        return False
+    return any(
+        glyph.follows_space and glyph.baseline == last.baseline and _are_in_one_spaced_script(last.text, glyph.text)
+        for last, glyph in pairwise(glyphs)
+    )
+
+
+def _are_in_one_spaced_script(before: str, after: str) -> bool:
+    is_spaced = (before + after).isalpha() and not is_unspaced(before) and not is_unspaced(after)
+    return is_spaced and is_hangul(before) == is_hangul(after)
+
+
+def find_spaces(run: list[Glyph], *, has_only_gaps: bool) -> Spacing:
+    """Find the spaces in glyphs that follow each other along a line.
+
+    Args:
+        has_only_gaps: the page's spaces are not characters; see `omits_space_characters`.
+    """
     tracking = _tracking(run)
-    spaces: set[int] = set()
-    unclear: dict[int, float] = {}
+    spacing = Spacing()
+    written: list[float] = []
+    unwritten: dict[int, float] = {}
+    narrow: dict[int, float] = {}
+    east_asian: list[int] = []
     uneven = 0
     for index, (last, glyph) in enumerate(pairwise(run), 1):
         gap = (glyph.start - last.end) / last.style.size - tracking
-        if gap <= _MAX_ROUNDING_EM and not glyph.follows_space:
+        if gap <= _MAX_ROUNDING_EM and not glyph.follows_space and not last.precedes_space:
             continue
-        if gap < _MIN_UNSPACED_GAP_EM and is_unspaced(last.text[-1], glyph.text[0]):
+        if (last.text > _LAST_ALPHABETIC or glyph.text > _LAST_ALPHABETIC) and _has_east_asian(last, glyph):
+            east_asian.append(index)
             continue
         gap *= min(last.style.size / glyph.style.size, 1)
-        if gap > MIN_SPACE_EM or (glyph.follows_space and _confirms_space(last, glyph, gap, tracking)):
-            spaces.add(index)
-        elif glyph.follows_space or gap > _MAX_KERN_EM:
-            unclear[index] = gap
+        has_space = glyph.follows_space or last.precedes_space
+        if last.precedes_space and _has_room(last, glyph, gap, tracking):
+            spacing.spaces.add(index)
+            written.append(gap)
+        elif gap > MIN_SPACE_EM or (has_space and _has_room(last, glyph, gap, tracking)):
+            unwritten[index] = gap
+        elif has_space or (gap > _MAX_KERN_EM and not _is_ligature_in_word(last, written)):
+            narrow[index] = gap
         else:
             uneven += 1
-    is_even = uneven <= _MAX_UNEVEN_SHARE * len(run) and not tracking
-    bounds = spaces | {index for index, gap in unclear.items() if is_even and gap >= _MIN_TIGHT_SPACE_EM}
-    return spaces | {index for index in unclear if _divides_words(run, index, spaces, bounds)}
+    if east_asian:
+        _judge_east_asian(run, east_asian, spacing, has_only_gaps=has_only_gaps)
+    disputed = _judge_unwritten(run, unwritten, written, spacing)
+    if narrow or disputed:
+        is_even = uneven <= _MAX_UNEVEN_SHARE * len(run) and not tracking
+        likely = disputed | {index for index, gap in narrow.items() if is_even and gap >= _MIN_TIGHT_SPACE_EM}
+        _judge_by_words(run, disputed | narrow.keys(), likely, spacing)
+    return spacing
+
+
+def _is_ligature_in_word(glyph: Glyph, written: list[float]) -> bool:
+    """A ligature's room may end with its ink, which leaves a narrow gap. A space there would have been written."""
+    return len(glyph.text) > 1 and bool(written)
+
+
+def _gap_em(last: Glyph, glyph: Glyph) -> float:
+    return (glyph.start - last.end) / last.style.size
+
+
+def _has_east_asian(last: Glyph, glyph: Glyph) -> bool:
+    return is_east_asian(last.text) or is_east_asian(glyph.text)
 
 
 def _tracking(run: list[Glyph]) -> float:
-    """Return the extra space between all letters, in ems. Titles are often set that way."""
-    sample = [(first, second) for first, second in pairwise(run[:30]) if (first.text + second.text).isalpha()]
-    gaps = sorted((second.start - first.end) / first.style.size for first, second in sample)
-    if len(gaps) < 3:
+    """Return the extra room between all alphabetic letters, in ems. Titles are often set that way."""
+    return _usual_gap([
+        _gap_em(first, second)
+        for first, second in pairwise(run[:_TRACKING_SAMPLE_GLYPHS])
+        if first.text <= _LAST_ALPHABETIC >= second.text and (first.text + second.text).isalpha()
+    ])  # fmt: skip
+
+
+def _usual_gap(gaps: list[float]) -> float:
+    """Return the gap that stands between all letters, or 0. Up to two thirds of `gaps` may be spaces."""
+    if len(gaps) < _MIN_TRACKING_GAPS:
         return 0.0
-    usual = gaps[len(gaps) // 3]
-    return usual if 0.05 < usual < _MAX_TRACKING_EM else 0.0
+    usual = sorted(gaps)[len(gaps) // 3]
+    low, high = _TRACKING_EM
+    return usual if low < usual < high else 0.0
 
 
-def _confirms_space(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
-    """Whether there is room for the space that PDFium has. Some fonts give their glyphs wrong widths, so ink counts."""
+def _has_room(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
+    """Whether there is room for a space. Some fonts give their glyphs wrong widths, so ink counts too."""
     if tracking:
         return gap > _MIN_TIGHT_SPACE_EM
+    if gap > _MAX_KERN_EM:
+        return True
     has_wrong_width = gap < 0 and glyph.left - last.right > MIN_SPACE_EM * last.style.size
     overhangs = last.text.endswith("f") and (last.style.is_italic or len(last.text) > 1)
-    return gap > _MAX_KERN_EM or has_wrong_width or (overhangs and gap > -MIN_SPACE_EM)
+    return has_wrong_width or (overhangs and gap > -MIN_SPACE_EM)
 
 
-def _divides_words(run: list[Glyph], index: int, spaces: set[int], bounds: set[int]) -> bool:
-    """`bounds` also has the narrow gaps that are likely to be spaces."""
-    if not run[index].text.isalpha() or run[index - 1].text.isdecimal():
+def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *, has_only_gaps: bool) -> None:
+    """Judge the gaps beside East Asian characters. Justification widens all of them, so the file's spaces decide."""
+    pairs = (pair for pair in pairwise(run) if _has_east_asian(*pair) and not pair[0].precedes_space)
+    tracking = _usual_gap([_gap_em(*pair) for pair in pairs])
+    for index in indexes:
+        last, glyph = run[index - 1], run[index]
+        gap = _gap_em(last, glyph) - tracking
+        if last.precedes_space:
+            is_space = not is_unspaced(last.text, glyph.text) or _has_room(last, glyph, gap, 0)
+        elif is_unspaced(last.text, glyph.text) or (not has_only_gaps and _may_be_padded(last.text, glyph.text)):
+            is_space = gap >= _MIN_UNSPACED_GAP_EM
+        else:
+            is_space = gap > MIN_SPACE_EM
+            spacing.is_unsure |= is_space != glyph.follows_space and is_hangul(last.text) and is_hangul(glyph.text)
+        if is_space:
+            spacing.spaces.add(index)
+
+
+def _may_be_padded(before: str, after: str) -> bool:
+    """Whether a word processor may have put room between two characters that have no space between them."""
+    if is_unspaced(before) or is_unspaced(after):
+        return True
+    # In Korean, a particle follows a Latin word directly, and a number may stand inside a word.
+    return (before.isalnum() and not is_hangul(before)) or after.isdecimal()
+
+
+def _judge_unwritten(run: list[Glyph], gaps: dict[int, float], written: list[float], spacing: Spacing) -> set[int]:
+    """Judge the gaps that look like spaces but have no space character. Return those that only words can decide.
+
+    Args:
+        written: the widths of the line's space characters, in ems.
+    """
+    if not gaps:
+        return set()
+    least = _MIN_SHARE_OF_SPACE * min(median(written or gaps.values()), _MIN_UNSPACED_GAP_EM)
+    disputed = set()
+    for index, gap in gaps.items():
+        last, glyph = run[index - 1], run[index]
+        if written and glyph.text == "-" and glyph is run[-1] and last.text.isalpha():
+            continue  # LibreOffice sets the hyphen of a justified line apart
+        # It is as wide as the line's spaces; PDFium takes it for one; the file would not have written one.
+        votes = [gap >= least, glyph.follows_space, not written]
+        is_in_word = last.text.isalpha() and glyph.text.isalpha()
+        if last.style is not glyph.style or sum(votes) > 1:
+            spacing.spaces.add(index)
+        elif not any(votes):
+            continue
+        elif is_in_word:
+            disputed.add(index)
+        else:
+            spacing.spaces.add(index)
+    return disputed
+
+
+def _judge_by_words(run: list[Glyph], indexes: set[int], likely: set[int], spacing: Spacing) -> None:
+    """Judge the gaps about which the sources disagree. Those in `likely` look more like spaces than not."""
+    clear = set(spacing.spaces)
+    bounds = clear | likely
+    for index in indexes:
+        last, glyph = run[index - 1], run[index]
+        if _ends_clause_number(run, index):
+            spacing.spaces.add(index)
+        if not glyph.text.isalpha() or last.text.isdecimal():
+            continue
+        if last.text.isalpha() and is_word("".join(_letters_around(run, index, clear)), "en"):
+            continue
+        parts = _letters_around(run, index, bounds)
+        if all(len(part) == 1 for part in parts):
+            continue  # variables, or initials
+        are_words = all(is_word(part, "en") and (len(part) > 1 or part in "aAI") for part in parts)
+        if are_words or index in likely:
+            spacing.spaces.add(index)
+        if not are_words and last.text.isalpha():
+            spacing.is_unsure |= index in likely or last.precedes_space
+
+
+def _ends_clause_number(run: list[Glyph], index: int) -> bool:
+    """Whether the gap follows the number that begins a line. A number that fills its tab stop leaves little room."""
+    if index > _MAX_NUMBER_GLYPHS or not run[index].text.isupper():
         return False
-    if is_word("".join(_letters_around(run, index, spaces)), "en") and run[index - 1].text.isalpha():
-        return False
-    parts = _letters_around(run, index, bounds)
-    if all(len(part) == 1 for part in parts):
-        return False  # variables, or initials
-    return index in bounds or all(is_word(part, "en") and (len(part) > 1 or part in "aAI") for part in parts)
+    return _gap_em(run[index - 1], run[index]) > _MAX_KERN_EM and is_number("".join(g.text for g in run[:index]))
 
 
 def _letters_around(run: list[Glyph], index: int, bounds: set[int]) -> tuple[str, str]:

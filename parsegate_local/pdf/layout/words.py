@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 import unicodedata
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import pairwise
+from statistics import median
 from typing import Final
 
 from parsegate_local.clean_text import clean
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
-from parsegate_local.pdf.layout.spaces import find_spaces
+from parsegate_local.pdf.layout.spaces import find_spaces, omits_space_characters
 from parsegate_local.pdf.style import Font, Style
+from parsegate_local.pdf.writing_systems import without_radicals
 
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15
+HYPHENS: Final = ("-", "\u2010")
+PLAIN_HYPHEN: Final = "plain"
 _RAISE_EM: Final = 0.35
+_MIN_SLANT_EXCESS_EM: Final = 0.08
+"""If most glyphs overlap the next by more than this, that is their slant. Kerning affects only a few."""
 _ACCENTS: Final = {
     "`": "\u0300",
     "´": "\u0301",
@@ -45,6 +52,9 @@ class Word(Box):
     Args:
         order: its place in the order of drawing.
         is_attached: whether it continues the word that was drawn before it, without a space.
+        precedes_space: the file has a space character after it.
+        hyphen_form: how its last hyphen is drawn, if it has one: `PLAIN_HYPHEN`, or a name for another way.
+        is_unsure: it begins a line in which some gap may or may not be a space.
     """
 
     text: str
@@ -53,6 +63,9 @@ class Word(Box):
     order: int
     is_attached: bool = False
     is_struck: bool = False
+    precedes_space: bool = False
+    hyphen_form: str = ""
+    is_unsure: bool = False
 
     @property
     def size(self) -> float:
@@ -64,18 +77,37 @@ def build_words(glyphs: list[Glyph]) -> list[Word]:
     words: list[Word] = []
     glyphs = _with_accents_combined(glyphs)
     _find_monospaced_fonts(glyphs)
+    _remove_slant(glyphs)
+    has_only_gaps = omits_space_characters(glyphs)
     for run in _runs(glyphs):
-        spaces = find_spaces(run)
+        spacing = find_spaces(run, has_only_gaps=has_only_gaps)
+        first_word = len(words)
         start = 0
         is_attached = False
         for index, (last, glyph) in enumerate(pairwise(run), 1):
-            is_space = index in spaces
+            is_space = index in spacing.spaces
             if is_space or not _look_alike(last, glyph):
                 words.append(_word(run[start:index], len(words), is_attached=is_attached))
                 start = index
                 is_attached = not is_space
         words.append(_word(run[start:], len(words), is_attached=is_attached))
+        words[first_word].is_unsure = spacing.is_unsure
+    for word, text in zip(words, without_radicals([word.text for word in words]), strict=True):
+        word.text = text
     return [word for word in words if word.text]
+
+
+def _remove_slant(glyphs: list[Glyph]) -> None:
+    """Narrow the glyphs that are slanted by their matrix. PDFium widens their room by the slant, which hides spaces."""
+    slanted: defaultdict[tuple[str, float], list[Glyph]] = defaultdict(list)
+    for glyph in glyphs:
+        if glyph.style.is_italic:
+            slanted[glyph.style.font.name, glyph.style.size].append(glyph)
+    for (_, size), own in slanted.items():
+        overlaps = [last.end - glyph.start for last, glyph in pairwise(own) if last.start < glyph.start < last.end]
+        if 2 * len(overlaps) > len(own) and (excess := median(overlaps)) > _MIN_SLANT_EXCESS_EM * size:
+            for glyph in own:
+                glyph.end = max(glyph.end - excess, (glyph.start + glyph.end) / 2)
 
 
 def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
@@ -110,18 +142,31 @@ def _word(glyphs: list[Glyph], order: int, *, is_attached: bool) -> Word:
     baseline = first.baseline
     if _is_superior(first):
         baseline -= _RAISE_EM * size
+    text = clean("".join([glyph.text for glyph in glyphs]).replace(" ", UNKNOWN))
     return Word(
         left=first.start,
         top=baseline - ASCENT_EM * size,
         right=max(glyphs[-1].end, first.start),
         bottom=baseline + DESCENT_EM * size,
-        text=clean("".join([glyph.text for glyph in glyphs]).replace(" ", UNKNOWN)),
+        text=text,
         baseline=baseline,
         style=first.style,
         order=order,
         is_attached=is_attached,
         is_struck=first.is_struck,
+        precedes_space=glyphs[-1].precedes_space,
+        hyphen_form=_hyphen_form(glyphs) if "-" in text or "\u2010" in text else "",
     )
+
+
+def _hyphen_form(glyphs: list[Glyph]) -> str:
+    """A program that hyphenates often adds another character than the author's, or draws it apart from the word."""
+    index = max((index for index, glyph in enumerate(glyphs) if glyph.text in HYPHENS), default=0)
+    hyphen = glyphs[index]
+    if hyphen.text == HYPHENS[1]:
+        return "U+2010"
+    neighbours = glyphs[index - 1 : index] if index else glyphs[1:2]
+    return PLAIN_HYPHEN if any(glyph.source == hyphen.source for glyph in neighbours) else "apart"
 
 
 def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
@@ -138,6 +183,7 @@ def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
             is_next = index + 1 < len(glyphs) and glyphs[index + 1] is letter
             if is_next:
                 letter.follows_space = accent.follows_space
+            letter.precedes_space |= accent.precedes_space and index > 0 and glyphs[index - 1] is letter
             combined.add(accent)
     return [glyph for glyph in glyphs if glyph not in combined] if combined else glyphs
 

@@ -8,10 +8,11 @@ from typing import Final
 
 _ADDRESS: Final = re.compile(r"://|www\.|^\W?https?:$|^\W?doi\.org|\b10\.\d{4,5}/")
 _NEW_ADDRESS: Final = re.compile(r"\W?(?:https?:|www\.)")
-_UNFINISHED: Final = ("://", "www.", "http:", "https:", "_", "=", "?", "&", "%", "#", "-")
+_UNFINISHED: Final = ("://", "www.", "http:", "https:", "_", "=", "?", "&", "%", "#")
 _FINISHED: Final = re.compile(r"[,;)\]>”\"]\.?$")
 _PLAIN_WORD: Final = re.compile(r"[(\[“\"]?[^\W\d_]+(?:[’'-][^\W\d_]+)?[)\]”\".,:;]*|[(\[].*|\W{1,2}")
 _ADDRESS_PART: Final = re.compile(r"[/_=%#]|\w\.[a-z]|[a-z]\d|\d[a-z]|\w-\w+-\w|[a-z]-\d")
+_MAX_SEARCHED_CHARACTERS: Final = 500
 _ENDINGS: Final = frozenset({"com", "org", "net", "edu", "gov", "pdf", "htm", "html", "php", "aspx"})
 
 
@@ -25,7 +26,7 @@ class Continuation(Enum):
 
 def is_address(text: str) -> bool:
     """Whether a text without spaces is, or begins, a web address."""
-    return _ADDRESS.search(text[:500]) is not None
+    return _ADDRESS.search(text[:_MAX_SEARCHED_CHARACTERS]) is not None
 
 
 def begins_address(before: str, after: str) -> bool:
@@ -40,10 +41,13 @@ def continues_address(address: str, after: str, *, is_line_full: bool) -> Contin
         return Continuation.YES
     if _FINISHED.search(address) or _NEW_ADDRESS.match(after):
         return Continuation.NO
+    if after.startswith(".") and after.strip(".,)") in _ENDINGS:
+        return Continuation.YES
     if _ADDRESS_PART.search(after) or (address.endswith(".") and after.rstrip(".,)") in _ENDINGS):
         is_likely = is_line_full or (address.endswith((".", "/")) and after[0].islower())
         return Continuation.YES if is_likely else Continuation.UNSURE
-    if not is_line_full or (_PLAIN_WORD.fullmatch(after) and _begins_sentence_or_aside(after)):
+    is_complete = address.rpartition(".")[2] in _ENDINGS
+    if not is_line_full or (_PLAIN_WORD.fullmatch(after) and (is_complete or _begins_sentence_or_aside(after))):
         return Continuation.NO
     return Continuation.UNSURE
 

@@ -11,7 +11,7 @@ from typing import Final
 from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
 from parsegate_local.pdf.layout.lines import Line, is_spaced
 from parsegate_local.pdf.layout.words import Word
-from parsegate_local.pdf.output.line_ends import Joiner, Joint
+from parsegate_local.pdf.output.line_ends import Joiner, Joint, LineEnd
 
 _WRAP: Final = "\r"
 """A line end that only wraps: a space in running text."""
@@ -50,12 +50,7 @@ class RunningText:
                 following[0].separator = _WRAP
             else:
                 is_full = right - upper.right < _MAX_FULL_SLACK * upper.width
-                joint = joiner.judge(
-                    self._last_word(),
-                    lower.text.partition(" ")[0],
-                    is_line_full=is_full,
-                    is_alone=" " not in upper.text,
-                )
+                joint = joiner.judge(LineEnd(self._last_word(), lower.text.partition(" ")[0], upper, is_full))
                 following[0].separator = _SEPARATORS[joint]
                 if joint is Joint.SPLIT_WORD:
                     self._pieces[-1].text = self._pieces[-1].text[:-1]
@@ -131,7 +126,7 @@ def _emphasized(pieces: list[_Piece]) -> str:
     """Emphasis covers whole words only. Markdown ignores stars between a letter and punctuation."""
     words: list[list[_Piece]] = []
     for piece in pieces:
-        if piece.separator or not words:
+        if piece.separator not in {"", _CLOSE_WRAP} or not words:
             words.append([])
         words[-1].append(piece)
     parts: list[str] = []

@@ -1,4 +1,8 @@
-"""Decide how each line of a paragraph joins the next."""
+"""Decide how each line of a paragraph joins the next.
+
+The characters on both sides suggest an answer. The second source is the file's own space at the end of the line, or
+else the words of the document and of a word list. Without one, an open case counts as a guess.
+"""
 
 from __future__ import annotations
 
@@ -8,14 +12,22 @@ from enum import Enum, auto
 from typing import Final
 
 from parsegate_local.pdf.dictionary import is_word
-from parsegate_local.pdf.layout.spaces import is_unspaced
+from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.words import HYPHENS
 from parsegate_local.pdf.output.addresses import Continuation, begins_address, continues_address, is_address
-from parsegate_local.pdf.output.hyphens import HYPHENS, Hyphen, Vocabulary
+from parsegate_local.pdf.output.habits import Habits
+from parsegate_local.pdf.output.hyphens import Hyphen, Vocabulary
+from parsegate_local.pdf.writing_systems import HANGUL, UNSPACED, is_east_asian, is_hangul, is_unspaced
 
 _MIN_OVERLONG_LETTERS: Final = 4
-_LAST_LETTERS: Final = re.compile(r"[^\W\d_]+$")
-_FIRST_LETTERS: Final = re.compile(r"[^\W\d_]+")
+"""No cell is too narrow for fewer."""
+_MAX_WORD_LETTERS: Final = 40
+_LAST_LETTERS: Final = re.compile(rf"[^\W\d_{UNSPACED}{HANGUL}]+$")
+_FIRST_LETTERS: Final = re.compile(rf"[^\W\d_{UNSPACED}{HANGUL}]+")
 _NUMERALS: Final = frozenset("0123456789,.")
+_SIGN: Final = re.compile(rf"(?:^|[^\d\s] |[(\[{UNSPACED}])[-−–]$")
+"""A dash that neither ends a word nor follows a number, and so may be the sign of the next one."""
+_CLOSES_PHRASE: Final = frozenset(",.;:?!")
 
 
 class Joint(Enum):
@@ -30,55 +42,107 @@ class Joint(Enum):
     """The text goes on, in a script without spaces."""
 
 
+@dataclass(frozen=True, slots=True)
+class LineEnd:
+    """The end of one line of a paragraph.
+
+    Args:
+        before: the text since the last space, which may have begun several lines ago.
+        after: the first word of the next line.
+        is_full: the line is about as long as the longest of its paragraph.
+    """
+
+    before: str
+    after: str
+    line: Line
+    is_full: bool
+
+
 @dataclass(slots=True)
 class Joiner:
     """Joins the lines of one page, and remembers whether it had to guess."""
 
     vocabulary: Vocabulary
+    habits: Habits
     has_guessed: bool = False
 
-    def judge(self, before: str, after: str, *, is_line_full: bool, is_alone: bool) -> Joint:
-        """Judge the end of a line, from the text since its last space and the first word of the next line.
-
-        Args:
-            is_alone: `before` is all that the line has.
-        """
-        if not is_address(before) and begins_address(before, after):
-            return Joint.NOTHING
+    def judge(self, end: LineEnd) -> Joint:
+        """Return what the end of a line stands for."""
+        before, after = end.before, end.after
+        if after[0].isdecimal() and _SIGN.search(end.line.text[-3:]):
+            return self._ask_file(end, guess=Joint.SPACE if before.endswith("–") else Joint.NOTHING)
+        if is_east_asian(before[-1:]) or is_east_asian(after):
+            return self._judge_east_asian(end)
         if is_address(before):
-            verdict = continues_address(before, after, is_line_full=is_line_full)
-            self.has_guessed |= verdict is Continuation.UNSURE
-            return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE
+            return self._judge_address(end)
+        if begins_address(before, after):
+            return Joint.NOTHING
         if len(before) > 1 and before.endswith(HYPHENS):
-            return self._judge_hyphen(before[:-1], after)
+            return self._judge_hyphen(end)
+        if end.line.ends_with_space:
+            return Joint.SPACE
         if (len(before) > 1 and before[-1] in "–—/") or (len(after) > 1 and after[0] == "—"):
             return Joint.NOTHING
-        if is_unspaced(before[-1:], after):
-            return Joint.UNSPACED
-        if is_alone and is_line_full and len(before) >= _MIN_OVERLONG_LETTERS:
-            return self._judge_overlong(before, after)
-        return Joint.SPACE
+        return self._judge_cut(end) if self._may_be_cut(end) else Joint.SPACE
 
-    def _judge_overlong(self, before: str, after: str) -> Joint:
-        """A word or number that is wider than its cell is cut wherever the room ends, without a hyphen."""
-        first = _LAST_LETTERS.search(before[-40:])
-        second = _FIRST_LETTERS.match(after)
-        if first is None or second is None or not after[0].islower():
-            self.has_guessed |= before[-1] in _NUMERALS and after[0] in _NUMERALS
-            return Joint.SPACE
-        language = self.vocabulary.language
-        is_whole = is_word(first[0] + second[0], language)
-        if not is_whole and is_word(first[0], language) and is_word(second[0], language):
-            return Joint.SPACE
+    def _guess(self, joint: Joint) -> Joint:
         self.has_guessed = True
-        return Joint.NOTHING if is_whole else Joint.SPACE
+        return joint
 
-    def _judge_hyphen(self, before: str, after: str) -> Joint:
-        match self.vocabulary.judge(before, after):
-            case Hyphen.DROPPED:
-                return Joint.SPLIT_WORD
-            case Hyphen.SUSPENDED:
+    def _ask_file(self, end: LineEnd, *, guess: Joint) -> Joint:
+        """Decide by the file's space character alone."""
+        if end.line.ends_with_space:
+            return Joint.SPACE
+        return Joint.NOTHING if end.is_full and self.habits.would_have_space(end.line) else self._guess(guess)
+
+    def _judge_east_asian(self, end: LineEnd) -> Joint:
+        last, first = end.before[-1:], end.after[0]
+        if is_hangul(last) or is_hangul(first):
+            if last in _CLOSES_PHRASE or (is_hangul(last) and first.isalnum() and self.habits.keeps_korean_words):
                 return Joint.SPACE
-            case Hyphen.UNSURE:
-                self.has_guessed = True
-        return Joint.NOTHING
+            return self._ask_file(end, guess=Joint.SPACE)
+        wide, other = (last, first) if is_unspaced(last) else (first, last)
+        is_beside_latin = wide.isalpha() and not is_unspaced(other) and (other.isalnum() or first == "-")
+        if is_beside_latin and (end.line.ends_with_space or self.habits.spaces_latin):
+            return Joint.SPACE
+        return Joint.UNSPACED
+
+    def _judge_address(self, end: LineEnd) -> Joint:
+        if end.before.endswith(HYPHENS):
+            # Some programs hyphenate the words in an address too.
+            self.has_guessed |= self.vocabulary.is_split_word(end.before[:-1], end.after)
+            return Joint.NOTHING
+        verdict = continues_address(end.before, end.after, is_line_full=end.is_full)
+        if verdict is Continuation.UNSURE:
+            return Joint.SPACE if end.line.ends_with_space else self._guess(Joint.SPACE)
+        return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE
+
+    def _judge_hyphen(self, end: LineEnd) -> Joint:
+        hyphen = self.vocabulary.judge(end.before[:-1], end.after, end.line)
+        self.has_guessed |= hyphen in {Hyphen.LIKELY_DROPPED, Hyphen.LIKELY_KEPT}
+        if hyphen in {Hyphen.DROPPED, Hyphen.LIKELY_DROPPED}:
+            return Joint.SPLIT_WORD
+        return Joint.SPACE if hyphen is Hyphen.SUSPENDED else Joint.NOTHING
+
+    def _may_be_cut(self, end: LineEnd) -> bool:
+        """Whether a line may end inside a word or number without a hyphen.
+
+        That happens in a cell that is too narrow, and in East Asian text. A missing space character suggests it too.
+        """
+        if not end.is_full:
+            return False
+        is_overlong = " " not in end.line.text and len(end.before) >= _MIN_OVERLONG_LETTERS
+        return is_overlong or self.habits.has_east_asian_text or self.habits.would_have_space(end.line)
+
+    def _judge_cut(self, end: LineEnd) -> Joint:
+        first = _LAST_LETTERS.search(end.before[-_MAX_WORD_LETTERS:])
+        second = _FIRST_LETTERS.match(end.after)
+        if first is None or second is None or not end.after[0].islower():
+            self.has_guessed |= end.before[-1] in _NUMERALS and end.after[0] in _NUMERALS
+            return Joint.SPACE
+        knows = self.vocabulary.knows
+        is_whole = knows(first[0] + second[0])
+        are_words = all(knows(part) or is_word(part, "en") for part in (first[0], second[0]))
+        if are_words and not (is_whole and " " not in end.line.text):
+            return Joint.SPACE
+        return self._guess(Joint.NOTHING if is_whole else Joint.SPACE)

@@ -19,8 +19,11 @@ from parsegate_local.pdf.layout.markers import is_bullet
 from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
 from parsegate_local.pdf.output.inline import RunningText
 from parsegate_local.pdf.output.line_ends import Joiner
+from parsegate_local.pdf.output.lists import Entry, Lists
 
-_MARKDOWN_NUMBER: Final = re.compile(r"\d{1,3}[.)]")
+_MARKDOWN_NUMBER: Final = re.compile(r"[0-9]{1,3}[.)]")
+_NUMBER_AT_START: Final = re.compile(r"^([0-9]{1,9})([.)])(?= )", re.M)
+"""What Markdown takes for the beginning of a list's entry."""
 _MAX_CODE_COLUMNS: Final = 200
 
 
@@ -29,22 +32,23 @@ class _Written:
     """One block in every form.
 
     Args:
-        is_ordered: None unless it is an entry of a Markdown list.
+        entry: None unless it is an entry of a Markdown list.
     """
 
     item: dict[str, Any]
     text: str
-    is_ordered: bool | None = None
+    entry: Entry | None = None
 
 
 def write_page(
     number: int, parts: Sequence[Block | Table], page: Box, joiner: Joiner, notes: Sequence[str] = ()
 ) -> ParsedPage:
     """Write the parts, and after them `notes`: plain texts that have no place on the page."""
-    written = [_write(part, joiner) for part in parts]
-    written += map(_note, notes)
+    lists = Lists()
+    written = [_write(part, joiner, lists) for part in parts]
+    written += (_note(text, lists) for text in notes)
     items: list[dict[str, Any]] = []
-    for is_list, group in groupby(written, key=lambda block: block.is_ordered is not None):
+    for is_list, group in groupby(written, key=lambda block: block.entry is not None):
         if is_list:
             items.append(_list_item(list(group)))
         else:
@@ -57,46 +61,69 @@ def write_page(
     )
 
 
-def _note(text: str) -> _Written:
-    return _Written({"type": "text", "md": _escaped(text), "value": text, "bbox": []}, text)
+def _note(text: str, lists: Lists) -> _Written:
+    return _Written({"type": "text", "md": _paragraph_markdown(text, lists), "value": text, "bbox": []}, text)
 
 
 def _escaped(markdown: str) -> str:
+    """Escape what would begin another block, such as a dash or a number at the start of a line."""
     lines = map(escape_markdown_line, markdown.split("\n"))
-    return "\n".join(f"\\{line}" if line.startswith("- ") else line for line in lines)
+    escaped = "\n".join(f"\\{line}" if line.startswith("- ") else line for line in lines)
+    return _NUMBER_AT_START.sub(r"\1\\\2", escaped)
 
 
-def _write(part: Block | Table, joiner: Joiner) -> _Written:
+def _paragraph_markdown(markdown: str, lists: Lists) -> str:
+    """A number at the start needs no escape if it is rendered as it stands."""
+    number = _NUMBER_AT_START.match(markdown)
+    if number and lists.add(number[0], level=0):
+        return number[0] + _escaped(markdown[number.end() :])
+    lists.close()
+    return _escaped(markdown)
+
+
+def _write(part: Block | Table, joiner: Joiner, lists: Lists) -> _Written:
+    if isinstance(part, Block) and part.kind is Kind.LIST_ITEM:
+        return _entry(part, joiner, lists)
+    if isinstance(part, Block) and part.kind is Kind.PARAGRAPH:
+        return _paragraph(part, joiner, lists)
+    lists.close()
     if isinstance(part, Table):
         return _table(part, joiner)
-    if part.kind is Kind.CODE:
-        return _code(part)
-    if part.kind is Kind.LIST_ITEM:
-        return _entry(part, joiner)
-    if part.kind is Kind.HEADING:
-        text = RunningText(part.lines, joiner)
-        markdown = f"{'#' * part.level} {text.markdown(with_emphasis=False)}"
-        item = {"type": "heading", "md": markdown, "level": part.level, "value": text.plain()}
-    else:
-        text = RunningText(part.lines, joiner, part.breaks)
-        item = {"type": "text", "md": _escaped(text.markdown()), "value": text.plain()}
-    return _Written({**item, "bbox": _boxes(part.lines)}, text.plain(keep_lines=True))
+    return _code(part) if part.kind is Kind.CODE else _heading(part, joiner)
 
 
-def _entry(block: Block, joiner: Joiner) -> _Written:
+def _heading(block: Block, joiner: Joiner) -> _Written:
+    text = RunningText(block.lines, joiner)
+    markdown = f"{'#' * block.level} {text.markdown(with_emphasis=False)}"
+    item = {"type": "heading", "md": markdown, "level": block.level, "value": text.plain(), "bbox": _boxes(block.lines)}
+    return _Written(item, text.plain(keep_lines=True))
+
+
+def _paragraph(block: Block, joiner: Joiner, lists: Lists) -> _Written:
+    text = RunningText(block.lines, joiner, block.breaks)
+    markdown = _paragraph_markdown(text.markdown(), lists)
+    item = {"type": "text", "md": markdown, "value": text.plain(), "bbox": _boxes(block.lines)}
+    return _Written(item, text.plain(keep_lines=True))
+
+
+def _entry(block: Block, joiner: Joiner, lists: Lists) -> _Written:
     """A bullet or "3." begins an entry of a Markdown list. Any other marker, such as "(b)", begins a paragraph."""
     first, *others = block.lines
     marker = list_marker(first)
     is_ordered = _MARKDOWN_NUMBER.fullmatch(marker) is not None
     rest = _without_marker(first, marker)
     if rest is None or not (is_ordered or is_bullet(marker) or marker == "o") or marker in ("*", "−"):
-        return _write(Block(Kind.PARAGRAPH, block.lines, breaks=block.breaks), joiner)
+        return _paragraph(block, joiner, lists)
     breaks = {rest if line is first else line for line in block.breaks}
     text = RunningText([rest, *others], joiner, breaks)
-    start = f"{'   ' * block.level}{marker if is_ordered else '-'} "
-    markdown = start + _escaped(text.markdown()).replace("\n", "\n" + " " * len(start))
-    item = {"type": "text", "md": markdown, "value": text.plain(), "bbox": _boxes(block.lines)}
-    return _Written(item, f"{marker} {text.plain(keep_lines=True)}", is_ordered)
+    entry = lists.add(marker if is_ordered else "-", block.level)
+    if entry is None:
+        markdown = _escaped(f"{marker} {text.markdown()}")
+    else:
+        markdown = entry.prefix + _escaped(text.markdown()).replace("\n", "\n" + " " * len(entry.prefix))
+    value = text.plain() if entry else f"{marker} {text.plain()}"
+    item = {"type": "text", "md": markdown, "value": value, "bbox": _boxes(block.lines)}
+    return _Written(item, f"{marker} {text.plain(keep_lines=True)}", entry)
 
 
 def _without_marker(line: Line, marker: str) -> Line | None:
@@ -111,17 +138,15 @@ def _without_marker(line: Line, marker: str) -> Line | None:
     return None
 
 
-def _list_item(entries: list[_Written]) -> dict[str, Any]:
-    """Indents are dropped where Markdown would read the first entry as code, or count on past a restart."""
-    numbers = [int(found[0]) for entry in entries if (found := re.match(r"\d+", entry.item["md"]))]
-    if entries[0].item["md"].startswith(" ") or any(second != first + 1 for first, second in pairwise(numbers)):
-        for entry in entries:
-            entry.item["md"] = entry.item["md"].lstrip(" ")
-    items = [entry.item for entry in entries]
+def _list_item(blocks: list[_Written]) -> dict[str, Any]:
+    items = [block.item for block in blocks]
+    entries = [block.entry for block in blocks if block.entry]
     markdown = items[0]["md"]
-    for last, entry in pairwise(entries):
+    for (last, entry), item in zip(pairwise(entries), items[1:], strict=True):
         # Without a blank line, Markdown lets only "1." begin a list within another.
-        markdown += ("\n" if last.is_ordered == entry.is_ordered else "\n\n") + entry.item["md"]
+        is_interrupting = entry.begins_list and entry.is_ordered and entry.number != 1
+        markdown += "\n\n" if is_interrupting or last.is_ordered != entry.is_ordered else "\n"
+        markdown += item["md"]
     boxes = [box for item in items for box in item["bbox"]]
     return {"type": "list", "md": markdown, "ordered": entries[0].is_ordered, "items": items, "bbox": boxes}
 

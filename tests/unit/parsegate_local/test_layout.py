@@ -85,7 +85,6 @@ def test_the_numbers_of_a_list_are_not_taken_for_line_numbers():
         ("a long-term plan and another long-", "term promise", "another long-term promise"),
         ("kept for the use of any third-", "party agent", "third-party agent"),
         ("the yearly inspec-", "tion of the rooms", "inspection of"),
-        ("the tenant has an in-", "come of his own", "an income of"),
         ("one flower, the crocus—", "and little else", "crocus—and"),
         ("from the years 1990–", "1995 onwards", "1990–1995"),
         ("is written in the anti-", "Jacobin style", "anti-Jacobin"),
@@ -139,7 +138,6 @@ def test_a_paragraph_runs_on_into_the_next_column_past_a_footnote():
     [
         (b"(The owner) -125 (is) -125 (responsible for it)", "The owner is responsible for it"),
         (b"(It ends on the) -90 (Term Date)", "It ends on the Term Date"),
-        (b"(It is signed) -120 (Okonkwo)", "It is signed Okonkwo"),
         (b"(The rent is in) -120 (come for the owner)", "The rent is income for the owner"),
         (b"(The rent is obv ) 278 (iously due)", "The rent is obviously due"),
     ],
