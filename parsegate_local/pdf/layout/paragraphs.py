@@ -118,7 +118,8 @@ def _code_and_prose(rows: list[Line], *, is_typewritten: bool) -> list[tuple[boo
 
 def _is_code(run: list[Line], before: Line | None, is_typewritten: bool) -> bool:
     signs = sum(_CODE.search(line.text[:_MAX_CODE_CHARACTERS]) is not None for line in run)
-    if is_typewritten:
+    # Many East Asian fonts are monospaced, and so are no sign of code either.
+    if is_typewritten or any(is_east_asian(line.text[-1]) for line in run):
         return len(run) > 1 and signs >= _MIN_CODE_SHARE * len(run)
     if len(run) > 1:
         return True
@@ -243,7 +244,8 @@ def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
 
 def _is_row(line: Line) -> bool:
     """Whether a line has a gap that sets its parts against each other, like a label and an amount."""
-    return any(right.left - left.right > _MIN_ROW_GAP_EM * line.size for left, right in pairwise(line.parts))
+    parts = line.parts[1:] if line.parts and list_marker(line) == line.parts[0].text else line.parts
+    return any(right.left - left.right > _MIN_ROW_GAP_EM * line.size for left, right in pairwise(parts))
 
 
 def _begin(line: Line) -> Block:
@@ -363,6 +365,8 @@ def continues(block: Block, following: Block) -> bool:
         return False
     if line.text[0].islower():
         return len(last.words) > 2 or _is_split_word(last, line)
+    if runs_into(last, line, max(other.right for other in (*block.lines[-2:], *following.lines))):
+        return True
     # Without a small letter, it takes a full line, and nothing that sets the next one apart.
     is_next_column = line.top < last.top and line.left > last.right
     is_indented = any(line.left - other.left > _MIN_INDENT_EM * line.size for other in following.lines[1:2])
@@ -377,5 +381,5 @@ def continues(block: Block, following: Block) -> bool:
 
 def runs_into(upper: Line, lower: Line, right: float) -> bool:
     """Whether East Asian text runs on into the next line. It is spaced so widely that it may look like a header."""
-    is_close = _pitch_em(upper, lower) <= _MAX_EAST_ASIAN_PITCH_EM and _have_one_size(upper, lower)
+    is_close = 0 < _pitch_em(upper, lower) <= _MAX_EAST_ASIAN_PITCH_EM and _have_one_size(upper, lower)
     return is_close and upper.shares_column(lower) and _is_east_asian_wrap(upper, lower, right)

@@ -7,7 +7,7 @@ the word list decides. Where it cannot, the gap is reported as unsure.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import islice, pairwise
 from statistics import median
 from typing import Final
 
@@ -30,6 +30,8 @@ _MIN_SHARE_OF_SPACE: Final = 0.6
 """The spaces of one line are about equally wide, so a gap below this share of them is something else."""
 _MIN_UNSPACED_GAP_EM: Final = 0.45
 """Word processors put a quarter of an em between East Asian and Latin letters, which is no space."""
+_MIN_BARE_GAPS: Final = 8
+"""LibreOffice leaves out the space characters of some justified lines, so a few gaps say nothing of the page."""
 _TRACKING_EM: Final = (0.05, 0.6)
 """Less room between all letters is rounding. With more, they are single letters, as in the head of a table."""
 _TRACKING_SAMPLE_GLYPHS: Final = 30
@@ -58,10 +60,12 @@ def omits_space_characters(glyphs: list[Glyph]) -> bool:
     """Whether a page has words with gaps between them, but no space characters, as pages from TeX have."""
     if any(glyph.precedes_space for glyph in glyphs):
         return False
-    return any(
-        glyph.follows_space and glyph.baseline == last.baseline and _are_in_one_spaced_script(last.text, glyph.text)
+    gaps = (
+        glyph
         for last, glyph in pairwise(glyphs)
+        if glyph.follows_space and glyph.baseline == last.baseline and _are_in_one_spaced_script(last.text, glyph.text)
     )
+    return len(list(islice(gaps, _MIN_BARE_GAPS))) == _MIN_BARE_GAPS
 
 
 def _are_in_one_spaced_script(before: str, after: str) -> bool:
@@ -163,6 +167,8 @@ def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *,
             is_space = not is_unspaced(last.text, glyph.text) or _has_room(last, glyph, gap, 0)
         elif is_unspaced(last.text, glyph.text) or (not has_only_gaps and _may_be_padded(last.text, glyph.text)):
             is_space = gap >= _MIN_UNSPACED_GAP_EM
+            # A loose line of Korean stretches its padding as much as its spaces.
+            spacing.is_unsure |= is_space and is_hangul(glyph.text) and bool(spacing.spaces)
         else:
             is_space = gap > MIN_SPACE_EM
             spacing.is_unsure |= is_space != glyph.follows_space and is_hangul(last.text) and is_hangul(glyph.text)

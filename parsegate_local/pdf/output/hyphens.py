@@ -120,10 +120,10 @@ class Vocabulary:
         """Whether the document or the word list of its language has the word."""
         return word.lower() in self._counts or is_word(word, self._language)
 
-    def is_split_word(self, before: str, after: str) -> bool:
-        """Whether the letters on both sides of a hyphen plainly are the parts of one word."""
+    def knows_joined(self, before: str, after: str) -> bool:
+        """Whether the letters on both sides of a hyphen make a known word."""
         parts = _parts(before, after)
-        return parts is not None and self._is_plainly_split(parts[0].lower(), parts[1].lower())
+        return parts is not None and self.knows("".join(parts))
 
     def judge(self, before: str, after: str, line: Line) -> Hyphen:
         """Judge the hyphen between the last word of `line`, given without it, and the first word of the next line."""
@@ -175,7 +175,9 @@ class Vocabulary:
         if self._never_splits_words:
             return Hyphen.KEPT
         if self._are_words(first, second):
-            is_sure = self._language == "en" and (_is_usually_hyphenated(first, second) or not self._splits_words)
+            # German joins any two words, so its list cannot have them all.
+            is_sure = self._language not in {"", "de"} and not self._splits_words
+            is_sure |= self._language == "en" and _is_usually_hyphenated(first, second)
             return Hyphen.KEPT if is_sure else Hyphen.LIKELY_KEPT
         has_word = any(len(part) >= _MIN_LETTERS_OF_REAL_WORD and self.knows(part) for part in (first, second))
         return Hyphen.DROPPED if self._language and self._splits_words and not has_word else Hyphen.LIKELY_DROPPED

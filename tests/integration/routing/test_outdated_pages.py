@@ -15,16 +15,17 @@ from parsegate_local.pool import ParserPool
 from tests.integration.routing.test_routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 
+RELEASED_VERSIONS = (1, 2)
 WRONG = "speciWc"
 CACHED = ("cached", "table")
 
 
 @pytest.fixture
 def earlier_release(site, monkeypatch):
-    """Within it, routing keeps the given pages and every local page is wrong. Its jobs get the first version."""
+    """Within it, routing keeps the given pages and every local page is wrong. Its jobs get `version`."""
 
     @contextmanager
-    def running(*kept):
+    def running(*kept, version=FIRST_LOCAL_VERSION):
         parse = ParserPool.parse
 
         def parse_wrongly(*arguments, **options):
@@ -40,7 +41,7 @@ def earlier_release(site, monkeypatch):
             patch.setattr(ParserPool, "parse", parse_wrongly)
             patch.setattr(ParserPool, "classify", classify)
             yield
-        Job.update(local_version=FIRST_LOCAL_VERSION).execute()
+        Job.update(local_version=version).execute()
 
     return running
 
@@ -49,14 +50,15 @@ def is_wrong(site, job_id):
     return any(WRONG in str(result(site, job_id, name)) for name in ("json", "items"))
 
 
-def test_a_duplicate_gets_new_local_pages_and_the_old_paid_ones(site, asked, earlier_release):
-    with earlier_release(1):
+@pytest.mark.parametrize("version", RELEASED_VERSIONS)
+def test_a_duplicate_gets_new_local_pages_and_the_old_paid_ones(site, asked, earlier_release, version):
+    with earlier_release(1, version=version):
         old = run(site, routed(site, "pT"))["job_id"]
     job = run(site, routed(site, "pT"))
     assert (job["state"], job["credits"], job["local_version"], asked) == ("completed", 0, LOCAL_VERSION, ["2"])
     assert origins(site, job["job_id"]) == [LOCAL, CACHED]
     assert (is_wrong(site, old), is_wrong(site, job["job_id"])) == (True, False)
-    assert run(site, old)["local_version"] == FIRST_LOCAL_VERSION
+    assert run(site, old)["local_version"] == version
     site.http.delete(f"/v1/documents/{old}").raise_for_status()
     site.world.drain()
     assert not is_wrong(site, job["job_id"])

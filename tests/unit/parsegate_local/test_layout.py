@@ -106,9 +106,15 @@ def test_a_hyphen_or_dash_at_the_end_of_a_line(first, second, expected):
     "texts",
     [
         ["The tenant has paid for the yearly inspec-", "tion, and the owner has kept the whole rule-", "set of it."],
+        ["The tenant of the rooms has an in-", "come of his own."],
+        ["La nouvelle pompe remplace une ancienne, et celle-", "ci est dans la serre."],
+        ["Die Gruppe ist das Ergebnis der deutsch-", "französischen Arbeit."],
+        ["Klub ogrodniczy i grupa polsko-", "niemiecka pracuja razem."],
+        ["The tree must come indoors before it is -", "3 degrees outside."],
+        ["The rules are at https://ex-", "ample.org/rules and may be changed."],
         ["The rules are at https://example.org/rules/", "current and may be changed."],
     ],
-    ids=["compound", "address"],
+    ids=["compound", "two words or one", "French", "German", "no word list", "minus", "split address", "address"],
 )
 def test_a_line_end_that_could_be_joined_in_two_ways_is_paid_for(texts):
     assert reasons(pdf(lines(60, 200, texts))) == ["layout"]

@@ -1,0 +1,98 @@
+"""East Asian and right-to-left text, from glyphs that are placed without a font."""
+
+import pytest
+
+from parsegate_local.classifier.wording import is_garbled
+from parsegate_local.pdf.doubts import Doubt
+from parsegate_local.pdf.draft import draft_page
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink.examine import Evidence
+from parsegate_local.pdf.ink.glyphs import Glyph
+from parsegate_local.pdf.output.hyphens import Vocabulary
+from parsegate_local.pdf.style import Font, Style
+
+STYLE = Style(Font("Sample"), 10.0)
+PADDING = "~"
+"""A quarter of an em without a space character, as word processors put around Latin words."""
+
+
+def glyphs_of(texts, *, left=60.0, baseline=300.0, style=STYLE):
+    """One line. Latin letters are half an em wide, and all others a whole one."""
+    glyphs = []
+    follows_space = True
+    for text in texts:
+        if text in (" ", PADDING):
+            glyphs[-1].precedes_space = text == " "
+            follows_space = True
+            left += style.size / 4
+            continue
+        right = left + (style.size / 2 if text.isascii() else style.size)
+        glyphs.append(Glyph(left, baseline - 7, right, baseline, text, left, right, baseline, style, 1, follows_space))
+        follows_space = False
+        left = right
+    return glyphs
+
+
+def written(glyphs):
+    draft = draft_page(Evidence(Box(0, 0, 600, 800), glyphs))
+    return draft.write(1, Vocabulary()).markdown, draft.doubts
+
+
+def read(*lines, top=300.0):
+    return written([glyph for row, line in enumerate(lines) for glyph in glyphs_of(line, baseline=top + 18 * row)])
+
+
+def test_latin_words_keep_their_spaces_and_get_none_from_padding():
+    assert read("许可证的第一句话是~This is free software~这几个词。") == (
+        "许可证的第一句话是This is free software这几个词。",
+        set(),
+    )
+
+
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        (("新しい料金は来年の春から適用され、4", "月1日以降に切り替えます。"), "4月1日"),
+        (("新しい料金は 2026 年の春から適用され、4", "月 1 日以降に切り替えます。"), "4 月 1 日"),
+    ],
+)
+def test_a_line_end_beside_a_number_is_spaced_like_the_rest_of_the_page(lines, expected):
+    markdown, doubts = read(*lines)
+    assert (expected in markdown, doubts) == (True, set())
+
+
+@pytest.mark.parametrize("top", [300, 60], ids=["in the text", "in the margin"])
+def test_a_widely_spaced_chinese_paragraph_stays_whole(top):
+    lines = ("负责日常经营的是一位名叫林晓", "峰的年轻经理。")
+    assert read(*lines, top=top) == ("".join(lines), set())
+
+
+def test_radicals_become_the_ideographs_that_they_look_like():
+    assert read("\u2f2f作\u2f08员把\u2f42件交给部\u2ed4和客\u2f3e。")[0] == "工作人员把文件交给部门和客户。"
+
+
+KOREAN = ("모든 직원에게 새로운 임시출입", "증은 월말까지만 즉시 신고하고 ", "재발급 신청서를 작성합니다.")
+
+
+def test_korean_lines_are_joined_by_the_space_characters_at_their_ends():
+    assert read(*KOREAN) == ("".join(KOREAN), set())
+
+
+def test_korean_lines_without_them_are_a_doubt():
+    assert read(*(line.strip() for line in KOREAN))[1] == {Doubt.LINE_END}
+
+
+def test_readings_above_japanese_words_are_a_doubt():
+    reading = glyphs_of("とうきょう", baseline=290, style=Style(STYLE.font, 5.0))
+    assert Doubt.READING_ORDER in written(reading + glyphs_of("東京に行きます。"))[1]
+
+
+@pytest.mark.parametrize("ligature", ["ال", "لا"], ids=["reversed by PDFium", "in order"])
+def test_arabic_is_read_from_right_to_left_whatever_the_order_of_its_glyphs(ligature):
+    glyphs = glyphs_of([*"PDF 2.75 ", "ب", ligature, "ط", "ل", "ا", " ", *"ددع"])
+    assert written(glyphs[5:] + glyphs[:5])[0] == "عدد الطلاب PDF 2.75"
+
+
+@pytest.mark.parametrize("text", ["Բարի գալուստ մեր այգի", "კეთილი იყოს თქვენი მობრძანება", "እንኳን ደህና መጡ", "ㄅㄆㄇ"])
+def test_a_script_that_the_typeset_check_does_not_cover_is_not_kept(text):
+    assert is_garbled(text)
