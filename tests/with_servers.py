@@ -31,6 +31,8 @@ from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed
 TEARDOWN_S = 60.0
 BROWSER = "chromium"
 OCR_DATA = "tesseract-ocr-eng"
+FONTS = {"fonts-dejavu-core": "DejaVuSerif.ttf", "fonts-wqy-microhei": "wqy-microhei.ttc"}
+"""For the typeset sample: each package, with one of its files."""
 TOOLS = {"default": [], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
 """By tier: npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
@@ -58,6 +60,7 @@ def missing(tiers: list[str]) -> list[str]:
         needed.append(DRIVERS_PACKAGE)
     if not any(Path("/usr/share").glob("tess*/**/eng.traineddata")):
         needed.append(OCR_DATA)
+    needed += [package for package, name in FONTS.items() if not any(Path("/usr/share/fonts").rglob(name))]
     path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin"  # Debian puts servers there, outside a user's PATH.
     return needed + [tool for tier in tiers for tool in TOOLS[tier] if shutil.which(tool, path=path) is None]
 
