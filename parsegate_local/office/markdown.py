@@ -16,6 +16,7 @@ from anydoc import Block, Inline, List, Note, Table
 from domain.job.documents import ParsedPage
 from parsegate_local.clean_text import clean, escape_markdown_line, markdown_table, plain_table
 from parsegate_local.inline_marks import Marks, marks_to_markdown, marks_to_plain
+from parsegate_local.office.numerals import replace_numerals
 
 TAB: Final = "\ufdd0"
 """A noncharacter that stands in for a tab, which anydoc would turn into a space."""
@@ -116,6 +117,7 @@ class _Renderer:
         lines = []
         for number, item in enumerate(items.items, start=items.start):
             label = "" if items.marker == "bullet" else item.marker_label or f"{numeral(items.marker, number)}."
+            label = replace_numerals(label)
             blocks = item.blocks
             body = self.blocks(blocks, "\n" if all(block.kind == "list" for block in blocks[1:]) else None)
             if not body:
@@ -183,7 +185,7 @@ class _Renderer:
                 return "\n"
             case "image":
                 self.has_images = True
-        return inline.text or ""
+        return replace_numerals(inline.text or "")
 
     def _cite(self, note_id: str) -> str:
         if note_id not in self._notes:

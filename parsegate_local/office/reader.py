@@ -31,6 +31,7 @@ from parsegate_local.archives import (
     too_deep_error,
 )
 from parsegate_local.file_kind import FileKind, file_size
+from parsegate_local.office.binary_dates import repair_xls_dates, repair_xlsb_dates
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
@@ -78,6 +79,8 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
             raise _unknown_container_error(data)
         if format_name == "rtf":
             data = mark_rtf(data)
+        elif format_name == "xlsx":
+            data = repair_xls_dates(data)
         return list(_select(_read_whole(data, format_name), select_pages).values())
 
 
@@ -143,6 +146,8 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
                 mark_sheets(package)
             elif format_name == "epub":
                 mark_chapters(package)
+            elif format_name == "xlsx":
+                repair_xlsb_dates(package, main)
             pages = _read_whole(package.pack(), format_name)
     return list(_select(pages, select_pages).values())
 

@@ -11,6 +11,7 @@ from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import TAB, plain_text, render_page
+from parsegate_local.office.numerals import mark_numerals
 from parsegate_local.office.package import (
     Package,
     attribute,
@@ -21,11 +22,14 @@ from parsegate_local.office.package import (
     relationships_part,
     relationships_xml,
 )
+from parsegate_local.office.word_ruby import restore_ruby_fields
 from parsegate_local.office.word_runs import RunFormatter
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
-_NEEDS_SIMPLIFYING: Final = re.compile(rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]|\0")
-"""Most parts have none of these, and need not be parsed twice. A null byte means UTF-16."""
+_NEEDS_SIMPLIFYING: Final = re.compile(
+    rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]|\\o|\0"
+)
+"""Most parts have none of these, and need not be parsed twice. ``\\o`` is in ruby, and a null byte in UTF-16."""
 _TAB: Final = re.compile(rb"<(\w+:)(?:tab ?|ptab\s[^<>]*)/>")
 _FALSE: Final = frozenset({"0", "false", "off"})
 _SYMBOLS: Final = {
@@ -65,10 +69,12 @@ def simplify_word(package: Package, main: str) -> None:
     names = (main, *package.related(main, "footnotes", "endnotes", "header", "footer"))
     for name in names:
         check_element_count(package.parts[name])
+    mark_numerals(package, main)
     formatter = RunFormatter(package, main)
     for name in names:
         if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
             root = package.read(name)
+            restore_ruby_fields(root)
             _simplify(root)
             formatter.apply(root)
             package.write(name, root)

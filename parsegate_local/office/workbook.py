@@ -63,7 +63,7 @@ def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[lis
     """Yield the rows of each worksheet part: every cell as Excel shows it, with its inline marks."""
     workbook = package.read(main)
     styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
-    formats = NumberFormats(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
+    formats = NumberFormats.of_styles(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
     fonts = _font_marks(styles)
     reader = _CellReader(fonts, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
     for part in package.related(main, "sharedStrings"):

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import BinaryIO, Final
-from xml.etree.ElementTree import Element, SubElement
+from xml.etree.ElementTree import Element
 from xml.parsers.expat import ExpatError
 
 from domain.errors import DocumentRefused
@@ -15,6 +15,7 @@ from domain.job.documents import ParsedPage
 from parsegate_local.clean_text import clean
 from parsegate_local.encoding import declared_encoding, decode_text
 from parsegate_local.inline_marks import Marks, Script
+from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, TIME, first_section, iso_code
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import attribute, child, descendants, local_name, parse_xml
 from parsegate_local.office.workbook import MAX_CELLS, Cell, sheet_page, too_many_cells_error
@@ -23,7 +24,12 @@ from parsegate_local.text import read_all
 MAX_BYTES: Final = 32 * 1024 * 1024
 
 _DECLARATION: Final = re.compile(r"\A\s*<\?xml\s[^>]*>")
-_NAMED_FORMATS: Final = {"Percent": "0.00%", "Fixed": "0.00", "Standard": "#,##0.00", "Scientific": "0.00E+00"}
+_NAMED_FORMATS: Final = {
+    **{"Percent": "0.00%", "Fixed": "0.00", "Standard": "#,##0.00", "Scientific": "0.00E+00"},
+    **dict.fromkeys(("Short Date", "Medium Date", "Long Date"), DATE),
+    **dict.fromkeys(("Short Time", "Medium Time", "Long Time"), TIME),
+    "General Date": DATE_AND_TIME,
+}
 _SCRIPTS: Final[dict[str, Script]] = {"Sup": "sup", "Superscript": "sup", "Sub": "sub", "Subscript": "sub"}
 _FIRST_CUSTOM_FORMAT: Final = 164
 
@@ -102,17 +108,16 @@ def _rich_text(element: Element, outer: Marks) -> Iterator[str]:
 
 
 def _number_formats(styles: list[Element]) -> NumberFormats:
-    """Describe the styles as an XLSX file would, followed by one without a format."""
-    root = Element("styleSheet")
-    formats, cell_styles = SubElement(root, "numFmts"), SubElement(root, "cellXfs")
+    """Return the format of each style, followed by one without a format."""
+    ids: list[str] = []
+    custom: dict[str, str] = {}
     for number, style in enumerate(styles, _FIRST_CUSTOM_FORMAT):
         name = _value(child(style, "NumberFormat"), "Format")
         code = _NAMED_FORMATS.get(name, name)
-        has_digits = "0" in code or "#" in code
-        SubElement(formats, "numFmt", numFmtId=str(number), formatCode=code if has_digits else "General")
-        SubElement(cell_styles, "xf", numFmtId=str(number) if has_digits else "0")
-    SubElement(cell_styles, "xf", numFmtId="0")
-    return NumberFormats(root, date1904=False)
+        is_code = "0" in code or "#" in code or iso_code(first_section(code)) is not None
+        custom[str(number)] = code
+        ids.append(str(number) if is_code else "0")
+    return NumberFormats([*ids, "0"], custom)
 
 
 def _font_marks(font: Element | None) -> Marks:

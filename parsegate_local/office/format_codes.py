@@ -1,0 +1,79 @@
+"""Rewrites Excel's number format codes for anydoc, which shows a bare number for any code that it does not know."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+DATE: Final = "yyyy-mm-dd"
+TIME: Final = "hh:mm:ss"
+DATE_AND_TIME: Final = f"{DATE} {TIME}"
+
+REGIONAL_DATES: Final = {
+    **dict.fromkeys((27, 28, 29, 30, 31, 36, 50, 51, 54, 57, 58, 71, 72, 73, 74, 81), DATE),
+    **dict.fromkeys((32, 33, 75, 76, 78, 80), TIME),
+    **dict.fromkeys((34, 35, 52, 53, 55, 56, 77), DATE_AND_TIME),
+    79: "[h]:mm:ss",
+}
+"""The built-in formats of Chinese, Japanese, Korean and Thai Excel. Some are a date in one, and a time in another."""
+
+_QUOTED: Final = r'"[^"]*"|\[[^]]*\]|[\\_*].'
+_SECTION: Final = re.compile(rf"(?:^|;)((?:{_QUOTED}|[^;])*+)", re.S)
+_NOT_CODE: Final = re.compile(_QUOTED, re.S)
+_GENERAL: Final = re.compile(r"G/(?:標準|通用格式|표준)|General", re.I)
+_LITERAL: Final = re.compile(rf"({_QUOTED})|([^\x00-\x7f]+)", re.S)
+_NUMERALS_OR_COLOUR: Final = re.compile(r"\[(?:(?:DBNum|NatNum)\d+|[^\x00-\x7f]+\d*)\]", re.I)
+_CONDITION: Final = re.compile(r"\[[<=>][^]]*\]")
+_DURATION: Final = re.compile(r"\[(?:h+|m+|s+)\]", re.I)
+_HALF_DAY: Final = re.compile(r"AM/PM|A/P|上午/下午|午前/午後|오전/오후", re.I)
+_SECOND_FRACTION: Final = re.compile(r"(?<=s)[.,]0+")
+_DATE_CODE: Final = re.compile(r"(?=.*[ymdhsega])(?:[ymdhs]|[egrab]|[tjz]|(?<=b)[12]|[^a-z0-9#?@])+", re.S)
+"""The usual units; eras, weekdays and other calendars; and letters that programs leave unquoted or untranslated."""
+_PLAIN_DATE_CODE: Final = re.compile(r"(?:[ymdhs]|am/pm|[^a-z0上午오])+")
+_OTHER_CALENDAR: Final = re.compile(r"\[\$-(?:F[48]00|x-sys\w+|[0-9A-F]{5,8}|[\w-]+,\w+)\]", re.I)
+"""Also the formats that the reader's system supplies."""
+
+
+def simplify_code(code: str) -> str:
+    """Return a code with the same meaning in the grammar that anydoc knows. It shows any date in ISO 8601."""
+    return ";".join(map(_simplify_section, _SECTION.findall(code)))
+
+
+def iso_code(section: str) -> str | None:
+    """Return `DATE`, `TIME` or `DATE_AND_TIME` for one section of a code, or None if it shows neither."""
+    letters = _HALF_DAY.sub("h", _SECOND_FRACTION.sub("", _unquoted(section)))
+    if not _DATE_CODE.fullmatch(letters) or _DURATION.search(section) or _GENERAL.search(letters):
+        return None
+    if not {"h", "s"} & set(letters):
+        return DATE
+    return DATE_AND_TIME if set("ydegrabj") & set(letters) else TIME
+
+
+def first_section(code: str) -> str:
+    """Return the part of a code that applies to positive numbers."""
+    return str(_SECTION.findall(code)[0])
+
+
+def is_plain_date(section: str) -> bool:
+    """Whether a section has only the units of the Gregorian calendar, and no fraction of a second."""
+    is_plain = _PLAIN_DATE_CODE.fullmatch(_unquoted(section)) is not None and not _OTHER_CALENDAR.search(section)
+    return is_plain and iso_code(section) is not None
+
+
+def shows_bare_number(code: str) -> bool:
+    """Whether a code is meant to show a positive number as it is stored."""
+    return _NOT_CODE.sub("", first_section(simplify_code(code))).strip().lower() in {"general", "@", ""}
+
+
+def _simplify_section(section: str) -> str:
+    if iso := iso_code(section):
+        return "".join(_CONDITION.findall(section)) + iso
+    if _GENERAL.search(_unquoted(section)):
+        section = _GENERAL.sub("General", section)
+    elif not set("0#?@") & set(_unquoted(section)) and not _DURATION.search(section):
+        return section  # Its letters may be the units of a date in another language, so they are no literals.
+    return _LITERAL.sub(lambda part: part[1] or f'"{part[2]}"', _NUMERALS_OR_COLOUR.sub("", section))
+
+
+def _unquoted(section: str) -> str:
+    return _NOT_CODE.sub("", section).lower()
