@@ -19,7 +19,7 @@ from parsegate_local.web.reader import html_page
 
 MAX_TEXT_PAGES: Final = 20_000
 
-_UTF16_STRETCH: Final = re.compile(r"(?:[^\0]\0){3,}+")
+_UTF16_STRETCH: Final = re.compile(r"(?:[^\0]\0){3,1000}")
 """What Windows PowerShell appends to a log in any other encoding."""
 _NULLS_BETWEEN_WORDS: Final = re.compile(r"(?<=[^\s\0])\0++(?=\S)")
 

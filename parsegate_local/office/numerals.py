@@ -23,6 +23,12 @@ _NAME: Final = re.compile(r"[A-Za-z0-9]+")
 _KNOWN_TO_ANYDOC: Final = frozenset(
     {"none", "bullet", "decimal", "decimalHalfWidth", "lowerLetter", "upperLetter", "lowerRoman", "upperRoman"}
 )
+CODES_KNOWN_TO_ANYDOC: Final = frozenset({0, 1, 2, 3, 4, 15, 23, 255})
+"""The same numerals, as DOC and RTF number them."""
+_RTF_BULLET: Final = 23
+_RTF_LIST: Final = re.compile(rb"\{\\list(?![a-z]).{0,20000}?\\listid(-?[0-9]+)", re.S)
+_RTF_LIST_USE: Final = re.compile(rb"(\\listoverride\s*\\listid(-?[0-9]+)\s*\\listoverridecount0\s*)\\ls[0-9]+")
+_RTF_NUMERALS: Final = re.compile(rb"\\levelnfc([0-9]{1,3})")
 
 _IDEOGRAPHS: Final = "〇一二三四五六七八九"
 _STEMS: Final = "甲乙丙丁戊己庚辛壬癸"
@@ -157,6 +163,19 @@ def mark_numerals(package: Package, main: str) -> None:
 def replace_numerals(text: str) -> str:
     """Write the numbers that `mark_numerals` enclosed. Unknown numerals stay digits, and get a caveat."""
     return _MARKED_NUMBER.sub(lambda marked: _write(marked[1], int(marked[2])), text) if _OPENING in text else text
+
+
+def use_stored_rtf_numbers(data: bytes) -> bytes:
+    """Detach the lists of an RTF document that have other numerals. anydoc then shows the numbers that Word stored."""
+    if b"\\listtext" not in data:
+        return data
+    detached = set()
+    for definition in _RTF_LIST.finditer(data):
+        codes = set(map(int, _RTF_NUMERALS.findall(definition[0])))
+        # A stored bullet is a letter of a symbol font.
+        if not codes <= CODES_KNOWN_TO_ANYDOC and _RTF_BULLET not in codes:
+            detached.add(definition[1])
+    return _RTF_LIST_USE.sub(lambda use: use[1] if use[2] in detached else use[0], data)
 
 
 def _write(name: str, number: int) -> str:

@@ -74,6 +74,8 @@ def _is_hidden(element: Element, name: str, properties: _Properties) -> bool:
             return properties.get("display") == "false"
         case "section":
             return attribute(element, "display") == "none"
+        case "ruby-text":  # the reading above a word would run into it
+            return True
         case "hidden-text":
             return attribute(element, "is-hidden") != "false"
         case "p" | "h" if attribute(child(element, "hidden-paragraph"), "is-hidden") == "true":

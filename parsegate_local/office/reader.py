@@ -35,11 +35,13 @@ from parsegate_local.office.binary_dates import repair_xls_dates, repair_xlsb_da
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
+from parsegate_local.office.numerals import use_stored_rtf_numbers
 from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
 from parsegate_local.office.rtf import mark_rtf
 from parsegate_local.office.slides import read_slides, visible_slides
 from parsegate_local.office.word import read_word
+from parsegate_local.office.word_ruby import restore_doc_ruby, restore_rtf_ruby
 from parsegate_local.office.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
 
 _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
@@ -78,7 +80,9 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
         if format_name is None:
             raise _unknown_container_error(data)
         if format_name == "rtf":
-            data = mark_rtf(data)
+            data = mark_rtf(use_stored_rtf_numbers(restore_rtf_ruby(data)))
+        elif format_name == "doc":
+            data = restore_doc_ruby(data)
         elif format_name == "xlsx":
             data = repair_xls_dates(data)
         return list(_select(_read_whole(data, format_name), select_pages).values())

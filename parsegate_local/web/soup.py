@@ -76,7 +76,8 @@ class _Soup(BeautifulSoup):
             text = "".join(self.current_data)
             if self.currentTag is not None and self.currentTag.name == "ruby":
                 text = _INDENTATION.sub("", text)
-            self.current_data = [_LONG_WHITESPACE.sub(lambda blank: "\n" if "\n" in blank[0] else " ", text)]
+            text = _LONG_WHITESPACE.sub(lambda blank: "\n" if "\n" in blank[0] else " ", text)
+            self.current_data = [text] if text else []
         super().endData(*args, **kwargs)
 
 
