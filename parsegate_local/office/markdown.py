@@ -24,6 +24,8 @@ PAGE_BREAK: Final = "\ufdd7"
 """A noncharacter where a page ends within a paragraph. No emphasis, link or code block runs across it."""
 
 _MARKDOWN_NUMBER: Final = re.compile(r"\d{1,9}[.)]")
+_STORED_NUMBER: Final = re.compile(r"\w.|[^\W\x00-\xff]")
+"""A single Latin-1 letter is a bullet in a symbol font."""
 _SAFE_URL: Final = re.compile(r"https?://|mailto:", re.I)
 _URL_ESCAPES: Final = str.maketrans({" ": "%20", "(": "%28", ")": "%29"})
 _ROMAN: Final = (
@@ -116,8 +118,7 @@ class _Renderer:
     def _list(self, items: List) -> str:
         lines = []
         for number, item in enumerate(items.items, start=items.start):
-            label = "" if items.marker == "bullet" else item.marker_label or f"{numeral(items.marker, number)}."
-            label = replace_numerals(label)
+            label = _label(items.marker, item.marker_label, number)
             blocks = item.blocks
             body = self.blocks(blocks, "\n" if all(block.kind == "list" for block in blocks[1:]) else None)
             if not body:
@@ -194,6 +195,13 @@ class _Renderer:
             self._cited.append(self._notes[note_id])
             self._note_numbers[note_id] = len(self._cited)
         return f"[{'^' if self._markdown else ''}{self._note_numbers[note_id]}]"
+
+
+def _label(marker: str, stored: str | None, number: int) -> str:
+    """Return the number of a list's item. anydoc gives one that it cannot count as the label of a bullet."""
+    if marker == "bullet":
+        return stored if stored and _STORED_NUMBER.search(stored) else ""
+    return replace_numerals(stored or f"{numeral(marker, number)}.")
 
 
 def _on_each_page(text: str, decorate: Callable[[str], str]) -> str:
