@@ -64,6 +64,11 @@ class Outcome:
     def __bool__(self) -> bool:
         return self.change is not None
 
+    @property
+    def applied(self) -> Snapshot | None:
+        """The job, or None if the event was not applied."""
+        return self.snapshot if self else None
+
 
 class NoBudget(ParsegateError):
     """A budget refused a reservation, and the transaction must be rolled back."""

@@ -122,7 +122,8 @@ class Job(Base):
     results stored before migration 0029.
 
     A result that is assembled from page ranges is stored as it grows, and the columns above describe it before the job
-    completes. `remaining_pages` is the `PageSet` still to parse; it is None for a job that is parsed whole.
+    completes. `done_pages` is the `PageSet` that the job is done with. `inherited_pages` is set until a retry or redo
+    has taken its document's earlier result over, and names the pages that it need not parse again.
     `partial_bytes` is the size of the result until it is complete. `paid_pages` counts the pages that came from the
     provider, and `fallback_pages` is the set of those that the local parser stood in for. `parts` lists the
     `StoredPart`s of an unfinished result that is in several sets of files; `parsed_path` is then that of the newest.
@@ -194,7 +195,9 @@ class Job(Base):
     reader_finished = BooleanField(default=False)
     version = BigIntegerField(default=0)
     split = BooleanField(default=False)
-    remaining_pages = TextField(null=True)
+    done_pages = TextField(null=True, default="")
+    inherited_pages = TextField(null=True)
+    old_remaining_pages = TextField(null=True, column_name="remaining_pages")
     fallback_pages = TextField(null=True)
     paid_pages = IntegerField(default=0)
     partial_bytes = BigIntegerField(default=0)
@@ -226,9 +229,8 @@ class Attempt(Base):
     zero.
 
     `hinted_job_id` is a provider job id known only from a signed webhook: a hint until a `GET` confirms it.
-    `fetch_failures` counts failures to fetch an earlier paid result in place of this attempt. `page_limit` is the
-    number of pages reserved, if the page count is an estimate. `download_failures` counts how often a linked file
-    failed to download.
+    `fetch_failures` counts failures to fetch an earlier paid result in place of this attempt.
+    `download_failures` counts how often a linked file failed to download.
 
     `borrowed` means that the provider's cache answered with an earlier job: this attempt did not create
     `provider_job_id`, pays nothing for it, and must never cancel or delete it. `started_at` is when the provider's job
@@ -236,8 +238,8 @@ class Attempt(Base):
     if that was extended, and `cancel_requested_at` when it was first cancelled for being stuck. `unreachable_since` is
     set while every request for the job fails.
 
-    `target_pages` is the `PageSet` that the attempt asks for, if that is a range of the job's pages; `page_limit` is
-    then its size. `parsed_pages` is set once the attempt's pages are in the job's result.
+    `target_pages` is the `PageSet` that the attempt asks for, and `page_limit` its size. It is empty if a restore lost
+    that knowledge. `parsed_pages` is set once the attempt's pages are in the job's result.
     """
 
     job_id: UUID

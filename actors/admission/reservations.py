@@ -12,7 +12,7 @@ from actors.context import Context
 from actors.transitions import apply, continue_with
 from domain.errors import RequestRejected
 from domain.job import events
-from domain.job.coverage import coverage_of, is_spreadsheet, needed_pages, runs_in_ranges
+from domain.job.coverage import awaits_routing, coverage_of, inherited_pages, is_split, is_spreadsheet, needed_pages
 from domain.job.events import Reservation
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.plan import KnownPages, Plan, plan
@@ -36,12 +36,14 @@ DUPLICATE_WAIT: Final = timedelta(minutes=5)
 # Which pages
 
 
-def plan_job(context: Context, job: Job, *, easy: PageSet = EMPTY) -> Plan:
-    """Where a counted job's missing pages come from, as things are now."""
+def plan_job(context: Context, job: Job, *, easy: PageSet | None = None) -> Plan:
+    """Where a counted job's missing pages come from, as things are now. `easy` is given once they are classified."""
     known: Sequence[KnownPages] = ()
     if context.mode_of(job) is not Mode.MOCK:
         known = duplicates.find_duplicates(job, context.settings, context.clock()).known
-    return plan(coverage_of(job), known, easy=easy, engine=context.engine_for(job))
+    if not awaits_routing(job):
+        easy = EMPTY
+    return plan(coverage_of(job), known, inherited=inherited_pages(job), easy=easy, engine=context.engine_for(job))
 
 
 def plan_before_paying(context: Context, job: Job) -> tuple[Plan, bool]:
@@ -90,22 +92,29 @@ def follow_duplicate(
 
 
 def page_limits_of(context: Context, job: Job) -> PagePlan:
-    """The plan for a counted job's next attempt, at today's prices. If it has none, the job keeps its last price."""
-    pages, prices = job.pages or 1, context.settings.prices_at(context.clock())
-    try:
-        whole = replan_pages(pages, job.page_count, job.tier, job.options, prices)
-    except RequestRejected:
-        if not runs_in_ranges(job):
-            return PagePlan(pages, pages, pages, job.estimate or 0, pages)
-        whole = PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)
-    if not runs_in_ranges(job):
-        return whole
-    missing = needed_pages(job)
-    needed = len(missing if reserves_all_pages(job) else _one_request(missing))
+    """The page limits of a counted job's next attempt, with their prices."""
+    limits = document_limits_of(context, job)
+    coverage = coverage_of(job)
+    if not coverage.done and not is_split(job):
+        return limits  # The attempt is for every page, so it must cover the document's estimate.
+    needed = len(coverage.missing if reserves_all_pages(job) else _one_request(job, coverage.missing))
     limit = None
     if job.split:
         limit = min((balance.limit for balance in _balances(context, job) if balance.limit is not None), default=None)
-    return plan_range(whole, needed, job.parsed_pages or 0, split=job.split, limit=limit)
+    return plan_range(limits, needed, job.parsed_pages or 0, split=job.split, limit=limit)
+
+
+def document_limits_of(context: Context, job: Job) -> PagePlan:
+    """The page limits for all of a counted job's pages, at today's prices."""
+    pages = job.pages or 1
+    prices = context.settings.prices_at(context.clock())
+    try:
+        return replan_pages(pages, job.page_count, job.tier, job.options, prices)
+    except RequestRejected:
+        # Its tier or options have no price any more. Its estimate may be for only some of its pages.
+        if coverage_of(job).done or is_split(job):
+            return PagePlan(pages, pages, pages, max(prices.tiers.values()), is_estimate=job.pages_guessed)
+        return PagePlan(pages, pages, pages, job.estimate or 0, pages)
 
 
 def reserves_all_pages(job: Job) -> bool:
@@ -113,13 +122,14 @@ def reserves_all_pages(job: Job) -> bool:
     return not job.split and not job.pages_guessed
 
 
-def _one_request(pages: PageSet) -> PageSet:
-    return PageSet(pages.spans[:MAX_SPANS])
+def _one_request(job: Job, pages: PageSet) -> PageSet:
+    """The first of `pages` that one request can name. The caller's own selection always fits."""
+    return PageSet(pages.spans[: max(MAX_SPANS, len(PageSet.selected_by(job.options).spans))])
 
 
 def first_choice(context: Context, job: Job, plan: PagePlan) -> int:
     """The page limit to try first. A split job that cannot finish now leaves half of the budget to waiting jobs."""
-    if not job.split or not runs_in_ranges(job):
+    if not is_split(job):
         return plan.wanted
     free = min((one.remaining for one in _balances(context, job) if one.remaining is not None), default=None)
     if free is None or plan.amount(plan.wanted) <= free:
@@ -141,17 +151,13 @@ def reservation_for(job: Job, plan: PagePlan, pages: int) -> Reservation:
     """The reservation for a page limit. A spreadsheet is not billed by the page, so it has no page price."""
     amount = plan.amount(pages)
     page_price = None if is_spreadsheet(job) else Millicredits(amount // pages)
-    if not runs_in_ranges(job):
-        return Reservation(pages, amount, page_price)
-    target = _one_request(needed_pages(job).first(pages))
+    target = _one_request(job, needed_pages(job).first(pages))
     return Reservation(len(target), amount, page_price, str(target))
 
 
 def free_reservation(context: Context, job: Job) -> Reservation:
-    """The empty reservation of a job that is parsed locally."""
-    if runs_in_ranges(job):
-        return Reservation(job.pages)
-    return Reservation(page_limits_of(context, job).wanted)
+    """The empty reservation of a job that is parsed locally. One that has pages keeps its page limit."""
+    return Reservation(None if job.parsed_pages else document_limits_of(context, job).wanted)
 
 
 # Reserving
@@ -188,9 +194,7 @@ def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key
     if not reserved:
         return Outcome(apply(context, snapshot, events.ReservationMissing(attempt_id=attempt_id)).snapshot)
     limits = page_limits_of(context, job)
-    pages = job.pages
-    if attempt.target_pages:
-        pages = limits.wanted if reserves_all_pages(job) else attempt.page_limit
+    pages = limits.wanted if reserves_all_pages(job) else attempt.page_limit or job.pages
     needed = reservation_for(job, limits, pages or 1)
     now, zone = context.clock(), context.settings.budget_timezone
     renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
@@ -216,7 +220,7 @@ def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: 
     if job.parsed_pages and needed_pages(job):
         message = f"Pages {needed_pages(job).describe()} remain. {message}"
     # The job gives up its headroom: it can start again as soon as its lowest page limit fits.
-    estimate = None if job.page_count is None and not runs_in_ranges(job) else min_reservation(context, job)
+    estimate = min_reservation(context, job)
     return apply(
         context,
         snapshot,
@@ -230,7 +234,7 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     """Reserve a job's next range or queue it for that, in the transaction that stored its last one.
 
     A split job queues behind the others. Any other job goes on at once; if it only has to find out whether the document
-    goes on and the budget has no room for that, it ends with the pages that it has.
+    goes on and the budget has no room for that, it stays `ingesting`, for the caller to complete.
     """
     job = snapshot.job
     why = f"pages {needed_pages(job).describe()} remain"
@@ -246,7 +250,6 @@ def start_next_range(context: Context, snapshot: Snapshot) -> Outcome:
     if outcome.refusal is None:
         continue_with(context, "upload_file", outcome.snapshot)
         return outcome
-    if not job.pages_guessed:
-        return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))
-    context.enqueue("ingest_result", job_id=job.job_id)  # It finds the job without an attempt, and completes it.
-    return Outcome(snapshot)
+    if job.pages_guessed:
+        return Outcome(snapshot)
+    return defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal))

@@ -52,9 +52,9 @@ def schedule_poll(
         attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
 
 
-def running_timeout_s(job: Job, stuck_after_s: int, range_pages: int | None = None) -> float:
+def running_timeout_s(job: Job, stuck_after_s: int, page_limit: int | None = None) -> float:
     """How long a job may run at the provider, in seconds: by its size, and at least as long as it asked for."""
-    pages = range_pages or job.pages or 1
+    pages = page_limit or job.pages or 1
     by_size = stuck_after_s * max(1.0, pages / PAGES_PER_PERIOD)
     control = to_provider_options(job.options).get("processing_control")
     timeouts = control.get("timeouts") if isinstance(control, dict) else None
@@ -71,8 +71,7 @@ def running_timeout_s(job: Job, stuck_after_s: int, range_pages: int | None = No
 def start_timeout(context: Context, job: Job, attempt: Attempt, status: JobStatus) -> Attempt:
     """Start a job's own timeout when it is first seen running. Updates and returns `attempt`."""
     if status is JobStatus.RUNNING and attempt.started_at is None and attempt.cancel_requested_at is None:
-        range_pages = attempt.page_limit if attempt.target_pages else None
-        deadline = context.after(running_timeout_s(job, context.settings.stuck_after_seconds, range_pages))
+        deadline = context.after(running_timeout_s(job, context.settings.stuck_after_seconds, attempt.page_limit))
         attempts.set_attempt(attempt, started_at=context.clock(), deadline_at=deadline)
     return attempt
 

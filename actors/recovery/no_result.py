@@ -25,7 +25,6 @@ from domain.errors import (
 from domain.job import events
 from domain.job.coverage import needed_pages, requested_pages_of
 from domain.job.documents import ParsedDocument, ParsedPage
-from domain.job.page_sets import PageSet
 from domain.job.parts import last_part, provider_part
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.amounts import ZERO
@@ -201,7 +200,8 @@ class NoResult:
 
     def _do_without(self, provider_job: ProviderJob, error: ParsegateError) -> bool:
         """Keep a job from failing with one of its ranges, if it can do without that range. Returns True if it can."""
-        job, asked = self.job, PageSet.parse(self.attempt.target_pages)
+        job = self.job
+        asked = requested_pages_of(job, self.attempt)
         if not asked or (not job.parsed_pages and asked == needed_pages(job)):
             return False
         if error.reason == EMPTY and not job.pages_guessed:

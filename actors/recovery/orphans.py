@@ -18,13 +18,9 @@ from actors.recovery.search import is_in_doubt
 from actors.transitions import apply
 from domain.errors import ParsegateError
 from domain.job import events
-from domain.job.coverage import (
-    awaits_earlier_pages,
-    awaits_routing,
-    is_spreadsheet,
-    runs_in_ranges,
-)
-from domain.job.states import FINAL, AttemptState
+from domain.job.coverage import awaits_first_pages, is_spreadsheet
+from domain.job.provider_request import pages_of_request_without_range
+from domain.job.states import AttemptState
 from domain.money.amounts import ZERO
 from llamaparse.provider import JobStatus, ProviderJob, Tags
 from models.db.database import transaction
@@ -76,7 +72,7 @@ def handle_orphan(context: Context, provider_job: ProviderJob) -> bool:
         if job_id is not None and adopt_unknown(context, job_id, provider_job):
             return True
         _record(context, provider_job)
-        if job_id is not None and _lacks_first_pages(records.get_job(job_id)):
+        if job_id is not None and awaits_first_pages(records.get_job(job_id)):
             return True  # The job is about to need it, so it keeps running.
     elif attempt.provider_job_id == provider_job.id:
         return True
@@ -100,16 +96,16 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         job = snapshot.job
         if tags.fingerprint is not None and job_fingerprint(job) not in {None, tags.fingerprint}:
             return False  # A refetched source may have different content.
-        if _lacks_first_pages(job) or (tags.pages and job.pages is None):
+        if awaits_first_pages(job) or (tags.pages and job.pages is None):
             return False  # It must first route, take over or count its pages, and adopts the orphan before it pays.
         # The cost arrives with the result. Any excess over the reservation is settled as a drift.
-        empty = events.Reservation(job.pages, ZERO, None if is_spreadsheet(job) else ZERO)
-        count = len(tags.pages) if tags.pages else job.pages
-        priced = empty if count is None else reservation_for(job, page_limits_of(context, job), count)
-        if tags.pages or runs_in_ranges(job):
-            # Without the tag, the lost attempt asked for the whole document, up to an unknown limit.
-            limit, target = (count, str(tags.pages)) if tags.pages else (None, None)
-            priced, empty = (replace(one, pages=limit, target_pages=target) for one in (priced, empty))
+        asked = tags.pages or pages_of_request_without_range(job)
+        count = len(asked) or job.pages
+        empty = events.Reservation(len(asked) or None, ZERO, None if is_spreadsheet(job) else ZERO, str(asked))
+        priced = empty
+        if count is not None:
+            price = reservation_for(job, page_limits_of(context, job), count)
+            priced = replace(empty, amount=price.amount, page_price=price.page_price)
         work_key = work_key_of(job, context.settings, upload_name)
         outcome = _adopt(context, snapshot, provider_job, priced, work_key)
         if outcome.refusal is not None:
@@ -123,12 +119,6 @@ def _upload_name(context: Context, job_id: UUID) -> str:
         return document.filename if document.raw_sha256 is None else context.upload_name_of(document)
     except ParsegateError:
         return document.filename  # The paid result is adopted even if its file cannot be read now.
-
-
-def _lacks_first_pages(job: Job) -> bool:
-    """True if a job has yet to parse its easy pages, or to take over those of an earlier job."""
-    is_unfinished = job.state not in FINAL
-    return awaits_routing(job) or (is_unfinished and awaits_earlier_pages(job))
 
 
 def _adopt(

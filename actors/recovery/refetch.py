@@ -16,13 +16,13 @@ from actors.results.fetch import stage_archive, with_archive
 from actors.results.provider_cache import CACHE_HOURS
 from actors.results.settlement import provider_for
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
-from domain.job.coverage import has_parts, requested_pages_of, result_provenance, wanted_pages
+from domain.job.coverage import document_numbers, requested_pages_of, result_provenance, wanted_pages
 from domain.job.documents import ParsedDocument
 from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
 from domain.job.parts import numbers_of
 from domain.job.sharing import can_share, has_same_selection
-from domain.job.states import AttemptState, JobState, Provenance
+from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
 from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
 from models.db.database import transaction
@@ -79,18 +79,15 @@ def _keep_fetching_files(context: Context, job_id: UUID) -> None:
 def _refetch(context: Context, provider: Provider, job: Job, source: Attempt) -> None:
     job_id = job.job_id
     try:
-        if has_parts(job) or has_parts(_original(job)):
+        result = provider.fetch_result(str(source.provider_job_id), source.job.tier, job.options)
+        parsed = _as_stored(job, source, result.document())
+        if parsed is None:
             _refetch_ranges(context, provider, job)
             return
-        result = provider.fetch_result(str(source.provider_job_id), job.tier, job.options)
-        parsed = _as_stored(job, result.document())
     except StoreUnavailable:
         raise
     except (Transient, Misconfigured, ProviderRejected, NotFound, CannotCut) as error:
         log.error("lost result could not be fetched again", job_id=str(job_id), error=str(error))
-        return
-    if parsed is None:
-        log.error("lost result not restored, the provider's copy differs", job_id=str(job_id))
         return
     with ExitStack() as stack:
         earlier = None
@@ -112,8 +109,7 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
     stored = NO_PAGES
     with suppress(ResultLost):
         stored = read_stored(context.store, job)
-    local = {Provenance.LOCAL, Provenance.MOCK}
-    parsed = ParsedDocument(tuple(page for page in stored.pages if page.provenance in local))
+    parsed = ParsedDocument(tuple(page for page in stored.pages if page.provenance in FROM_LOCAL_PARSER))
     with ExitStack() as stack:
         for paid in _paid_attempts(job):
             failed = PageSet.of(page.page_number for page in parsed.failed_pages)
@@ -125,7 +121,7 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
             archive = stage_archive(context, job, result)
             with (
                 with_archive(context, part, archive) as staged,
-                with_document_numbers(context.store, job, paid, staged) as whole,
+                with_document_numbers(context.store, job, requested_pages_of(paid.job, paid), staged) as whole,
             ):
                 new = with_provenance(
                     whole, Provenance.REAL if paid.job.document_id == job.document_id else Provenance.CACHED
@@ -170,19 +166,23 @@ def _paid_attempts(job: Job) -> list[Attempt]:
     found = [paid for paid in found if paid.job.replaced_by is None or is_same_work(paid.job, original)]
     if job.copied_pages:
         found += [paid for paid in duplicates.completed_attempts(job) if paid not in found and can_share(job, paid.job)]
-    return [
-        paid
-        for paid in found
-        if paid.state == AttemptState.COMPLETED and paid.provider_job_id is not None and paid.parsed_pages != 0
-    ]
+    return list(filter(_has_result, found))
 
 
 def _original(job: Job) -> Job:
     return job if job.reused_from is None else records.get_job(job.reused_from)
 
 
-def _as_stored(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:
-    """The pages in the form that has the job's checksum, if any: a `fast` result may have been stored as text alone."""
+def _as_stored(job: Job, source: Attempt, parsed: ParsedDocument) -> ParsedDocument | None:
+    """An attempt's pages as the job stored them. None if the job has other pages, or gave them other numbers.
+
+    A `fast` result may have been stored as text alone.
+    """
+    has_local_pages = job.local_pages > 0 or job.fallback_pages is not None
+    if has_local_pages or job.parsed_pages not in {None, len(parsed.pages)}:
+        return None
+    if document_numbers(requested_pages_of(source.job, source) or PageSet(), parsed.pages):
+        return None
     text_only = ParsedDocument(tuple(replace(page, markdown="") for page in parsed.pages))
     forms = (parsed, text_only) if job.tier == "fast" else (parsed,)
     return next((form for form in forms if sha256(form.markdown.encode()).hexdigest() == job.parsed_sha256), None)
@@ -201,9 +201,13 @@ def _source_attempt(job: Job) -> Attempt | None:
     original = _original(job)
     candidates = [
         *attempts.for_job(original.job_id),
-        *(_paid_attempts(job) if has_parts(job) else ()),
+        *_paid_attempts(job),
         # The job may have salvaged the paid result of a job that ended too soon.
         *(paid for paid in attempts.paid_without_result(original.document_id) if is_same_work(paid.job, original)),
         *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),
     ]
-    return next((paid for paid in candidates if paid.state == AttemptState.COMPLETED and paid.provider_job_id), None)
+    return next(filter(_has_result, candidates), None)
+
+
+def _has_result(paid: Attempt) -> bool:
+    return paid.state == AttemptState.COMPLETED and paid.provider_job_id is not None and paid.parsed_pages != 0

@@ -20,16 +20,17 @@ from actors.transitions import apply
 from domain.errors import InvalidResponse, NotFound, ProviderBusy, ProviderRejected, ProviderUnavailable, Transient
 from domain.job import events
 from domain.job.coverage import (
-    has_parts,
+    coverage_of,
     is_spreadsheet,
     needed_pages,
     requested_pages_of,
     wanted_pages,
 )
 from domain.job.documents import ParsedDocument
-from domain.job.page_sets import PageSet
+from domain.job.page_sets import EMPTY, PageSet
 from domain.job.parts import Part, numbers_of, provider_part
-from domain.job.sharing import can_share, has_same_selection
+from domain.job.plan import KnownPages, plan
+from domain.job.sharing import can_share, failures_to_share, has_same_selection
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -174,7 +175,8 @@ def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
         with ExitStack() as stack:
             fetched = stack.enter_context(collect_result(context, job, salvage.attempt, result))
             _settle_surplus(context, paid.job_id, result.job)
-            parsed = stack.enter_context(with_document_numbers(context.store, job, paid, fetched))
+            asked = requested_pages_of(paid.job, paid)
+            parsed = stack.enter_context(with_document_numbers(context.store, job, asked, fetched))
             if not _helps(job, paid, parsed):
                 return False
             _store(salvage, stack, paid, parsed, why=f"provider job {provider_job_id} was already paid for")
@@ -204,10 +206,12 @@ def _helps(job: Job, paid: Attempt, parsed: ParsedDocument) -> bool:
 
 
 def _useful_pages(job: Job, paid: Attempt, parsed: ParsedDocument) -> PageSet:
+    """The pages that the plan takes from an earlier attempt's result."""
     failed = PageSet.of(page.page_number for page in parsed.failed_pages)
-    if has_same_selection(job, paid.job):
-        failed &= PageSet.of(job.failed_pages or ())  # A duplicate takes failed pages too, unless it retries them.
-    return (numbers_of(parsed) - failed) & needed_pages(job)
+    known = KnownPages(
+        job_id=paid.job_id, stored=numbers_of(parsed) - failed, failed=failures_to_share(job, paid.job, failed)
+    )
+    return plan(coverage_of(job), [known]).copy.get(paid.job_id, EMPTY)
 
 
 def _page_limit(attempt: Attempt) -> int | None:
@@ -246,7 +250,7 @@ def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDoc
     if not is_same_selection:
         useful = _useful_pages(job, paid, parsed)
         parsed = stack.enter_context(only_pages(context.store, job.job_id, parsed, useful, job.options))
-    elif job.pages_guessed and not paid.target_pages and not has_parts(job):
+    elif job.pages_guessed and not job.parsed_pages:
         page_limit = _page_limit(paid)
 
     # After a crash between these two steps, the job is planned again.
@@ -262,7 +266,7 @@ def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDoc
         return
     job = outcome.snapshot.job
     if is_same_selection:
-        part = provider_part(job, parsed, Provenance.CACHED, asked=requested_pages_of(job, paid), why=why)
+        part = provider_part(job, parsed, Provenance.CACHED, asked=requested_pages_of(paid.job, paid), why=why)
     else:
         taken = numbers_of(parsed)
         part = Part(

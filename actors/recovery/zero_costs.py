@@ -12,10 +12,10 @@ from actors.recovery.refetch import replace_files
 from actors.results.settlement import fetch_cost
 from actors.transitions import apply
 from domain.errors import ProviderBusy, ResultLost
+from domain.job.coverage import requested_pages_of
 from domain.job.documents import ParsedDocument
 from domain.job.events import CostCorrected, ZeroCostsChecked
 from domain.job.follow_ups import FollowUpKind, was_reported_free
-from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.result.stored import pages_of
 from models.jobs import follow_ups
@@ -54,7 +54,7 @@ def _mark_pages_as_paid(context: Context, job: Job, attempt: Attempt) -> None:
         stored = pages_of(read_pages(context.store, job))
     except ResultLost:
         return
-    bought = PageSet.parse(attempt.target_pages)
+    bought = requested_pages_of(job, attempt)
     pages = []
     for page in stored.pages:
         was_bought = page.provenance == Provenance.CACHED and (not bought or page.page_number in bought)

@@ -19,7 +19,7 @@ from domain.job.documents import ParsedDocument
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part
-from domain.job.states import Provenance
+from domain.job.states import FROM_LOCAL_PARSER, Provenance
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
@@ -30,8 +30,8 @@ from models.tables import Job
 _TIER_REASON: Final = "parsed_on_"
 
 
-def carry_over(context: Context, snapshot: Snapshot) -> Outcome:
-    """Give a retry or redo its own copy of the pages that the document already has.
+def carry_over(context: Context, snapshot: Snapshot, keep: PageSet) -> Outcome:
+    """Give a retry or redo its own copy of the document's earlier result. It is then done with the pages to `keep`.
 
     Raises:
         ResultLost: the pages are archived. They can be restored, so they must not be paid for again.
@@ -42,7 +42,7 @@ def carry_over(context: Context, snapshot: Snapshot) -> Outcome:
     # An earlier release may have left the simulator's pages in live data.
     if source is not None and not source.simulated:
         try:
-            return _take_over(context, snapshot, source)
+            return _take_over(context, snapshot, source, keep)
         except ResultLost as error:
             if error.reason == FileArchived.reason:
                 raise
@@ -51,21 +51,21 @@ def carry_over(context: Context, snapshot: Snapshot) -> Outcome:
     return apply(context, snapshot, events.PagesLost())
 
 
-def _take_over(context: Context, snapshot: Snapshot, source: Job) -> Outcome:
+def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet) -> Outcome:
     job = snapshot.job
     stored, reasons = read_stored(context.store, source), read_reasons(context.store, source)
-    remaining = needed_pages(job)
+    remaining = needed_pages(job) - keep
     renewed = NO_PAGES
     # Pages from another tier must not be given to a job that asks for this one.
     own = PageSet.parse(source.own_pages) if source.tier == job.tier else PageSet()
     columns: JobColumns = {"copied_pages": source.paid_pages - len(own), "absent_from": source.absent_from}
     if has_outdated_pages(source):
-        outdated = pages_from(stored.pages, Provenance.REAL, Provenance.LOCAL, Provenance.MOCK)
+        outdated = pages_from(stored.pages, FROM_LOCAL_PARSER, default=Provenance.REAL)
         renewed, new_reasons = _parse_again(context, job, stored, remaining)
         stored = replace(stored, pages=tuple(page for page in stored.pages if page.page_number not in outdated))
         remaining |= outdated - PageSet.of(page.page_number for page in renewed.pages)
         reasons |= new_reasons
-        still_local = pages_from(renewed.pages, Provenance.MOCK, Provenance.LOCAL)
+        still_local = pages_from(renewed.pages, {Provenance.LOCAL}, default=Provenance.MOCK)
         columns["routing_saved"] = job.routing_saved * len(still_local) // max(1, source.local_pages)
     why = f"{len(stored.pages):,} pages taken over from job {source.job_id}"
     with (
@@ -92,11 +92,11 @@ def _parse_again(
 
     A page that routing kept may now be hard. A fallback page that the job is to replace anyway is not parsed.
     """
-    routed = pages_from(stored.pages, Provenance.REAL, Provenance.LOCAL)
+    routed = pages_from(stored.pages, {Provenance.LOCAL}, default=Provenance.REAL)
     easy, reasons = classify_pages(context, job, routed) if routed else ((), {})
     pages = list(easy)
     warnings: tuple[str, ...] = ()
-    fallbacks = pages_from(stored.pages, Provenance.REAL, Provenance.MOCK)
+    fallbacks = pages_from(stored.pages, {Provenance.MOCK}, default=Provenance.REAL)
     reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
     if to_parse := fallbacks - remaining:
         with suppress(DocumentRefused):

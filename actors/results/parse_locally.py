@@ -12,9 +12,9 @@ from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
 from domain.errors import Permanent, StoreUnavailable, Waiting
 from domain.job import events
-from domain.job.coverage import has_parts, needed_pages
+from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
-from domain.job.parts import last_part
+from domain.job.parts import last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -67,7 +67,8 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
         apply(context, snapshot, event)
     else:
         with with_items(context, job, parsed) as complete:
-            part = last_part(job, complete, Provenance.MOCK, why="parsed locally")
+            make_part = undivided_part if _has_own_numbers(job) else last_part
+            part = make_part(job, complete, Provenance.MOCK, why="parsed locally")
             store_part(context, snapshot, part, AttemptEnd(attempt, Bill(ZERO)))
 
 
@@ -81,15 +82,19 @@ def with_items(context: Context, job: Job, parsed: ParsedDocument) -> AbstractCo
     return with_archive(context, parsed, StagedArchive(path, writer.content.size, parsed.warnings))
 
 
+def _has_own_numbers(job: Job) -> bool:
+    """True if the local parser may number a job's pages in its own way: they are estimated, and the job has none."""
+    return job.pages_guessed and not job.parsed_pages
+
+
 def _parse(context: Context, job: Job) -> ParsedDocument:
-    ranges: dict[str, Any] = job.options.get("page_ranges") or {}
-    target = ranges.get("target_pages")
-    if has_parts(job):
-        # Only a counted document has the same page numbers here as at the provider.
-        if job.pages_guessed or not needed_pages(job):
-            return NO_PAGES
-        target = str(needed_pages(job))
-    return parse_pages(context, job, target, PARSE_LEASE_S)
+    if _has_own_numbers(job):
+        ranges: dict[str, Any] = job.options.get("page_ranges") or {}
+        return parse_pages(context, job, ranges.get("target_pages"), PARSE_LEASE_S)
+    # Only a counted document has the same page numbers here as at the provider.
+    if job.pages_guessed or not needed_pages(job):
+        return NO_PAGES
+    return parse_pages(context, job, str(needed_pages(job)), PARSE_LEASE_S)
 
 
 def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) -> ParsedDocument:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from functools import partial
 from uuid import uuid5
 
 from actors.admission.reservations import start_next_range
@@ -14,7 +13,7 @@ from actors.transitions import apply
 from domain.errors import ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns, ResultColumns
-from domain.job.coverage import has_parts, needed_pages, result_provenance, wanted_pages
+from domain.job.coverage import coverage_of, inherited_pages, needed_pages, result_provenance, wanted_pages
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, last_part, numbers_of
 from domain.job.states import WAITING, AttemptState, JobState, Provenance
@@ -25,7 +24,7 @@ from models.lifecycle import Outcome
 from models.storage.merging import NO_PAGES
 from models.storage.partial_results import delete_replaced, delete_superseded
 from models.storage.results import readable_pages
-from models.storage.staging import StagedResult, stage_part, stage_result
+from models.storage.staging import StagedResult, stage_part
 from models.tables import Attempt, Job
 
 
@@ -71,7 +70,18 @@ def store_part(context: Context, snapshot: Snapshot, part: Part, end: AttemptEnd
             delete_superseded(context.store, job)
         message = "job completed" if part.is_final else "page range stored"
         log.info(message, job_id=str(job.job_id), provenance=part.provenance.value, pages=len(part.parsed.pages))
+    if is_awaited and _is_between_ranges(outcome.snapshot):
+        return end_without_more_pages(context, outcome.snapshot)
     return outcome
+
+
+def _is_between_ranges(snapshot: Snapshot) -> bool:
+    return snapshot.job.state == JobState.INGESTING and snapshot.attempt is None
+
+
+def end_without_more_pages(context: Context, snapshot: Snapshot) -> Outcome:
+    """Complete an estimated document that has no budget to find out whether it goes on."""
+    return finish_with_stored_pages(context, snapshot, why="no budget for more pages")
 
 
 def finish_with_stored_pages(context: Context, snapshot: Snapshot, *, why: str) -> Outcome:
@@ -82,16 +92,8 @@ def finish_with_stored_pages(context: Context, snapshot: Snapshot, *, why: str) 
 
 def _stage(context: Context, stack: ExitStack, job: Job, part: Part) -> tuple[Part, StagedResult]:
     """Write a part's files, which `stack` keeps. If earlier pages are lost, they become remaining again."""
-    if part.is_whole:
-        whole = stage_result(
-            context.store, job, part.parsed, part.provenance, truncated=part.truncated, is_paged=part.is_paged
-        )
-        return part, stack.enter_context(whole)
-    stage = partial(
-        stage_part, context.store, job, part.parsed, part.provenance, needed=needed_pages(job), reasons=part.reasons
-    )
     try:
-        return part, stack.enter_context(stage(remaining=part.remaining, is_final=part.is_final))
+        return part, stack.enter_context(stage_part(context.store, job, part))
     except ResultLost:
         if job.parsed_path is None:
             raise  # The part itself cannot be read.
@@ -99,7 +101,7 @@ def _stage(context: Context, stack: ExitStack, job: Job, part: Part) -> tuple[Pa
         log.warning("could not read the earlier pages", job_id=str(job.job_id))
     remaining = wanted_pages(job) - numbers_of(part.parsed) - readable_pages(context.store, job)
     part = replace(part, remaining=remaining)
-    return part, stack.enter_context(stage(remaining=remaining, is_final=part.is_final, keep_stored=False))
+    return part, stack.enter_context(stage_part(context.store, job, part, keep_stored=False))
 
 
 def _path_of(job: Job, part: Part, end: AttemptEnd | None) -> str:
@@ -121,9 +123,11 @@ def _awaits(current: Snapshot, before: Job, end: AttemptEnd | None) -> bool:
     if job.state not in WAITING and not job.state == before.state == JobState.INGESTING:
         return False
     # Another worker may have stored a part, or may be pricing the job without one.
-    return all(
-        getattr(job, name) == getattr(before, name) for name in ("parsed_path", "remaining_pages", "unrouted_reason")
-    )
+    return _progress_of(job) == _progress_of(before)
+
+
+def _progress_of(job: Job) -> tuple[object, ...]:
+    return job.parsed_path, coverage_of(job).done, inherited_pages(job), job.unrouted_reason
 
 
 def _job_columns(job: Job, part: Part, staged: StagedResult, path: str) -> JobColumns:
@@ -131,9 +135,9 @@ def _job_columns(job: Job, part: Part, staged: StagedResult, path: str) -> JobCo
     own = (PageSet.parse(job.own_pages) - replaced) | part.own
     columns = staged.job_columns(path)
     columns["own_pages"] = str(own & staged.pages_from(Provenance.REAL, Provenance.CACHED))
-    if not part.is_whole or has_parts(job):
-        columns["remaining_pages"] = str(part.remaining)
-        columns["partial_bytes"] = 0 if part.is_final else staged.size
+    columns["done_pages"] = str(wanted_pages(job) - part.remaining)
+    columns["inherited_pages"] = None
+    columns["partial_bytes"] = 0 if part.is_final else staged.size
     return columns | part.job_columns
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, Final
 
+from domain.job.coverage import requested_pages_of
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
 from models.jobs.provider_history import sent_with_same_bytes
@@ -49,14 +50,10 @@ def _is_same_request(job: Job, attempt: Attempt, earlier: Attempt) -> bool:
     other: Job = earlier.job
     if (other.tier, earlier.project_id) != (job.tier, attempt.project_id):
         return False
-    if _pages(other, earlier) != _pages(job, attempt):
+    if requested_pages_of(other, earlier) != requested_pages_of(job, attempt):
         return False
     # A deletion blanks the options, but the provider's cache may outlive it.
     return other.erased_at is not None or _cached_options(other) == _cached_options(job)
-
-
-def _pages(job: Job, attempt: Attempt) -> tuple[str | None, int | None]:
-    return attempt.target_pages, attempt.page_limit or job.pages
 
 
 def _cached_options(job: Job) -> dict[str, Any]:

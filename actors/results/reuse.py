@@ -7,10 +7,10 @@ from dataclasses import replace
 from hashlib import sha256
 from typing import Final
 
-from actors.admission.reservations import page_limits_of, plan_job, step_aside
+from actors.admission.reservations import page_limits_of
 from actors.context import Context, log
 from actors.results.fetch import with_archive
-from actors.results.parts import finish_with_stored_pages, store_part
+from actors.results.parts import store_part
 from domain.errors import NotFound, ResultLost
 from domain.job.columns import JobColumns
 from domain.job.coverage import needed_pages
@@ -19,10 +19,9 @@ from domain.job.page_sets import PageSet
 from domain.job.parts import Part
 from domain.job.plan import Plan
 from domain.job.sharing import has_same_selection, is_exact_duplicate
-from domain.job.states import WAITING, JobState, Provenance
+from domain.job.states import JobState, Provenance
 from domain.job.submission import result_paths
 from domain.result.stored import pages_of
-from models.db.database import transaction
 from models.jobs import duplicates, records
 from models.jobs.snapshot import Snapshot
 from models.storage.cutting import CannotCut, cut_pages
@@ -38,30 +37,7 @@ PAGES_ONLY_WARNING: Final = (
 )
 
 
-def reuse_pages(context: Context, snapshot: Snapshot) -> Snapshot | None:
-    """Copy what a counted job need not pay for. Returns the job if it is ready for admission.
-
-    Returns None if it has completed, waits for another job's pages, or was moved on by another worker.
-    """
-    while snapshot.job.state in WAITING:
-        plan = plan_job(context, snapshot.job)
-        if plan.is_ready_to_parse:
-            return snapshot
-        if plan.wait_for:
-            with transaction():
-                if step_aside(context, snapshot, plan) is not None:
-                    return None
-        elif plan.copy:
-            if (after := _copy_next(context, snapshot, plan)) is None:
-                return None
-            snapshot = after
-        else:
-            finish_with_stored_pages(context, snapshot, why="the job has all its pages")
-            return None
-    return None
-
-
-def _copy_next(context: Context, snapshot: Snapshot, plan: Plan) -> Snapshot | None:
+def copy_pages(context: Context, snapshot: Snapshot, plan: Plan) -> Snapshot | None:
     """Copy the pages of one other job, or stop it from offering them. Returns None if the job has moved on."""
     job = snapshot.job
     source_id, pages = next(iter(plan.copy.items()))
@@ -80,7 +56,7 @@ def _copy_next(context: Context, snapshot: Snapshot, plan: Plan) -> Snapshot | N
         outcome = store_part(context, snapshot, part)
     if outcome and outcome.snapshot.job.state == JobState.COMPLETED and part.parsed.warnings:
         context.enqueue("refetch_result", job_id=job.job_id)
-    return outcome.snapshot if outcome else None
+    return outcome.applied
 
 
 def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages: PageSet) -> Part:
@@ -88,10 +64,10 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages:
     if source.document.deleted_at is not None:
         raise NotFound("The original document was deleted.")
     remaining = needed_pages(job) - pages
-    is_whole = not remaining and is_exact_duplicate(job, source)
-    parsed = _whole_result(context, stack, job, source) if is_whole else _some_pages(context, stack, job, source, pages)
+    is_exact = not remaining and is_exact_duplicate(job, source)
+    parsed = _whole_result(context, stack, job, source) if is_exact else _some_pages(context, stack, job, source, pages)
     count = len(parsed.pages)
-    saved = source.cost if is_whole and source.cost else _price(context, job, count)
+    saved = source.cost if is_exact and source.cost else _price(context, job, count)
     columns: JobColumns = {"copied_pages": job.copied_pages + count, "reuse_saved": job.reuse_saved + saved}
     if count:
         columns["copied_from"] = list(dict.fromkeys([*(job.copied_from or ()), str(source.job_id)]))
@@ -106,7 +82,6 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages:
         provenance=Provenance.CACHED,
         why=why,
         remaining=remaining,
-        is_whole=is_whole,
         is_paged=source.parsed_pages is not None,
         job_columns=columns,
     )

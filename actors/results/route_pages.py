@@ -14,7 +14,6 @@ from actors.results.parse_locally import lease_renewer, with_items
 from actors.results.parts import store_part
 from actors.transitions import apply
 from domain.job import events
-from domain.job.coverage import needed_pages
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, numbers_of
@@ -28,27 +27,30 @@ from models.lifecycle import Outcome
 from models.tables import Job
 
 
-def route_pages(context: Context, snapshot: Snapshot, count: PageCount, limits: PagePlan) -> Outcome:
-    """Give a counted job its easy pages, or record why it goes to the provider whole.
+def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: PageCount, limits: PagePlan) -> Outcome:
+    """Give a counted job its easy pages, or record why it gets all of them from the provider.
+
+    Args:
+        missing: the pages to classify; none if the provider's version of each can be copied.
 
     Raises:
         Waiting: every parser is busy, or the job has moved on.
         NotFound: the document is missing from the store.
     """
     job = snapshot.job
-    reason = why_unrouted(count, job.options, job.reader_format)
-    missing = needed_pages(job)
-    # If no page stays local although all may, the provider's version of each can be copied.
-    if reason is None and not plan_job(context, job, easy=missing).local:
-        reason = Unrouted.DUPLICATE
-    if reason is not None:
+    if (reason := why_unrouted(count, job.options, job.reader_format)) is not None:
         return _skip(context, snapshot, reason)
+    if not missing:
+        return _skip(context, snapshot, Unrouted.DUPLICATE)
 
     easy, reasons = classify_pages(context, job, missing)
     if not easy and not reasons:
         return _skip(context, snapshot, Unrouted.UNREADABLE)
     local = ParsedDocument(easy)
-    remaining = missing - numbers_of(local)
+    plan = plan_job(context, job, easy=numbers_of(local))
+    if easy and not plan.easy:
+        return _skip(context, snapshot, Unrouted.DUPLICATE)  # Another job has stored the pages meanwhile.
+    remaining = missing - plan.easy
     saved = ZERO if context.mode_of(job) is Mode.MOCK else limits.amount(len(easy))
     with with_items(context, job, local) as parsed:
         part = Part(

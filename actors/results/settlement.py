@@ -11,7 +11,7 @@ from actors.context import Context, log
 from actors.results.provider_cache import is_expected_hit, is_possible_hit
 from actors.transitions import apply
 from domain.errors import FAILURES_BEFORE_PARSING, Misconfigured, ProviderBusy, ProviderRejected, Transient
-from domain.job.coverage import has_parts
+from domain.job.earlier_releases import decode_parsed_pages
 from domain.job.events import Cost, CostCorrected, CostPending, CostReported
 from domain.job.states import ATTEMPT_FINAL, AttemptState
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
@@ -95,7 +95,7 @@ def _is_under_a_limit(context: Context, attempt: Attempt) -> bool:
 
 def _reserved_for_own_pages(attempt: Attempt) -> Millicredits:
     """A range's reservation may also cover the job's later ranges."""
-    if attempt.target_pages and attempt.page_limit and attempt.page_price:
+    if attempt.page_limit and attempt.page_price:
         return Millicredits(min(attempt.estimate, attempt.page_limit * attempt.page_price))
     return Millicredits(attempt.estimate)
 
@@ -113,9 +113,8 @@ def settle_late(context: Context, snapshot: Snapshot) -> None:
         if provider_job is None:
             bill = Bill(None, failed_before_parsing=job.reason in FAILURES_BEFORE_PARSING)
         else:
-            # Attempts that were stored before migration 0040 have no count of their own.
-            is_whole = attempt.state == AttemptState.COMPLETED and not has_parts(job)
-            pages = job.parsed_pages if is_whole else attempt.parsed_pages
+            # A result that came as one text does not say how many pages were billed.
+            pages = None if job.parsed_pages is None else decode_parsed_pages(job, attempt)
             bill = read_bill(provider_job, parsed_pages=pages, price_varies=has_mixed_prices(job.options))
         snapshot = apply(
             context, snapshot, CostReported(attempt_id=attempt.attempt_id, cost=cost_of(context, attempt, bill))

@@ -10,18 +10,16 @@ from actors.admission.reservations import min_reservation, plan_job
 from actors.admission.waiting import queue_priced, review
 from actors.context import LEASE, Context
 from actors.crashes import attribute_errors_to
-from actors.results.carry_over import carry_over
-from actors.results.reuse import reuse_pages
-from actors.results.route_pages import route_pages
+from actors.results.free_pages import take_free_pages
 from actors.transitions import apply
 from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
-from domain.job.coverage import awaits_earlier_pages, awaits_routing, runs_in_ranges
+from domain.job.coverage import awaits_first_pages
 from domain.job.documents import PageCount
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
 from domain.money.amounts import Millicredits
-from domain.money.page_limits import PagePlan, plan_pages
+from domain.money.page_limits import plan_pages
 from domain.money.pricing import pricing_terms
 from domain.ratelimit.parser_bulkhead import retry_delay_s
 from models.db.rows import build_row, columns_of
@@ -90,50 +88,29 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
         estimate=limits.amount(limits.minimum),
         work_key=work_key_of(job, context.settings, context.upload_name_of(job.document)),
     )
+
+    def with_free_pages(waiting: Snapshot) -> Snapshot | None:
+        counted = apply(context, waiting, events.Counted(pricing=pricing))
+        return take_free_pages(context, counted.snapshot, count, limits) if counted else None
+
     # Most jobs get no free pages, and their count is written together with their admission.
-    if not awaits_earlier_pages(job) and not awaits_routing(job) and _admit_whole(context, snapshot, pricing):
-        return
-    if (rest := _take_free_pages(context, snapshot, pricing, count, limits)) is not None:
-        _admit_rest(context, rest, pricing)
+    current = with_free_pages(snapshot) if awaits_first_pages(job) else snapshot
+    while current is not None and not _admit(context, current, pricing):
+        current = with_free_pages(current)
 
 
-def _admit_whole(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
+def _admit(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> bool:
     """Admit or queue a job. Returns False, and changes nothing, if other jobs provide some of its pages."""
-    snapshot, pricing = _priced(context, snapshot, pricing)
-    if admit_at_once(context, snapshot, pricing):
-        return True
-    if not plan_job(context, snapshot.job).is_ready_to_parse:
-        return False
-    queue_priced(context, snapshot, pricing, queue.backlog())
-    return True
-
-
-def _admit_rest(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> None:
-    """Admit or queue a job that has taken its free pages."""
-    snapshot, pricing = _priced(context, snapshot, pricing)
-    if not admit_at_once(context, snapshot, pricing):
-        queue_priced(context, snapshot, pricing, queue.backlog())
-
-
-def _priced(context: Context, snapshot: Snapshot, pricing: events.Pricing) -> tuple[Snapshot, events.Pricing]:
-    """The job as it will be once its pricing is written, and that pricing, which for a range covers only the range."""
     job = build_row(Job, columns_of(snapshot.job) | vars(pricing), document=snapshot.job.document)
-    if runs_in_ranges(job):
-        job.estimate = min_reservation(context, job)
-        pricing = replace(pricing, estimate=Millicredits(job.estimate))
-    return Snapshot(job, snapshot.attempts), pricing
-
-
-def _take_free_pages(
-    context: Context, snapshot: Snapshot, pricing: events.Pricing, count: PageCount, limits: PagePlan
-) -> Snapshot | None:
-    """Give a job its document's earlier pages, its easy pages, and those of other jobs. None if that is all to do."""
-    outcome = apply(context, snapshot, events.Counted(pricing=pricing))
-    if outcome and awaits_earlier_pages(outcome.snapshot.job):
-        outcome = carry_over(context, outcome.snapshot)
-    if outcome and awaits_routing(outcome.snapshot.job):
-        outcome = route_pages(context, outcome.snapshot, count, limits)
-    return reuse_pages(context, outcome.snapshot) if outcome else None
+    job.estimate = min_reservation(context, job)
+    pricing = replace(pricing, estimate=Millicredits(job.estimate))
+    priced = Snapshot(job, snapshot.attempts)
+    if admit_at_once(context, priced, pricing):
+        return True
+    if not plan_job(context, job).is_ready_to_parse:
+        return False
+    queue_priced(context, priced, pricing, queue.backlog())
+    return True
 
 
 def _count_pages(context: Context, job: Job) -> PageCount:

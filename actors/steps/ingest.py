@@ -10,7 +10,7 @@ from actors.recovery.late_events import record_ignored_event, record_late_event,
 from actors.recovery.no_result import NoResult
 from actors.results.fetch import collect_result
 from actors.results.parse_locally import finish_local_parse
-from actors.results.parts import AttemptEnd, finish_with_stored_pages, store_part
+from actors.results.parts import AttemptEnd, end_without_more_pages, store_part
 from actors.results.settlement import provider_for, read_bill, recheck_drifts, settle_late, with_cache_hit
 from actors.transitions import apply
 from domain.errors import InvalidResponse, Misconfigured, NotFound, ProviderBusy, ProviderRejected, Transient
@@ -43,7 +43,7 @@ def ingest_result(context: Context, event: EventMessage) -> None:
     if attempt is None or (attempt.state == AttemptState.OPEN and job.state not in FINAL):
         record_ignored_event(context, snapshot, event)
     if attempt is None and job.state == JobState.INGESTING:
-        finish_with_stored_pages(context, snapshot, why="no budget for more pages")
+        end_without_more_pages(context, snapshot)  # The worker that stored its last range has stopped.
     elif attempt is not None:
         if attempt.provenance == Provenance.MOCK:
             finish_local_parse(context, snapshot)
@@ -161,17 +161,18 @@ def _store(
     context: Context, snapshot: Snapshot, attempt: Attempt, result: ProviderResult, event_id: str | None
 ) -> None:
     job = snapshot.job
+    asked = requested_pages_of(job, attempt)
     try:
         with (
             collect_result(context, job, attempt, result) as fetched,
-            with_document_numbers(context.store, job, attempt, fetched) as parsed,
+            with_document_numbers(context.store, job, asked, fetched) as parsed,
         ):
             bill = read_bill(result.job, parsed_pages=len(parsed.pages), price_varies=has_mixed_prices(job.options))
             bill = with_cache_hit(attempt, bill)
             provenance = Provenance.CACHED if bill.cached else Provenance.REAL
             how = "found by polling" if event_id is None else f"reported by webhook {event_id}"
             why = f"provider job {attempt.provider_job_id} completed, {how}"
-            part = provider_part(job, parsed, provenance, asked=requested_pages_of(job, attempt), why=why)
+            part = provider_part(job, parsed, provenance, asked=asked, why=why)
             store_part(context, snapshot, part, AttemptEnd(attempt, bill))
     except ProviderBusy as error:
         NoResult(context, snapshot, attempt).again(str(error), context.after(error.retry_after_s or 1.0))

@@ -8,9 +8,9 @@ from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
 from domain.errors import DocumentRefused, NotFound
 from domain.job import events
-from domain.job.coverage import runs_in_ranges
-from domain.job.parts import whole_part
+from domain.job.parts import undivided_part
 from domain.job.polling import was_sent
+from domain.job.provider_request import range_of
 from domain.job.states import FINAL, AttemptState, Provenance
 from domain.money.settlement import Bill
 from domain.result.stored import decode_pages
@@ -55,7 +55,8 @@ def _handle(context: Context, snapshot: Snapshot, event: Event003Message) -> Non
                 attempt_id=attempt.attempt_id, error=error, who="ingest_003", check_at=context.clock(), counts=False
             ),
         )
-    elif event.status is Status003.PARSED and event.result_path is not None and not runs_in_ranges(snapshot.job):
+    elif event.status is Status003.PARSED and event.result_path is not None and range_of(snapshot.job, attempt) is None:
+        # The event's pages need not have the document's numbers, so a range is fetched from the provider instead.
         _complete(context, snapshot, attempt, event.result_path)
     else:
         context.enqueue("ingest_result", job_id=event.job_id)
@@ -67,5 +68,5 @@ def _complete(context: Context, snapshot: Snapshot, attempt: Attempt, path: str)
     except NotFound:
         return  # A redelivered message: the first delivery deleted the file.
     why = "result received in a signed 003 event"
-    part = whole_part(snapshot.job, parsed, Provenance.REAL, why=why, is_paged=len(parsed.pages) > 1)
+    part = undivided_part(snapshot.job, parsed, Provenance.REAL, why=why, is_paged=len(parsed.pages) > 1)
     store_part(context, snapshot, part, AttemptEnd(attempt, Bill(None), is_003=True))

@@ -40,11 +40,12 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
-from domain.job.coverage import options_for_range, requested_pages_of, wanted_pages
+from domain.job.coverage import requested_pages_of, wanted_pages
 from domain.job.engines import Engine
 from domain.job.page_sets import PageSet
 from domain.job.plan import Plan
 from domain.job.polling import next_poll_at
+from domain.job.provider_request import options_for_range, range_of
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.learning import DEFAULT_PAUSE_S
 from domain.settings import Mode
@@ -184,7 +185,8 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
     if settings.public_url is not None and settings.secret_key:
         url = f"{settings.public_url}{EVENT_ROUTE.format(job_id=job.job_id)}"
         secret = job_secret(settings.secret_key_bytes[0], str(job.job_id))
-    options, pages = job.options, PageSet.parse(attempt.target_pages) or None
+    options = job.options
+    pages = range_of(job, attempt)
     if pages:
         options = options_for_range(job, pages)
         # The provider's cache would return a page that failed before as failed again.

@@ -55,7 +55,8 @@ class JobColumns(TypedDict, total=False):
     fallback_pages: str | None
     archive_bytes: int | None
     warnings: Sequence[str] | None
-    remaining_pages: str | None
+    done_pages: str
+    inherited_pages: str | None
     partial_bytes: int
     parts: Sequence[Mapping[str, Any]] | None
     routing_saved: int

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final
 
 from domain.job.documents import ParsedPage
+from domain.job.earlier_releases import decode_job, decode_target_pages
 from domain.job.page_ranges import requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import AttemptRow, JobRow
 from domain.job.states import FINAL, JobState, Provenance
 from domain.settings import Routing
-
-DEFAULT_FAILURE_RATIO: Final = 0.05
-"""The share of pages that may fail before the provider fails a job."""
 
 
 @dataclass(frozen=True)
@@ -36,13 +32,14 @@ class Coverage:
 
 
 def coverage_of(job: JobRow) -> Coverage:
-    """A job's coverage. A retry counts the pages that it takes over as done from the start."""
-    wanted = wanted_pages(job)
-    if job.remaining_pages is None:
-        # Its result comes in one part, or has not begun.
-        return Coverage(wanted, done=wanted if job.state == JobState.COMPLETED else EMPTY)
-    remaining = PageSet.parse(job.remaining_pages)
-    return Coverage(wanted | remaining, done=wanted - remaining)
+    """A job's coverage."""
+    return Coverage(wanted_pages(job), PageSet.parse(decode_job(job).get("done_pages", job.done_pages)))
+
+
+def inherited_pages(job: JobRow) -> PageSet | None:
+    """The pages that a retry or redo keeps from its document's earlier result. None once it has taken that over."""
+    inherited = decode_job(job).get("inherited_pages", job.inherited_pages)
+    return None if inherited is None else PageSet.parse(inherited)
 
 
 def wanted_pages(job: JobRow) -> PageSet:
@@ -58,14 +55,12 @@ def needed_pages(job: JobRow) -> PageSet:
     return coverage_of(job).missing
 
 
-def has_parts(job: JobRow) -> bool:
-    """True if a job's result is assembled from several parts, or will be."""
-    return job.remaining_pages is not None
-
-
-def awaits_earlier_pages(job: JobRow) -> bool:
-    """True if a retry or redo has yet to take over its document's pages."""
-    return has_parts(job) and job.parsed_path is None
+def remaining_pages(job: JobRow) -> PageSet:
+    """The pages that a job's result lacks, as users are told. Empty until the job has or inherits a result."""
+    inherited = inherited_pages(job)
+    if inherited is not None:
+        return needed_pages(job) - inherited
+    return EMPTY if job.parsed_path is None else needed_pages(job)
 
 
 def is_spreadsheet(job: JobRow) -> bool:
@@ -73,15 +68,20 @@ def is_spreadsheet(job: JobRow) -> bool:
     return bool(job.page_count and job.page_count.get("sheets"))
 
 
-def runs_in_ranges(job: JobRow) -> bool:
-    """True if each of a job's attempts names its pages, instead of sending the request's own `page_ranges`."""
-    return has_parts(job) or (job.split and not is_spreadsheet(job))
+def is_split(job: JobRow) -> bool:
+    """True if a job buys as many pages as the budget allows, and the rest later."""
+    return job.split and not is_spreadsheet(job)
 
 
 def awaits_routing(job: JobRow) -> bool:
     """True if it is still open which of a job's pages are parsed locally."""
-    is_new = job.state == JobState.RECEIVED and job.turn is None
-    return is_new and job.routing == Routing.AUTO and not has_parts(job) and job.unrouted_reason is None
+    is_new = job.state == JobState.RECEIVED and job.turn is None and job.parsed_path is None
+    return is_new and job.routing == Routing.AUTO and job.unrouted_reason is None and inherited_pages(job) is None
+
+
+def awaits_first_pages(job: JobRow) -> bool:
+    """True if a job has yet to parse its easy pages, or to take over those of an earlier job."""
+    return awaits_routing(job) or (job.state not in FINAL and inherited_pages(job) is not None)
 
 
 def has_readable_result(job: JobRow) -> bool:
@@ -99,41 +99,18 @@ def retryable_pages(job: JobRow) -> PageSet:
     """The pages that a retry would add to a job's stored result: those that failed or were never reached."""
     if is_spreadsheet(job) or (job.pages_guessed and job.provenance == Provenance.MOCK):
         return PageSet()  # The local parser numbers such a document's pages in its own way.
-    return PageSet.parse(job.remaining_pages) | PageSet.of(job.failed_pages or ())
+    return remaining_pages(job) | PageSet.of(job.failed_pages or ())
 
 
 def requested_pages_of(job: JobRow, attempt: AttemptRow) -> PageSet | None:
-    """The pages that an attempt asked the provider for. None if its page limit is unknown, as after a restore."""
-    if attempt.target_pages is not None:
-        return PageSet.parse(attempt.target_pages)
-    if attempt.page_limit is None and runs_in_ranges(job):
-        return None
-    selected = PageSet.selected_by(job.options)
-    limit = attempt.page_limit or job.pages
-    return selected if limit is None else selected.first(limit)
+    """The pages that a job's attempt asked the provider for. None if they are unknown, as after a restore."""
+    target = decode_target_pages(job, attempt) if attempt.target_pages is None else attempt.target_pages
+    return PageSet.parse(target) or None
 
 
-def options_for_range(job: JobRow, asked: PageSet) -> Mapping[str, Any]:
-    """A job's options for some of its pages.
-
-    The provider applies `allowed_page_failure_ratio` to the pages that it is sent. It is raised so that as many may
-    fail as in one request for the whole document.
-    """
-    options = {**job.options, "page_ranges": {"target_pages": str(asked)}}
-    control = options.get("processing_control") or {}
-    conditions = control.get("job_failure_conditions") or {}
-    ratio = conditions.get("allowed_page_failure_ratio")
-    ratio = DEFAULT_FAILURE_RATIO if ratio is None else ratio
-    allowed = (job.pages or 0) * ratio - len(PageSet.of(job.failed_pages or ()) - asked)
-    if allowed < 1 or allowed <= len(asked) * ratio:
-        return options
-    scaled = {"allowed_page_failure_ratio": min(1.0, math.ceil(10_000 * allowed / len(asked)) / 10_000)}
-    return {**options, "processing_control": {**control, "job_failure_conditions": {**conditions, **scaled}}}
-
-
-def document_numbers(attempt: AttemptRow, pages: Sequence[ParsedPage]) -> dict[int, int]:
-    """Each page's number in the document if the provider numbered a range from 1, which its docs do not rule out."""
-    asked, numbers = PageSet.parse(attempt.target_pages), [page.page_number for page in pages]
+def document_numbers(asked: PageSet, pages: Sequence[ParsedPage]) -> dict[int, int]:
+    """Each page's number in the document if the provider numbered them from 1, which its docs do not rule out."""
+    numbers = [page.page_number for page in pages]
     is_from_one = numbers == [*range(1, len(numbers) + 1)] and len(numbers) <= len(asked)
     return dict(zip(numbers, asked, strict=False)) if is_from_one and PageSet.of(numbers) - asked else {}
 
@@ -156,16 +133,14 @@ def first_absent_page(job: JobRow, asked: PageSet | None, received: PageSet) -> 
     return next(iter(asked - asked.up_to(received.last)), received.last + 1)
 
 
-def is_truncated(job: JobRow, parsed_pages: int) -> bool:
-    """True if a result in one part lacks pages that were counted, or ends exactly at an estimated limit.
+def ends_at_its_limit(job: JobRow, parsed_pages: int) -> bool:
+    """True if an estimated document's result ends exactly at the page limit that Parsegate chose.
 
     The provider does not say how many pages it left out, so a document that is exactly as long as its limit is flagged
     too. Pages that the request itself excluded are not missing.
     """
-    if job.pages is None:
+    if job.pages is None or not job.pages_guessed:
         return False
-    if not job.pages_guessed:
-        return parsed_pages < job.pages
     requested = requested_pages(job.options.get("page_ranges") or {})
     # With more pages than the limit, the provider did not apply it.
     return parsed_pages == job.pages and (requested is None or requested > job.pages)
@@ -196,6 +171,6 @@ def provenance_of(pages: Sequence[ParsedPage], default: Provenance) -> Provenanc
     return kinds.pop() if len(kinds) == 1 else Provenance.MIXED
 
 
-def pages_from(pages: Sequence[ParsedPage], default: Provenance, *kinds: Provenance) -> PageSet:
-    """The pages whose provenance is one of `kinds`."""
+def pages_from(pages: Sequence[ParsedPage], kinds: Collection[Provenance], *, default: Provenance) -> PageSet:
+    """The pages whose provenance is one of `kinds`. `default` is that of pages without their own."""
     return PageSet.of(page.page_number for page in pages if (page.provenance or default) in kinds)

@@ -29,13 +29,13 @@ class Pricing:
 class Reservation:
     """A page limit and its price. `page_price` is None if the document is not billed by the page.
 
-    `target_pages` names the pages if they are only a range of the job's.
+    `target_pages` names the pages to ask the provider for.
     """
 
     pages: int | None
     amount: Millicredits = ZERO
     page_price: Millicredits | None = None
-    target_pages: str | None = None
+    target_pages: str = ""
 
 
 @dataclass(frozen=True)

@@ -7,12 +7,11 @@ from dataclasses import dataclass, field
 
 from domain.job.columns import JobColumns
 from domain.job.coverage import (
+    ends_at_its_limit,
     first_absent_page,
     is_spreadsheet,
-    is_truncated,
     needed_pages,
     remaining_after,
-    runs_in_ranges,
     wanted_pages,
 )
 from domain.job.documents import ParsedDocument
@@ -30,7 +29,8 @@ class Part:
         why: for the job's history.
         remaining: the pages that the job still lacks with this part.
         is_last: the job ends with this part, even if pages remain.
-        is_whole: the part is the job's only one, and is stored as it came. `truncated` and `is_paged` describe it.
+        may_go_on: the document may have further pages, although none remain to ask for.
+        is_paged: False for a result that came as one text.
         own: the pages that other jobs may copy.
         reasons: why each remaining page goes to the provider. The page shows it when it arrives.
         job_columns: further columns to write with the part.
@@ -41,8 +41,7 @@ class Part:
     why: str
     remaining: PageSet = EMPTY
     is_last: bool = False
-    is_whole: bool = False
-    truncated: bool = False
+    may_go_on: bool = False
     is_paged: bool = True
     own: PageSet = EMPTY
     reasons: Mapping[int, str] | None = None
@@ -59,16 +58,16 @@ def numbers_of(parsed: ParsedDocument) -> PageSet:
     return PageSet.of(page.page_number for page in parsed.pages)
 
 
-def whole_part(job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, why: str, is_paged: bool = True) -> Part:
-    """A result that stands for all of a job's pages, and is not shared page by page."""
-    truncated = is_paged and is_truncated(job, len(parsed.pages))
-    return Part(parsed=parsed, provenance=provenance, why=why, is_whole=True, truncated=truncated, is_paged=is_paged)
+def undivided_part(
+    job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, why: str, is_paged: bool = True
+) -> Part:
+    """A result whose page numbers need not be those that the provider gives a range, so that no part can follow."""
+    may_go_on = is_paged and ends_at_its_limit(job, len(parsed.pages))
+    return Part(parsed=parsed, provenance=provenance, why=why, may_go_on=may_go_on, is_paged=is_paged)
 
 
 def last_part(job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, why: str) -> Part:
-    """A part that no other can follow. The pages that it lacks are left for a retry."""
-    if job.parsed_path is None:
-        return whole_part(job, parsed, provenance, why=why)
+    """A part with which the job ends. The pages that it lacks are left for a retry."""
     remaining = needed_pages(job) - numbers_of(parsed)
     return Part(parsed=parsed, provenance=provenance, why=why, remaining=remaining, is_last=True)
 
@@ -79,14 +78,9 @@ def provider_part(
     """The provider's answer to a request for the `asked` pages, which are None if they are unknown."""
     if job.pages is None or is_spreadsheet(job):
         # After a restore, a job may adopt a result before its own pages are counted.
-        return whole_part(job, parsed, provenance, why=why)
+        return undivided_part(job, parsed, provenance, why=why)
     received = numbers_of(parsed)
     remaining = remaining_after(job, asked, received)
-    is_whole = job.parsed_path is None and not remaining
-    if runs_in_ranges(job):
-        truncated = not job.pages_guessed and len(parsed.pages) < job.pages
-    else:
-        truncated = is_truncated(job, len(parsed.pages))
     # Numbers outside the selection show that the provider ignored it, or numbered its pages from 1.
     has_document_numbers = not received - wanted_pages(job)
     return Part(
@@ -94,8 +88,6 @@ def provider_part(
         provenance=provenance,
         why=why,
         remaining=remaining,
-        is_whole=is_whole,
-        truncated=truncated,
         own=received & needed_pages(job) if has_document_numbers else EMPTY,
         job_columns={"absent_from": first_absent_page(job, asked, received) if has_document_numbers else None},
     )

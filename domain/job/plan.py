@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from uuid import UUID
 
 from domain.job.coverage import Coverage
@@ -29,43 +29,63 @@ class KnownPages:
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """A job's missing pages, each in exactly one of `copy`, `wait_for`, `local` and `buy`.
+    """A job's missing pages, each in exactly one attribute. The job works through them in this order.
 
     Attributes:
-        copy: pages that are paid for already, by the job that has them.
+        keep: pages of the document's earlier result, which a retry or redo takes over. None if there is no such result.
+        classify: pages whose origin depends on whether they are easy. Plan again once that is known.
+        easy: pages that routing keeps local.
         wait_for: pages that another job is paying for right now. `leader_id` is one such job.
-        local: easy pages, and those that the local parser stands in for.
+        copy: pages that are paid for already, by the job that has them.
+        fallback: pages that the local parser stands in for.
+        buy: the others.
     """
 
-    copy: Mapping[UUID, PageSet]
-    wait_for: PageSet
-    leader_id: UUID | None
-    local: PageSet
-    buy: PageSet
+    keep: PageSet | None = None
+    classify: PageSet = EMPTY
+    easy: PageSet = EMPTY
+    wait_for: PageSet = EMPTY
+    leader_id: UUID | None = None
+    copy: Mapping[UUID, PageSet] = field(default_factory=dict)
+    fallback: PageSet = EMPTY
+    buy: PageSet = EMPTY
 
     @property
     def is_ready_to_parse(self) -> bool:
-        """True if the job's next step is an attempt: it lacks pages, and no other job can provide any."""
-        return not self.copy and not self.wait_for and bool(self.buy or self.local)
+        """True if the job's next step is an attempt: it lacks pages, and none of them are free."""
+        has_free_pages = self.keep is not None or self.easy or self.wait_for or self.copy
+        return not has_free_pages and bool(self.buy or self.fallback)
 
 
 def plan(
-    coverage: Coverage, known: Sequence[KnownPages], *, easy: PageSet = EMPTY, engine: Engine = Engine.PROVIDER
+    coverage: Coverage,
+    known: Sequence[KnownPages],
+    *,
+    inherited: PageSet | None = None,
+    easy: PageSet | None = EMPTY,
+    engine: Engine = Engine.PROVIDER,
 ) -> Plan:
     """Divide the missing pages.
 
     Args:
         known: the other jobs, in order of preference.
-        easy: the pages that routing may keep local. It does not if the provider's version of every page can be copied.
+        inherited: the usable pages of the document's earlier result.
+        easy: the pages that routing may keep local, or None if they are not classified yet. They do not stay local if
+            the provider's version of every page can be copied.
         engine: the parser for the pages that cannot be copied. The local parser does not wait for other jobs.
     """
-    copy, rest = _choose_sources(coverage.missing, known)
-    local = EMPTY
-    if rest and easy:
-        local = coverage.missing & easy
-        copy, rest = _choose_sources(coverage.missing - local, known)
+    keep = None if inherited is None else coverage.missing & inherited
+    missing = coverage.missing - (keep or EMPTY)
+    copy, rest = _choose_sources(missing, known)
+    if not rest:
+        return Plan(keep=keep, copy=copy)
+    if easy is None:
+        return Plan(keep=keep, classify=missing)
+    easy &= missing
+    if easy:
+        copy, rest = _choose_sources(missing - easy, known)
     if engine is Engine.LOCAL:
-        return Plan(copy=copy, wait_for=EMPTY, leader_id=None, local=local | rest, buy=EMPTY)
+        return Plan(keep=keep, easy=easy, copy=copy, fallback=rest)
 
     wait_for = EMPTY
     leader_id = None
@@ -73,7 +93,7 @@ def plan(
         if shared := rest & other.being_bought:
             wait_for |= shared
             leader_id = leader_id or other.job_id
-    return Plan(copy=copy, wait_for=wait_for, leader_id=leader_id, local=local, buy=rest - wait_for)
+    return Plan(keep=keep, easy=easy, wait_for=wait_for, leader_id=leader_id, copy=copy, buy=rest - wait_for)
 
 
 def _choose_sources(pages: PageSet, known: Sequence[KnownPages]) -> tuple[dict[UUID, PageSet], PageSet]:

@@ -57,7 +57,9 @@ class JobRow(Protocol):
     failed_pages: Sequence[int] | None
     warnings: Sequence[str] | None
     split: bool
-    remaining_pages: str | None
+    done_pages: str | None
+    inherited_pages: str | None
+    old_remaining_pages: str | None
     fallback_pages: str | None
     paid_pages: int
     partial_bytes: int

@@ -34,7 +34,7 @@ def is_exact_duplicate(job: JobRow, other: JobRow) -> bool:
     # Only originals count, so that copying does not extend the reuse period.
     is_original = other.reused_from is None and other.copied_pages == 0
     is_reusable = is_complete and is_from_provider and not has_local_pages and is_original
-    return is_reusable and job.remaining_pages is None and has_same_selection(job, other)
+    return is_reusable and not job.parsed_pages and has_same_selection(job, other)
 
 
 def known_pages(job: JobRow, other: JobRow, open_attempt: AttemptRow | None) -> KnownPages:
@@ -57,11 +57,16 @@ def known_pages(job: JobRow, other: JobRow, open_attempt: AttemptRow | None) -> 
     absent = _absent_pages(other)
     if job.parsed_pages or needed_pages(job) - absent:
         stored |= absent  # Otherwise the job selects no page that exists, which the provider reports as an error.
-    # A retry, or a selection of the pages that failed, is a request to parse them again.
-    if other.document_id == job.document_id or not has_same_selection(job, other):
-        failed = EMPTY
-    failed -= PageSet.of(job.failed_pages or ())
+    failed = failures_to_share(job, other, failed)
     return KnownPages(job_id=other.job_id, stored=stored, failed=failed, being_bought=being_bought)
+
+
+def failures_to_share(job: JobRow, other: JobRow, failed: PageSet) -> PageSet:
+    """Those of the pages that `failed` for `other` that `job` takes as they are.
+
+    A retry, or a selection of the pages that failed, is a request to parse them again.
+    """
+    return failed - PageSet.of(job.failed_pages or ()) if has_same_selection(job, other) else EMPTY
 
 
 def _absent_pages(job: JobRow) -> PageSet:

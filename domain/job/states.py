@@ -111,5 +111,10 @@ class Provenance(StrEnum):
     MIXED = "mixed"
 
 
+FROM_PROVIDER = frozenset({Provenance.REAL, Provenance.CACHED})
+"""The provenances of a page that the provider parsed."""
+FROM_LOCAL_PARSER = frozenset({Provenance.LOCAL, Provenance.MOCK})
+
+
 def can_transition(before: JobState, after: JobState) -> bool:
     return after in JOB_TRANSITIONS[before]

@@ -15,6 +15,8 @@ from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.change import Change, Drift, HistoryEntry, NextCheck, Posting, PostingKind, Snapshot, Stale
 from domain.job.columns import AttemptColumns, ResultColumns
+from domain.job.coverage import requested_pages_of
+from domain.job.earlier_releases import decode_job
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
@@ -38,6 +40,7 @@ def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | N
         _rule(event, change)
     except Stale:
         return None
+    change.job = decode_job(snapshot.job) | change.job
     if "message" in change.job:
         change.job["message_code"] = None
     if awaits_files(change.job.get("warnings")):
@@ -94,7 +97,7 @@ def _routing_skipped(event: events.RoutingSkipped, change: Change) -> None:
 def _pages_lost(event: events.PagesLost, change: Change) -> None:
     _require_waiting(change, is_queued=False)
     _require(change.snapshot.job.parsed_path is None)
-    change.job["remaining_pages"] = None
+    change.job["inherited_pages"] = None
 
 
 @_rule.register
@@ -458,8 +461,8 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
     }
     change.add_attempt(event.new_attempt_id, AttemptState.CANCELLED, why, columns)
     # An empty reservation always fits, and gives the coming bill its place in the ledger.
-    pages = attempt.page_limit if attempt.target_pages else change.snapshot.job.pages
-    _reserve_for(change, event.new_attempt_id, events.Reservation(pages, target_pages=attempt.target_pages))
+    asked = requested_pages_of(change.snapshot.job, attempt) or PageSet()
+    _reserve_for(change, event.new_attempt_id, events.Reservation(len(asked) or None, target_pages=str(asked)))
 
 
 # At any time
@@ -554,10 +557,8 @@ def _reserve(
     job = change.snapshot.job
     change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER)
     change.job["message"] = None
-    if reservation.target_pages is None:
-        change.job["pages"] = reservation.pages
-    elif job.pages_guessed:
-        change.job["pages"] = (job.parsed_pages or 0) + (reservation.pages or 0)
+    if reservation.pages is not None and change.job.get("pages_guessed", job.pages_guessed):
+        change.job["pages"] = (job.parsed_pages or 0) + reservation.pages
     if provenance is Provenance.REAL:
         change.job["estimate"] = reservation.amount
     _open_attempt(change, attempt_id, provenance, reservation)
@@ -581,12 +582,12 @@ def _open_attempt(change: Change, attempt_id: UUID, provenance: Provenance, rese
 
 def _reserve_for(change: Change, attempt_id: UUID, reservation: events.Reservation) -> None:
     job = change.snapshot.job
-    page_limit = None if change.job.get("page_count", job.page_count) is None else reservation.pages
-    if reservation.target_pages is not None:
-        page_limit = reservation.pages
-        change.set_attempt(attempt_id, target_pages=reservation.target_pages)
     change.set_attempt(
-        attempt_id, estimate=reservation.amount, page_price=reservation.page_price, page_limit=page_limit
+        attempt_id,
+        estimate=reservation.amount,
+        page_price=reservation.page_price,
+        page_limit=reservation.pages,
+        target_pages=reservation.target_pages,
     )
     change.postings.append(
         Posting("reserve", attempt_id, f"{job.tier}, pages: {reservation.pages}", reservation.amount)

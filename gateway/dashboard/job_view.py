@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 from uuid import UUID
 
-from domain.job.coverage import shows_result
+from domain.job.coverage import remaining_pages, shows_result
 from domain.job.states import JobState, Provenance
 from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
@@ -81,7 +81,7 @@ def _describe_source(job: Job) -> str | None:
 
 def _describe_pages(job: Job) -> str:
     if job.parsed_pages is not None and shows_result(job):
-        if job.remaining_pages and job.pages and not job.pages_guessed:
+        if remaining_pages(job) and job.pages and not job.pages_guessed:
             return f"{job.parsed_pages} of {job.pages}"
         return str(job.parsed_pages)
     if job.pages is None:

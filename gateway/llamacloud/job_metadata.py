@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from domain.job.coverage import has_parts
 from domain.job.states import Provenance
 from models.storage.result_archive import ResultArchive
 from models.tables import Job
@@ -25,15 +24,12 @@ def job_metadata(job: Job, archive: ResultArchive | None, page_count: int) -> di
     """Build the `job_metadata` expansion from the provider's entries, with Parsegate's own as defaults."""
     stored = None if archive is None else archive.load_part("job_metadata")
     provided: dict[str, Any] = sanitize_metadata(stored, job) if isinstance(stored, dict) else {}
-    if has_parts(job):
-        provided.pop("job_pages", None)  # It counts only the last range.
+    provided.pop("job_pages", None)  # It counts only the pages of the last request.
     return {
         "job_pages": page_count,
         "tier": job.tier,
         "version": job.options.get("version", "latest"),
         **provided,
-        # The provider counts only the pages of one range.
-        **({"job_pages": page_count} if has_parts(job) else {}),
         "job_is_cache_hit": job.provenance == Provenance.CACHED or provided.get("job_is_cache_hit") is True,
         "parsegate_provenance": job.provenance,
     }

@@ -176,8 +176,8 @@ def is_estimate_an_upper_bound(batch_id: UUID, totals: BatchTotals) -> bool:
     if totals.uncounted or totals.pages_guessed or totals.cost > totals.estimate:
         return False
     in_batch = Job.batch_id == batch_id
-    # The estimate of a job that runs in ranges is that of one range.
-    in_ranges = Job.select().where(in_batch, Job.split | Job.remaining_pages.is_null(False))
+    # The estimate of a split job is that of one range, and a routed job may need several requests too.
+    in_ranges = Job.select().where(in_batch, Job.split | (Job.local_pages > 0))
     options = Job.select(Job.options).where(in_batch).distinct()
     with reading():
         return not in_ranges.exists() and not any(has_unknown_options(job.options) for job in options)

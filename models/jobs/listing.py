@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from peewee import Case, fn
+from peewee import SQL, Case, fn
 
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
@@ -59,19 +59,30 @@ _LISTED_FIELDS: Final = tuple(field for field in fields_of(Job).values() if fiel
 
 
 def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) -> Sequence[Job]:
-    """List up to `limit` jobs after the cursor, newest first, with their documents but without their options."""
+    """List up to `limit` jobs after the cursor, newest first, with their documents and only the option `page_ranges`."""
     if filters.id_prefix is not None:
         # Looked up first, tenant included, so that the planner cannot walk a whole index by tenant or age.
         matches = [job.job_id for job in find_by_id_prefix(filters.id_prefix, filters.tenant)]
         job_ids = matches if filters.job_ids is None else list(set(matches) & set(filters.job_ids))
         filters = replace(filters, tenant=None, job_ids=job_ids)
-    query = Job.select(*_LISTED_FIELDS, Document).join(Document).where(*_conditions(filters))
+    query = Job.select(*_LISTED_FIELDS, _page_selection(), Document).join(Document).where(*_conditions(filters))
     if after is not None:
         older = (Job.created_at < after.created_at) | (Job.job_id < after.job_id)
         query = query.where(Job.created_at <= after.created_at, older)
     # A generic query plan scans all jobs by age, which is slow for a rare name or tenant.
     with reading(), without_plan_cache():
         return list(query.order_by(Job.created_at.desc(), Job.job_id.desc()).limit(limit))
+
+
+def _page_selection() -> Any:
+    """A job's options without any but `page_ranges`, on which its coverage depends."""
+    if is_postgres():
+        selection = fn.jsonb_build_object(
+            SQL("'page_ranges'"), fn.jsonb_extract_path(Job.options, SQL("'page_ranges'"))
+        )
+    else:
+        selection = fn.json_object("page_ranges", fn.json_extract(Job.options, "$.page_ranges"))
+    return selection.python_value(Job.options.python_value).alias("options")
 
 
 def find_by_id_prefix(prefix: str, tenant: str | None) -> Sequence[Job]:

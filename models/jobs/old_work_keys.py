@@ -11,10 +11,10 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from domain.errors import NotFound, ParsegateError, ResultLost
-from domain.job.coverage import has_parts, is_spreadsheet, needed_pages, pages_from, result_provenance, wanted_pages
+from domain.job.coverage import is_spreadsheet, needed_pages, pages_from, result_provenance, wanted_pages
 from domain.job.duplicates import old_work_keys, work_key_for
 from domain.job.page_sets import EMPTY, PageSet
-from domain.job.states import Provenance
+from domain.job.states import FROM_PROVIDER
 from domain.result.stored import pages_of
 from domain.settings import Settings
 from models.db.database import reading, writing
@@ -76,11 +76,11 @@ def _new_key(settings: Settings, job: Job, upload_name_of: Callable[[Document], 
 def _own_pages(store: Store, job: Job) -> PageSet:
     if job.work_key is None or job.archive_bytes is None or not job.paid_pages or is_spreadsheet(job):
         return EMPTY
-    if not has_parts(job) and not job.options.get("page_ranges") and not job.pages_guessed and not job.truncated:
+    if job.paid_pages == job.pages and not job.options.get("page_ranges") and not job.pages_guessed:
         return wanted_pages(job)
     try:
         pages = pages_of(read_pages(store, job)).pages
     except ResultLost:
         return EMPTY
-    paid = pages_from(pages, result_provenance(job), Provenance.REAL, Provenance.CACHED)
+    paid = pages_from(pages, FROM_PROVIDER, default=result_provenance(job))
     return EMPTY if paid - wanted_pages(job) else paid

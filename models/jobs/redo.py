@@ -10,7 +10,7 @@ from uuid import UUID
 from peewee import fn
 
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
-from domain.job.coverage import has_parts, needed_pages, retryable_pages
+from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
 from domain.job.local_version import has_outdated_pages
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
@@ -83,7 +83,7 @@ def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID 
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
-        pages = redoable_pages(last if last.remaining_pages and last.paid_pages else job)
+        pages = redoable_pages(last if remaining_pages(last) and last.paid_pages else job)
         redo = _resubmit(job, Mode.REAL, pages, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at)
         return redo.job_id
 
@@ -92,7 +92,7 @@ def redoable_pages(job: Job) -> PageSet:
     """The pages that a redo pays for; none stands for the whole document."""
     if job.provenance == Provenance.MOCK:
         return PageSet()
-    return PageSet.parse(job.fallback_pages) | PageSet.parse(job.remaining_pages)
+    return PageSet.parse(job.fallback_pages) | remaining_pages(job)
 
 
 def create_retry(
@@ -181,10 +181,6 @@ def _has_kept_pages(job: Job) -> bool:
     return bool(Job.select().where(of_same_submission(job), has_pages).exists())
 
 
-def _has_paid_pages(job: Job) -> bool:
-    return bool(Job.select().where(of_same_submission(job), Job.paid_pages > 0).exists())
-
-
 def _check_no_open_attempt(job: Job) -> None:
     if active_attempt(job.job_id) is not None:
         raise RequestConflict(
@@ -210,8 +206,9 @@ def _resubmit(
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
     columns["tier"] = tier or job.tier
     # A job that lacks no page is retried for its outdated local ones, and keeps those that were paid for.
-    if pages or (has_parts(job) and not needed_pages(job) and _has_paid_pages(job)):
-        columns["remaining_pages"] = str(pages)
+    has_paid_pages = job.paid_pages > 0 or inherited_pages(job) is not None
+    if pages or (has_paid_pages and not remaining_pages(job)):
+        columns["inherited_pages"] = str(PageSet.selected_by(job.options) - pages)
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
         # Usage counts a saving when its job completes.
         columns["routing_saved"] = 0 if job.state == JobState.COMPLETED else job.routing_saved
@@ -221,7 +218,7 @@ def _resubmit(
 
 def job_with_result(job: Job) -> Job:
     """The job whose result is stored for this document: `job`, or the later job that replaced it."""
-    has_gaps = job.provenance == Provenance.MOCK or job.fallback_pages or job.failed_pages or job.remaining_pages
+    has_gaps = job.provenance == Provenance.MOCK or job.fallback_pages or job.failed_pages or remaining_pages(job)
     may_be_replaced = has_gaps or has_outdated_pages(job) or job.state in WITHOUT_RESULT
     return (find_replacement(job) or job) if may_be_replaced else job
 

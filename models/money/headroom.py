@@ -29,7 +29,7 @@ def free_without_headroom(key: BudgetKey, now: datetime, zone: ZoneInfo) -> int 
 def _with_estimates() -> list[Attempt]:
     """The attempts that hold a reservation for an estimated document."""
     query = Attempt.select(Attempt, Job, Document).join(Job).join(Document)
-    query = query.where(Attempt.page_limit.is_null(False), Attempt.target_pages.is_null(), Attempt.settled_at.is_null())
+    query = query.where(Attempt.page_limit.is_null(False), Job.page_count.is_null(False), Attempt.settled_at.is_null())
     # Two queries, since each has an index: attempts that are running, and those that wait for their cost.
     conditions = (Attempt.state.in_(ACTIVE_STATES), Attempt.state.not_in(ACTIVE_STATES) & Attempt.due_at.is_null(False))
     with reading():

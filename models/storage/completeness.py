@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 
-from domain.job.coverage import has_readable_result
+from domain.job.coverage import has_readable_result, remaining_pages
 from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.result.completeness import Completeness, completeness
@@ -33,7 +33,7 @@ def completeness_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Completeness]:
             parsed_pages=job.parsed_pages,
             failed_pages=job.failed_pages or counts.get(job.job_id, 0),
             stored_warnings=job.warnings or (),
-            remaining=PageSet.parse(job.remaining_pages),
+            remaining=remaining_pages(job),
             failed_locally=_failed_locally(job),
         )
         if has_readable_result(job)

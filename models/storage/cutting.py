@@ -15,7 +15,7 @@ from domain.job.coverage import pages_from, result_provenance
 from domain.job.documents import ParsedDocument, ParsedPage, StagedArchive
 from domain.job.page_sets import PageSet
 from domain.job.spanning_options import spanning_option
-from domain.job.states import Provenance
+from domain.job.states import FROM_PROVIDER
 from domain.result.artifacts import FILES_PART, IMAGE, IMAGES_PART, Artifact, has_links
 from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.missing_files import with_missing_files
@@ -109,7 +109,7 @@ def _open_stored(stack: ExitStack, store: Store, source: Job, wanted: PageSet) -
     provenance = result_provenance(source)
     stored = pages_of(read_pages(store, source)).pages
     pages = [replace(page, provenance=page.provenance or provenance) for page in stored]
-    if source.archive_bytes is None and wanted & pages_from(pages, provenance, Provenance.REAL, Provenance.CACHED):
+    if source.archive_bytes is None and wanted & pages_from(pages, FROM_PROVIDER, default=provenance):
         raise CannotCut("The result was stored with Markdown and text only.")
     return Side(stack.enter_context(open_archive(store, source)), pages)
 

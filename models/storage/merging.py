@@ -20,7 +20,7 @@ from models.storage.archive_merge import Side, merge_archives, pages_in_order, r
 from models.storage.result_archive import ResultArchive, open_archive, open_archive_at, write_archive
 from models.storage.results import read_pages
 from models.storage.store import Store, staged_path
-from models.tables import Attempt, Job
+from models.tables import Job
 
 NO_PAGES: Final = ParsedDocument(())
 
@@ -48,10 +48,10 @@ def read_stored(store: Store, job: Job) -> ParsedDocument:
 
 
 def with_document_numbers(
-    store: Store, job: Job, attempt: Attempt, parsed: ParsedDocument
+    store: Store, job: Job, asked: PageSet | None, parsed: ParsedDocument
 ) -> AbstractContextManager[ParsedDocument]:
-    """An attempt's result with the page numbers of the document, in its archive too."""
-    numbering = document_numbers(attempt, parsed.pages)
+    """The result of a request for the `asked` pages with the page numbers of the document, in its archive too."""
+    numbering = document_numbers(asked or PageSet(), parsed.pages)
     if numbering and job.pages_guessed and job.parsed_path is not None:
         with suppress(ResultLost):
             if [page.text for page in parsed.pages] == [page.text for page in read_stored(store, job).pages]:

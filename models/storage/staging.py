@@ -8,10 +8,11 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from domain.job.columns import JobColumns, ResultColumns
-from domain.job.coverage import provenance_of
+from domain.job.coverage import needed_pages, provenance_of
 from domain.job.documents import ParsedDocument
 from domain.job.local_version import LOCAL_VERSION, local_version_of
 from domain.job.page_sets import PageSet
+from domain.job.parts import Part, numbers_of
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.missing_files import has_missing_files
@@ -171,26 +172,12 @@ def stage_result(
 
 
 @contextmanager
-def stage_part(
-    store: Store,
-    job: Job,
-    part: ParsedDocument,
-    provenance: Provenance,
-    *,
-    needed: PageSet,
-    remaining: PageSet,
-    is_final: bool,
-    reasons: Mapping[int, str] | None = None,
-    keep_stored: bool = True,
-) -> Iterator[StagedResult]:
-    """Stage pages that join those that a job has stored, at a cost in proportion to the new ones.
+def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) -> Iterator[StagedResult]:
+    """Stage pages that join those that a job has stored, if any, at a cost in proportion to the new ones.
 
     The stored parts usually stay as they are. They are merged into one set of files with the last part.
 
     Args:
-        provenance: that of the pages without their own.
-        needed: only these pages may replace stored ones.
-        reasons: why each remaining page goes to the provider. The page shows it when it arrives.
         keep_stored: False to do without the stored parts that are lost; see `readable_pages`.
 
     Raises:
@@ -199,32 +186,43 @@ def stage_part(
     stored = parts_of(store, job) if keep_stored else readable_parts(store, job)
     stored_pages = union(overlay([earlier.pages for earlier in stored]))
     failed = PageSet.of(job.failed_pages or ()) & stored_pages
-    pages = pages_to_add(with_provenance(part, provenance).pages, stored_pages, failed, needed)
-    warnings = tuple(dict.fromkeys((*(job.warnings or ()), *part.warnings))) if stored else part.warnings
-    part = replace(part, pages=pages, warnings=warnings)
-    page_count = len(stored_pages | PageSet.of(page.page_number for page in pages))
-    truncated = bool(remaining) or (not job.pages_guessed and page_count < (job.pages or 0))
+    pages = pages_to_add(part.parsed.pages, stored_pages, failed, needed_pages(job))
+    warnings = part.parsed.warnings
+    if stored:
+        warnings = tuple(dict.fromkeys((*(job.warnings or ()), *warnings)))
+    parsed = replace(part.parsed, pages=pages, warnings=warnings)
+    truncated = _is_truncated(job, part, page_count=len(stored_pages | numbers_of(parsed)))
 
     # Late files are added to one archive, so a result that waits for some is not kept in parts.
     kept_count = 0
-    if keep_stored and not is_final and not has_missing_files(warnings):
+    if keep_stored and not part.is_final and not has_missing_files(warnings):
         kept_count = parts_to_keep([len(earlier.numbers) for earlier in stored], len(pages))
     kept, to_merge = stored[:kept_count], stored[kept_count:]
     if kept:
         require_part(store, kept[-1], job.job_id)
+    reasons = part.reasons
     with ExitStack() as stack:
-        if to_merge or isinstance(part.archive, StoredArchive):
+        if to_merge or isinstance(parsed.archive, StoredArchive):
             with ExitStack() as sources:
                 opened = [open_part(sources, store, earlier, job.job_id) for earlier in to_merge]
-                opened.append(OpenPart(pages, open_archive_of(sources, store, job.job_id, part), reasons or {}))
+                archive = open_archive_of(sources, store, job.job_id, parsed)
+                opened.append(OpenPart(with_provenance(parsed, part.provenance).pages, archive, reasons or {}))
                 sides, reasons = join_parts(opened)
-                part = stack.enter_context(as_one(store, job.job_id, sides, warnings))
-        pending = None if is_final else reasons
-        staged = stack.enter_context(stage_result(store, job, part, provenance, truncated=truncated, reasons=pending))
+                parsed = stack.enter_context(as_one(store, job.job_id, sides, warnings))
+        pending = None if part.is_final else reasons
+        staging = stage_result(
+            store, job, parsed, part.provenance, truncated=truncated, is_paged=part.is_paged, reasons=pending
+        )
+        staged = stack.enter_context(staging)
         if kept:
             staged.earlier = kept
             staged.earlier_failed = failed
         yield staged
+
+
+def _is_truncated(job: Job, part: Part, *, page_count: int) -> bool:
+    lacks_counted_pages = part.is_paged and not job.pages_guessed and page_count < (job.pages or 0)
+    return bool(part.remaining) or part.may_go_on or lacks_counted_pages
 
 
 def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes]:

@@ -12,8 +12,7 @@ import falcon
 import falcon.asgi
 
 from domain.errors import ResultLost
-from domain.job.coverage import has_readable_result, retryable_pages, shows_result
-from domain.job.page_sets import PageSet
+from domain.job.coverage import has_readable_result, remaining_pages, retryable_pages, shows_result
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
@@ -108,7 +107,7 @@ class JobPage(Page):
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
             "provenance": source.provenance if shows_result(source) else None,
             "saved": formatter.priced_for(job).amount(job.routing_saved) if job.routing_saved else None,
-            "remaining": PageSet.parse(job.remaining_pages).describe() if has_readable_result(job) else "",
+            "remaining": remaining_pages(job).describe() if has_readable_result(job) else "",
             "before": position.jobs_ahead,
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
             "may_cancel": may_change and is_own and state not in FINAL,

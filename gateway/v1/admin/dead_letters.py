@@ -12,7 +12,6 @@ import falcon.asgi
 
 from domain.errors import NotFound
 from domain.ids import CallerId
-from domain.job.coverage import runs_in_ranges
 from domain.job.price_fields import refuse_ignored
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
@@ -195,7 +194,9 @@ def _is_upper_bound(replay: ReplayEstimate) -> bool:
         return replay.max_cost is not None
     job = find_job(replay.job_id)
     # The estimate is the price of one range, and leaves out the headroom of an estimated page count.
-    return job is not None and not (job.pages_guessed or runs_in_ranges(job) or has_unknown_options(job.options))
+    return job is not None and not (
+        job.pages_guessed or job.split or job.parsed_pages or has_unknown_options(job.options)
+    )
 
 
 def estimate_replay(summary: LetterSummary) -> ReplayEstimate:

@@ -8,7 +8,7 @@ from uuid import UUID
 
 from pydantic import Field
 
-from domain.job.coverage import shows_result
+from domain.job.coverage import remaining_pages, shows_result
 from domain.job.local_version import local_version_of
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.money.amounts import to_credits, to_usd
@@ -131,7 +131,7 @@ class JobResponse(ResponseModel):
             pages_guessed=job.pages_guessed,
             parsed_pages=job.parsed_pages if has_result else None,
             split=job.split,
-            remaining_pages=job.remaining_pages or None,
+            remaining_pages=str(remaining_pages(job)) or None,
             fallback_pages=job.fallback_pages,
             routing=Routing(job.routing),
             routing_note=job.routing_note,

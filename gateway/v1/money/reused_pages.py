@@ -39,9 +39,9 @@ def with_reused_pages(settings: Settings, now: datetime, submission: Submission,
     if not plan.copy:
         return document
     if document.local_pages is not None:
-        document = replace(document, local_pages=len(plan.local))
+        document = replace(document, local_pages=len(plan.easy))
     if not plan.buy and not plan.wait_for:
-        return replace(document, reused_pages=selected_count - len(plan.local))
+        return replace(document, reused_pages=selected_count - len(plan.easy))
     copied = EMPTY
     for pages in plan.copy.values():
         copied |= pages

@@ -11,9 +11,10 @@ from uuid import uuid4
 
 import pytest
 
+from actors.admission.reservations import plan_job
 from actors.recovery.retry import retry_job
 from actors.results.parse_locally import parse_locally
-from actors.results.reuse import reuse_pages
+from actors.results.reuse import copy_pages
 from actors.steps.budget_check import check_budget
 from actors.steps.ingest import ingest_result
 from actors.steps.ingest_003 import ingest_003
@@ -268,7 +269,7 @@ def test_a_late_copy_leaves_an_admitted_job_alone(world: World) -> None:
     world.run_until(job, JobState.PARSING)
     Job.update(work_key=work_key).execute()
     old.job.work_key = work_key
-    assert reuse_pages(world.services, old) is None
+    assert copy_pages(world.services, old, plan_job(world.services, old.job)) is None
     assert records.get_job(job.job_id).state == JobState.PARSING
     completed_once(world, job, paid=2)
 

@@ -10,7 +10,7 @@ from uuid import uuid4
 import pytest
 
 from actors.steps.send import build_request
-from domain.job.coverage import is_truncated
+from domain.job.coverage import ends_at_its_limit
 from domain.money.amounts import Millicredits
 from llamaparse.adapter import to_parse_request
 from llamaparse.simulator import RunningSimulator
@@ -32,7 +32,6 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
     ("pages", "guessed", "options", "parsed", "truncated"),
     [
         (3, False, {}, 3, False),
-        (3, False, {}, 2, True),
         (3, True, {}, 2, False),
         (3, True, {}, 3, True),
         (3, True, {"page_ranges": {"max_pages": 3}}, 3, False),
@@ -46,11 +45,11 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
         (None, False, {}, 3, False),
     ],
 )
-def test_possibly_incomplete_result_is_marked_truncated(
+def test_an_estimated_result_that_ends_at_its_limit_may_be_incomplete(
     pages: int | None, guessed: bool, options: dict[str, Any], parsed: int, truncated: bool
 ) -> None:
     job = Job(job_id=uuid4(), pages=pages, pages_guessed=guessed, options=options)
-    assert is_truncated(job, parsed) is truncated
+    assert ends_at_its_limit(job, parsed) is truncated
 
 
 @pytest.mark.parametrize(

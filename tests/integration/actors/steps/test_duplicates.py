@@ -14,7 +14,7 @@ import pytest
 
 from actors.admission import reservations
 from actors.recovery.in_doubt import recover_after_restart
-from actors.results import reuse
+from actors.results import free_pages
 from actors.scheduler.loop import sweep
 from actors.steps import send
 from actors.steps.budget_check import check_budget
@@ -243,6 +243,6 @@ def test_a_leader_that_completes_before_it_is_locked_is_copied_at_once(world, mo
         world.run_until(leader)
         return found
 
-    monkeypatch.setattr(reuse, "plan_job", plan_and_complete)
+    monkeypatch.setattr(free_pages, "plan_job", plan_and_complete)
     check_budget(world.services, get_snapshot(follower.job_id))
     assert records.get_job(follower.job_id).reused_from == leader.job_id

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from actors.results import reuse
+from actors.results import free_pages, reuse
 from actors.scheduler.loop import sweep
 from domain.job.duplicates import work_key
 from domain.job.states import AttemptState, JobState, Provenance
@@ -198,13 +198,13 @@ def test_a_deleted_documents_result_is_not_used(world: World) -> None:
 def test_a_document_that_is_deleted_before_its_copy_was_made_is_parsed_again(world: World, monkeypatch) -> None:
     first = world.run_until(submit(world))
     again = submit(world)
-    copy_next = reuse._copy_next
+    copy_next = reuse.copy_pages
 
     def delete_and_copy(*arguments):
         open_erasure(first.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
         return copy_next(*arguments)
 
-    monkeypatch.setattr(reuse, "_copy_next", delete_and_copy)
+    monkeypatch.setattr(free_pages, "copy_pages", delete_and_copy)
     ended = world.run_until(again)
     assert (ended.state, ended.reused_from, jobs_created(world)) == (JobState.COMPLETED, None, 2)
     assert LETTER.snippet in text_of(world, again)

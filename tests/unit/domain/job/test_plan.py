@@ -21,8 +21,11 @@ def test_each_missing_page_has_exactly_one_origin():
     for _ in range(300):
         coverage = Coverage(some(), some())
         known = [KnownPages(job_id=job_id, stored=some(), failed=some(), being_bought=some()) for job_id in (A, B)]
-        found = plan(coverage, known, easy=some(), engine=random.choice(list(Engine)))
-        planned = [number for part in (*found.copy.values(), found.wait_for, found.local, found.buy) for number in part]
+        easy = random.choice([some(), None])
+        inherited = random.choice([some(), None])
+        found = plan(coverage, known, inherited=inherited, easy=easy, engine=random.choice(list(Engine)))
+        free = (found.keep or (), found.classify, found.easy, found.wait_for, *found.copy.values(), found.fallback)
+        planned = [number for part in (*free, found.buy) for number in part]
         assert sorted(planned) == list(coverage.missing)
         assert not any(found.buy & (other.stored | other.failed | other.being_bought) for other in known)
 
@@ -34,10 +37,10 @@ def test_a_readable_page_is_preferred_to_a_failed_one():
 
 def test_easy_pages_stay_local_unless_every_page_can_be_copied():
     coverage = Coverage(pages("1-3"))
-    assert not plan(coverage, [KnownPages(job_id=A, stored=pages("1-3"))], easy=pages("1")).local
-    assert plan(coverage, [KnownPages(job_id=A, stored=pages("1-2"))], easy=pages("1")).local == pages("1")
+    assert not plan(coverage, [KnownPages(job_id=A, stored=pages("1-3"))], easy=pages("1")).easy
+    assert plan(coverage, [KnownPages(job_id=A, stored=pages("1-2"))], easy=pages("1")).easy == pages("1")
 
 
 def test_the_local_parser_does_not_wait_for_another_job():
     found = plan(Coverage(pages("1-2")), [KnownPages(job_id=A, being_bought=pages("1"))], engine=Engine.LOCAL)
-    assert (found.local, found.leader_id) == (pages("1-2"), None)
+    assert (found.fallback, found.leader_id) == (pages("1-2"), None)

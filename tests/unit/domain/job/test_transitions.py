@@ -43,6 +43,8 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         pages=3,
         replaced_by=None,
         page_count=None,
+        options={},
+        done_pages="",
         cost=0,
         parsed_path=None,
         pages_guessed=False,
@@ -63,7 +65,7 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
             ("billed", "settled_at", "hinted_job_id", "base_url", "file_id", "project_id", "provider_date")
         ),
         **dict.fromkeys(("assumed", "borrowed"), False),
-        "target_pages": None,
+        "target_pages": "1-3",
     }
     attempts = [] if attempt_state is None else [SimpleNamespace(**attempt | columns)]
     return SimpleNamespace(job=job, attempts=attempts, recent=attempts)
