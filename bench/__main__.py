@@ -18,6 +18,7 @@ import structlog
 from bench import (
     ceilings,
     database,
+    duplicates,
     flight,
     folder,
     growth,
@@ -48,6 +49,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "pace": pace.run,
     "latency": latency.run,
     "growth": growth.run,
+    "duplicates": duplicates.run,
     "scale": scale.run,
     "ceilings": ceilings.run,
     "start": start.run,
@@ -63,7 +65,9 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "local-long": local.run_long,
     "local-tenants": local.run_tenants,
 }
-USUAL: Final = tuple(name for name in COMPARISONS if name not in {"flight", "folder", "ranges", "reports"})
+USUAL: Final = tuple(
+    name for name in COMPARISONS if name not in {"duplicates", "flight", "folder", "ranges", "reports"}
+)
 """What fits in half an hour."""
 ROUNDS: Final = 5
 SECONDS: Final = 4.0
@@ -106,7 +110,7 @@ def main(arguments: Sequence[str]) -> int:
         "names",
         nargs="*",
         metavar="NAME",
-        help=f"by default {', '.join(USUAL)}; also flight, folder, ranges, reports, quality, typeset",
+        help=f"by default {', '.join(USUAL)}; --list names the others",
     )
     parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
     parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")

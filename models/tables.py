@@ -132,11 +132,14 @@ class Job(Base):
     price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
     says the same in words. `local_version` is the version of the local parser that made the local and fallback pages.
 
-    `own_pages` is the `PageSet` that other jobs may copy page by page: the provider's pages that this document paid for
-    on this tier. `copied_pages` counts its other provider pages, and `reuse_saved` is the price of those that this job
-    copied from other documents. `absent_from` is the first page that an estimated document is known not to have.
+    `offer` is the `Offer` that other jobs may copy from; `offer_key` and `newest_parse_at` index it. A job with
+    `disable_cache` has a `retired_key` in place of its work key, and its `offer` names the pages that it retires.
+    `parsed_at` is when the oldest of a job's pages was parsed. `copied_pages` counts the provider's pages that this
+    document did not pay for on this tier, and `reuse_saved` is the price of those from other documents.
     `copied_from` lists the ids of the jobs that it copied from; it is None for copies made by earlier releases.
     `has_old_work_key` marks the rows whose work key has yet to be upgraded.
+
+    Only `domain.job.earlier_releases` knows what the columns mean whose names begin with `old_`.
 
     `replaced_by` is the job of the corrected submission that replaced this job's, and `replaced_filename` the name
     that this job's file had until then.
@@ -211,8 +214,13 @@ class Job(Base):
     simulated = BooleanField(default=False)
     replaced_by = UUIDField(null=True)
     replaced_filename = TextField(null=True)
-    own_pages = TextField(default="")
-    absent_from = IntegerField(null=True)
+    offer = JSONField(null=True)
+    offer_key = TextField(null=True, default="")
+    newest_parse_at = OptionalUtcField()
+    parsed_at = OptionalUtcField()
+    retired_key = TextField(null=True)
+    old_own_pages = TextField(default="", column_name="own_pages")
+    old_absent_from = IntegerField(null=True, column_name="absent_from")
     copied_pages = IntegerField(default=0)
     reuse_saved = BigIntegerField(default=0)
     copied_from = JSONField(null=True)

@@ -72,6 +72,7 @@ class Job(Record):
     created_at: datetime | None = field(default=None, repr=False)
     updated_at: datetime | None = field(default=None, repr=False)
     finished_at: datetime | None = field(default=None, repr=False)
+    parsed_at: datetime | None = field(default=None, repr=False)
 
     @property
     def finished(self) -> bool:

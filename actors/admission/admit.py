@@ -34,7 +34,7 @@ from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
 from models.db.database import reading
 from models.jobs import attempts, queue, records
-from models.jobs.duplicates import deferred_jobs_helped_by, keys_with_pages
+from models.jobs.duplicates import deferred_jobs_helped_by, jobs_with_offers
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import NoBudget, Outcome
 from models.money.budgets import budget_keys, find_balances
@@ -177,10 +177,11 @@ def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal
         return {}
     now, zone = context.clock(), context.settings.budget_timezone
     balances = {balance.key: balance for balance in find_balances(list(set(waits_for.values())), now, zone)}
-    copyable, refused = keys_with_pages(heads, context.settings, now), {}
+    copyable = jobs_with_offers(heads)
+    refused = {}
     for job in heads:
         balance = balances.get(waits_for[job.job_id]) if job.job_id in waits_for else None
-        if balance is None or balance.limit is None or balance.remaining is None or job.work_key in copyable:
+        if balance is None or balance.limit is None or balance.remaining is None or job.job_id in copyable:
             continue
         is_unchanged = job.state == JobState.DEFERRED and job.due_at == balance.window.ends_at
         if is_unchanged and (job.estimate or 0) > balance.remaining and min_reservation(context, job) == job.estimate:

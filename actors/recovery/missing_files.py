@@ -18,11 +18,12 @@ from actors.results.downloads import DownloadPass
 from actors.results.fetch import download_threads_for, lease_renewer
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
 from domain.job.follow_ups import FREQUENT_DOWNLOADS_FOR, STOP_DOWNLOADS_AFTER, FollowUpKind, download_delay
-from domain.result.artifacts import Artifact, ResumePoint
+from domain.result.artifacts import IMAGE, Artifact, ResumePoint
 from domain.result.missing_files import has_missing_files, with_missing_files
 from llamaparse.provider import Download, DownloadFailed, Missing, ProviderResult
 from models.jobs import follow_ups, provider_history, records
 from models.storage.archive_updates import owns_result, replace_archive, replace_warnings
+from models.storage.cutting import CannotCut, cut_download
 from models.storage.result_archive import ResultArchive, open_archive
 from models.tables import Document, FollowUp, Job
 
@@ -92,7 +93,7 @@ def _complete_archive(context: Context, job: Job, follow_up: FollowUp) -> bool:
             is_wanted=lambda: downloads.has_progressed or not downloads.errors,
         )
     if staged is not None:
-        if replace_archive(context.store, job, staged):
+        if replace_archive(context.store, job, staged, context.clock()):
             log.info("missing result files fetched", job_id=str(job.job_id), remaining=len(downloads.errors))
             follow_ups.wake_copies(job.job_id, context.clock())
             return downloads.retryable_error is None
@@ -132,6 +133,11 @@ class _Sources:
     _listings: dict[str, ProviderResult | DownloadFailed] = field(default_factory=dict)
 
     def open(self, file: Artifact, resume_at: ResumePoint | None) -> AbstractContextManager[Download]:
+        if file.kind != IMAGE and file.pages:
+            return _only_own_pages(file, self._open(file, None))
+        return self._open(file, resume_at)
+
+    def _open(self, file: Artifact, resume_at: ResumePoint | None) -> AbstractContextManager[Download]:
         if self.original is not None and (stored := self.original.artifacts.get(file.name)) and stored.is_stored:
             return nullcontext(Download(stored.content_type, self.original.iter_artifact(file.name)))
         if self.is_original_fetching:
@@ -164,6 +170,19 @@ class _Sources:
             # Only the reason: the text could quote a borrowed job's name.
             log.warning("could not fetch download links", job_id=str(job.job_id), reason=error.reason)
             return DownloadFailed(f"the provider returned no links: {error.reason}")
+
+
+@contextmanager
+def _only_own_pages(file: Artifact, opening: AbstractContextManager[Download]) -> Iterator[Download]:
+    """Download a file that the provider made for more pages than this job has."""
+    try:
+        with opening as download:
+            yield Download(download.content_type, cut_download(file, download.chunks))
+    except CannotCut as error:
+        raise DownloadFailed(str(error), permanent=True) from None
+    except DownloadFailed as error:
+        error.resume_at = None  # Its offset is not one in the bytes that were kept.
+        raise
 
 
 @contextmanager

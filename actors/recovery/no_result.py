@@ -221,7 +221,9 @@ class NoResult:
             part = last_part(self.job, parsed, Provenance.REAL, why=why)
         else:
             asked = requested_pages_of(self.job, self.attempt)
-            part = provider_part(self.job, parsed, Provenance.REAL, asked=asked, why=why)
+            part = provider_part(
+                self.job, parsed, Provenance.REAL, asked=asked, why=why, parsed_at=self.context.clock()
+            )
         bill = read_bill(provider_job, parsed_pages=0)
         store_part(self.context, self.snapshot, part, AttemptEnd(self.attempt, bill, ended))
 

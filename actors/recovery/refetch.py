@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from datetime import timedelta
 from hashlib import sha256
 from typing import Final
 from uuid import UUID, uuid5
@@ -13,15 +12,17 @@ from actors.context import Context, log
 from actors.permits import take_permit
 from actors.recovery.missing_files import fetch_missing_files, knows_origins
 from actors.results.fetch import stage_archive, with_archive
-from actors.results.provider_cache import CACHE_HOURS
 from actors.results.settlement import provider_for
+from actors.transitions import apply
 from domain.errors import Misconfigured, NotFound, ProviderRejected, ResultLost, StoreUnavailable, Transient
+from domain.job.columns import JobColumns
 from domain.job.coverage import document_numbers, requested_pages_of, result_provenance, wanted_pages
 from domain.job.documents import ParsedDocument
+from domain.job.events import FilesRestored
 from domain.job.follow_ups import FollowUpKind
 from domain.job.page_sets import PageSet
 from domain.job.parts import numbers_of
-from domain.job.sharing import can_share, has_same_selection
+from domain.job.sharing import SEARCH_ABANDONED_FOR, can_share, has_same_selection
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
 from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
@@ -154,9 +155,10 @@ def replace_files(context: Context, job: Job, parsed: ParsedDocument) -> None:
             size = staged.move_into_place(str(job.parsed_path))["stored_bytes"]
             kept_size = (job.archive_bytes or 0) if parsed.archive is None else 0
             Result.update(stored_bytes=size + kept_size).where(Result.job == job.job_id).execute()
+            columns: JobColumns = {}
             if parsed.archive is not None:
-                update = Job.update(archive_bytes=parsed.archive.size, warnings=list(parsed.warnings))
-                update.where(Job.job_id == job.job_id).execute()
+                columns = {"archive_bytes": parsed.archive.size, "warnings": list(parsed.warnings)}
+            apply(context, job.job_id, FilesRestored(job_columns=columns))
 
 
 def _paid_attempts(job: Job) -> list[Attempt]:
@@ -204,7 +206,7 @@ def _source_attempt(job: Job) -> Attempt | None:
         *_paid_attempts(job),
         # The job may have salvaged the paid result of a job that ended too soon.
         *(paid for paid in attempts.paid_without_result(original.document_id) if is_same_work(paid.job, original)),
-        *duplicates.abandoned_attempts(original, original.created_at - timedelta(hours=CACHE_HOURS)),
+        *duplicates.abandoned_attempts(original, original.created_at - SEARCH_ABANDONED_FOR),
     ]
     return next(filter(_has_result, candidates), None)
 

@@ -27,10 +27,11 @@ from domain.job.coverage import (
     wanted_pages,
 )
 from domain.job.documents import ParsedDocument
+from domain.job.offers import offer_of_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.parts import Part, numbers_of, provider_part
 from domain.job.plan import KnownPages, plan
-from domain.job.sharing import can_share, failures_to_share, has_same_selection
+from domain.job.sharing import abandoned_since, can_share, failures_to_share, has_same_selection
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -108,7 +109,8 @@ def _adopt_orphan(salvage: _Salvage) -> bool:
     another orphan may have completed.
     """
     context, job = salvage.context, salvage.job
-    fingerprint, since = job_fingerprint(job) if job.work_key else None, context.after(-context.settings.reuse_seconds)
+    fingerprint = job_fingerprint(job) if job.work_key else None
+    since = abandoned_since(context.clock(), context.settings.reuse_seconds)
     failed, has_only_failed = list[ProviderJob](), job.redoes is None
     for provider_job_id, orphan in find_orphans(job.document_id, fingerprint, since).items():
         try:
@@ -265,13 +267,15 @@ def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDoc
     if not (outcome := apply(context, job.job_id, started)):
         return
     job = outcome.snapshot.job
+    parsed_at = paid.ended_at or paid.submitted_at or context.clock()
     if is_same_selection:
-        part = provider_part(job, parsed, Provenance.CACHED, asked=requested_pages_of(paid.job, paid), why=why)
+        asked = requested_pages_of(paid.job, paid)
+        part = provider_part(job, parsed, Provenance.CACHED, asked=asked, why=why, parsed_at=parsed_at)
     else:
         taken = numbers_of(parsed)
-        part = Part(
-            parsed=parsed, provenance=Provenance.CACHED, why=why, remaining=needed_pages(job) - taken, own=taken
-        )
+        offer = offer_of_pages(taken, parsed_at)
+        remaining = needed_pages(job) - taken
+        part = Part(parsed=parsed, provenance=Provenance.CACHED, why=why, remaining=remaining, offer=offer)
     end = AttemptEnd(outcome.snapshot.get(started.attempt_id), Bill(ZERO, cached=True))
     store_part(context, outcome.snapshot, part, end)
 

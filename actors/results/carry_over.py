@@ -14,12 +14,14 @@ from actors.transitions import apply
 from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns
-from domain.job.coverage import needed_pages, pages_from
+from domain.job.coverage import needed_pages, offer_of, pages_from, parsed_at_of
 from domain.job.documents import ParsedDocument
+from domain.job.earlier_releases import sources_of
 from domain.job.local_version import has_outdated_pages
+from domain.job.offers import Offer
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part
-from domain.job.states import FROM_LOCAL_PARSER, Provenance
+from domain.job.states import FROM_LOCAL_PARSER, FROM_PROVIDER, Provenance
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
@@ -57,8 +59,13 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
     remaining = needed_pages(job) - keep
     renewed = NO_PAGES
     # Pages from another tier must not be given to a job that asks for this one.
-    own = PageSet.parse(source.own_pages) if source.tier == job.tier else PageSet()
-    columns: JobColumns = {"copied_pages": source.paid_pages - len(own), "absent_from": source.absent_from}
+    offer = offer_of(source) if source.tier == job.tier else Offer()
+    has_bought_pages = source.tier == job.tier and source.reused_from is None
+    columns: JobColumns = {
+        "copied_pages": source.copied_pages if has_bought_pages else source.paid_pages,
+        "copied_from": [str(job_id) for job_id in sources_of(source)] or None,
+        "parsed_at": parsed_at_of(source),
+    }
     if has_outdated_pages(source):
         outdated = pages_from(stored.pages, FROM_LOCAL_PARSER, default=Provenance.REAL)
         renewed, new_reasons = _parse_again(context, job, stored, remaining)
@@ -78,7 +85,7 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
             provenance=Provenance.LOCAL,
             why=why,
             remaining=remaining,
-            own=own,
+            offer=offer,
             reasons=reasons,
             job_columns=columns,
         )
@@ -106,11 +113,22 @@ def _parse_again(
     return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number)), warnings=warnings), reasons
 
 
+def pages_parsed_on(tier: str, job: Job, stored: ParsedDocument) -> PageSet:
+    """The readable pages of a job's `stored` result that the provider parsed on a tier."""
+    numbers = []
+    for page in stored.pages:
+        reason = page.reason or ""
+        page_tier = reason.removeprefix(_TIER_REASON) if reason.startswith(_TIER_REASON) else job.tier
+        if page.success and page.provenance in FROM_PROVIDER and page_tier == tier:
+            numbers.append(page.page_number)
+    return PageSet.of(numbers)
+
+
 def _with_tier(parsed: ParsedDocument, tier: str) -> ParsedDocument:
     """Name the tier in the reason of each paid page, since it is not the tier of the job that takes the page over."""
     pages = []
     for page in parsed.pages:
-        is_paid = page.success and page.provenance not in {Provenance.LOCAL, Provenance.MOCK}
+        is_paid = page.success and page.provenance not in FROM_LOCAL_PARSER
         is_named = (page.reason or "").startswith(_TIER_REASON)
         pages.append(replace(page, reason=_TIER_REASON + tier) if is_paid and not is_named else page)
     return replace(parsed, pages=tuple(pages))

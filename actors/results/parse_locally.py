@@ -67,8 +67,11 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
         apply(context, snapshot, event)
     else:
         with with_items(context, job, parsed) as complete:
-            make_part = undivided_part if _has_own_numbers(job) else last_part
-            part = make_part(job, complete, Provenance.MOCK, why="parsed locally")
+            why = "parsed locally"
+            if _has_own_numbers(job):
+                part = undivided_part(job, complete, Provenance.MOCK, why=why, parsed_at=context.clock())
+            else:
+                part = last_part(job, complete, Provenance.MOCK, why=why)
             store_part(context, snapshot, part, AttemptEnd(attempt, Bill(ZERO)))
 
 

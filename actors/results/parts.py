@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from datetime import datetime
 from uuid import uuid5
 
 from actors.admission.reservations import start_next_range
@@ -13,12 +14,19 @@ from actors.transitions import apply
 from domain.errors import ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns, ResultColumns
-from domain.job.coverage import coverage_of, inherited_pages, needed_pages, result_provenance, wanted_pages
-from domain.job.page_sets import PageSet
-from domain.job.parts import Part, last_part, numbers_of
-from domain.job.states import WAITING, AttemptState, JobState, Provenance
+from domain.job.coverage import (
+    coverage_of,
+    inherited_pages,
+    parsed_at_of,
+    result_provenance,
+    wanted_pages,
+)
+from domain.job.offers import Offer
+from domain.job.parts import Part, last_part, numbers_of, offer_with_part
+from domain.job.states import FROM_PROVIDER, WAITING, AttemptState, JobState
 from domain.job.submission import parsed_path, partial_path
 from domain.money.settlement import Bill
+from domain.result.missing_files import has_missing_files
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
 from models.storage.merging import NO_PAGES
@@ -61,7 +69,8 @@ def store_part(context: Context, snapshot: Snapshot, part: Part, end: AttemptEnd
         if end is None and not is_awaited:
             return Outcome(current)
         result: ResultColumns = staged.move_into_place(path) if is_awaited else {}
-        outcome = apply(context, current, _event(part, end, cost, _job_columns(job, part, staged, path), result))
+        columns = _job_columns(job, part, staged, path, context.clock())
+        outcome = apply(context, current, _event(part, end, cost, columns, result))
         if end is not None and is_awaited and not part.is_final:
             outcome = start_next_range(context, outcome.snapshot)
     if is_awaited:
@@ -130,15 +139,23 @@ def _progress_of(job: Job) -> tuple[object, ...]:
     return job.parsed_path, coverage_of(job).done, inherited_pages(job), job.unrouted_reason
 
 
-def _job_columns(job: Job, part: Part, staged: StagedResult, path: str) -> JobColumns:
-    replaced = numbers_of(part.parsed) & needed_pages(job)
-    own = (PageSet.parse(job.own_pages) - replaced) | part.own
-    columns = staged.job_columns(path)
-    columns["own_pages"] = str(own & staged.pages_from(Provenance.REAL, Provenance.CACHED))
+def _job_columns(job: Job, part: Part, staged: StagedResult, path: str, now: datetime) -> JobColumns:
+    columns = staged.job_columns(path) | _offer(job, part, staged).columns(job.options)
+    times = [parsed_at_of(job)]
+    if part.parsed.pages:
+        times.append(part.offer.oldest_parse_at or now)
+    columns["parsed_at"] = min(filter(None, times), default=None)
     columns["done_pages"] = str(wanted_pages(job) - part.remaining)
     columns["inherited_pages"] = None
     columns["partial_bytes"] = 0 if part.is_final else staged.size
     return columns | part.job_columns
+
+
+def _offer(job: Job, part: Part, staged: StagedResult) -> Offer:
+    offer = offer_with_part(job, part, from_provider=staged.pages_from(*FROM_PROVIDER), is_truncated=staged.truncated)
+    # Without an archive, no warning lists the files that a copy of an early release's result lacks.
+    lacks_files = has_missing_files(staged.parsed.warnings) or (offer.lacks_files and staged.parsed.archive is None)
+    return replace(offer, failed=staged.failed & offer.pages, lacks_files=lacks_files)
 
 
 def _event(

@@ -9,22 +9,28 @@ from typing import Final
 
 from actors.admission.reservations import page_limits_of
 from actors.context import Context, log
+from actors.results.carry_over import pages_parsed_on
 from actors.results.fetch import with_archive
 from actors.results.parts import store_part
+from actors.transitions import apply
 from domain.errors import NotFound, ResultLost
+from domain.job import events
 from domain.job.columns import JobColumns
-from domain.job.coverage import needed_pages
+from domain.job.coverage import needed_pages, offer_of
 from domain.job.documents import ParsedDocument, StagedArchive
+from domain.job.offers import Offer, Sharing
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part
 from domain.job.plan import Plan
-from domain.job.sharing import has_same_selection, is_exact_duplicate
+from domain.job.sharing import has_same_selection
 from domain.job.states import JobState, Provenance
 from domain.job.submission import result_paths
 from domain.result.stored import pages_of
-from models.jobs import duplicates, records
+from models.jobs import records
+from models.jobs.redo import job_with_result
 from models.jobs.snapshot import Snapshot
 from models.storage.cutting import CannotCut, cut_pages
+from models.storage.merging import NO_PAGES, read_stored
 from models.storage.result_archive import open_archive
 from models.storage.results import read_pages
 from models.storage.staging import markdown_chunks
@@ -38,20 +44,26 @@ PAGES_ONLY_WARNING: Final = (
 
 
 def copy_pages(context: Context, snapshot: Snapshot, plan: Plan) -> Snapshot | None:
-    """Copy the pages of one other job, or stop it from offering them. Returns None if the job has moved on."""
+    """Copy the pages of one other job, or correct its offer if that does not hold. None if the job has moved on."""
     job = snapshot.job
     source_id, pages = next(iter(plan.copy.items()))
     source = records.get_job(source_id)
+    offer = offer_of(source)
+    if offer.sharing is not Sharing.UNDIVIDED and pages - offer.pages:
+        return snapshot  # The offer has changed since the plan was made.
     with ExitStack() as stack:
         try:
-            part = _read_part(context, stack, job, source, pages)
-        except CannotCut as error:
+            holder = _holder_of(source)
+            if (kept := _still_stored(context, source, holder)) != offer:
+                _correct_offer(context, source, kept)
+                return snapshot
+            part = _read_part(context, stack, job, source, holder, pages)
+        except (CannotCut, ResultLost, NotFound) as error:
             log.warning("pages cannot be reused", job_id=str(job.job_id), error=str(error))
-            duplicates.stop_sharing_pages(source)
-            return snapshot
-        except (ResultLost, NotFound) as error:
-            log.warning("reuse failed, parsing instead", job_id=str(job.job_id), error=str(error))
-            duplicates.stop_sharing_result(source)
+            if isinstance(error, CannotCut) and not has_same_selection(job, source):
+                _correct_offer(context, source, replace(offer, sharing=Sharing.SAME_SELECTION))
+            else:
+                _correct_offer(context, source, replace(offer, is_lost=True))
             return snapshot
         outcome = store_part(context, snapshot, part)
     if outcome and outcome.snapshot.job.state == JobState.COMPLETED and part.parsed.warnings:
@@ -59,18 +71,48 @@ def copy_pages(context: Context, snapshot: Snapshot, plan: Plan) -> Snapshot | N
     return outcome.applied
 
 
-def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages: PageSet) -> Part:
-    """The `pages` of `source` as a part for `job`. `stack` keeps its archive."""
+def _correct_offer(context: Context, source: Job, offer: Offer) -> None:
+    event = events.OfferCorrected(offer=offer, parsed_path=source.parsed_path, archive_bytes=source.archive_bytes)
+    apply(context, source.job_id, event)
+
+
+def _holder_of(source: Job) -> Job:
+    """The job whose files have `source`'s pages now: itself, or the retry that took them over. Raises `NotFound`."""
     if source.document.deleted_at is not None:
-        raise NotFound("The original document was deleted.")
-    remaining = needed_pages(job) - pages
-    is_exact = not remaining and is_exact_duplicate(job, source)
-    parsed = _whole_result(context, stack, job, source) if is_exact else _some_pages(context, stack, job, source, pages)
+        raise NotFound("The document was deleted.")
+    return job_with_result(source)
+
+
+def _still_stored(context: Context, source: Job, holder: Job) -> Offer:
+    """`source`'s offer without the pages that a retry has replaced. Raises `ResultLost`."""
+    offer = offer_of(source)
+    if holder is source:
+        return offer
+    if offer.sharing is Sharing.UNDIVIDED:
+        return Offer()
+    return offer.only(pages_parsed_on(source.tier, holder, read_stored(context.store, holder)) | offer.absent)
+
+
+def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, holder: Job, pages: PageSet) -> Part:
+    """The `pages` of `source` as a part for `job`. `stack` keeps its archive."""
+    offer = offer_of(source)
+    existing = pages - offer.absent
+    has_no_others = holder is source and source.state == JobState.COMPLETED and len(existing) == source.parsed_pages
+    is_entire = offer.sharing is Sharing.UNDIVIDED or has_no_others
+    if is_entire:
+        parsed = _entire_result(context, stack, job, source)
+    elif existing:
+        same_selection = has_same_selection(job, source)
+        cut = cut_pages(context.store, holder, existing, job.job_id, same_selection=same_selection)
+        parsed = stack.enter_context(cut)
+    else:
+        parsed = NO_PAGES
     count = len(parsed.pages)
-    saved = source.cost if is_exact and source.cost else _price(context, job, count)
+    saved = source.cost if is_entire and source.cost else _price(context, job, count)
     columns: JobColumns = {"copied_pages": job.copied_pages + count, "reuse_saved": job.reuse_saved + saved}
     if count:
         columns["copied_from"] = list(dict.fromkeys([*(job.copied_from or ()), str(source.job_id)]))
+    remaining = needed_pages(job) - pages
     why = f"reusing {count:,} of the pages of job {source.job_id}"
     if not remaining and not job.paid_pages:
         columns["reused_from"] = source.job_id
@@ -83,6 +125,7 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, pages:
         why=why,
         remaining=remaining,
         is_paged=source.parsed_pages is not None,
+        offer=offer.only(pages),
         job_columns=columns,
     )
 
@@ -91,17 +134,7 @@ def _price(context: Context, job: Job, pages: int) -> int:
     return page_limits_of(context, job).amount(pages) if pages else 0
 
 
-def _some_pages(context: Context, stack: ExitStack, job: Job, source: Job, pages: PageSet) -> ParsedDocument:
-    own = PageSet.parse(source.own_pages)
-    if not own:
-        raise CannotCut("The result is not divided by page.")
-    if not pages & own:
-        return ParsedDocument(())  # They are after the document's end.
-    cut = cut_pages(context.store, source, pages & own, job.job_id, same_selection=has_same_selection(job, source))
-    return stack.enter_context(cut)
-
-
-def _whole_result(context: Context, stack: ExitStack, job: Job, source: Job) -> ParsedDocument:
+def _entire_result(context: Context, stack: ExitStack, job: Job, source: Job) -> ParsedDocument:
     """A completed job's result as it is. On a local disk, the copy of its archive takes no further space."""
     parsed = pages_of(read_pages(context.store, source))
     if source.parsed_pages is None:

@@ -22,9 +22,10 @@ from domain.money.amounts import Millicredits
 from domain.money.page_limits import plan_pages
 from domain.money.pricing import pricing_terms
 from domain.ratelimit.parser_bulkhead import retry_delay_s
+from domain.settings import Mode
 from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
-from models.jobs.duplicates import work_key_of
+from models.jobs.duplicates import retired_key_of, work_key_of
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
@@ -81,12 +82,15 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
     check_options(job.tier, job.options, prices.tiers)
     count = _count_pages(context, job)
     limits = plan_pages(count, pricing_terms(job.tier, job.options, prices))
+    upload_name = context.upload_name_of(job.document)
+    is_local = context.mode_of(job) is Mode.MOCK
     pricing = events.Pricing(
         pages=limits.wanted,
         pages_guessed=count.guessed,
         page_count=asdict(count) if count.guessed else None,
         estimate=limits.amount(limits.minimum),
-        work_key=work_key_of(job, context.settings, context.upload_name_of(job.document)),
+        work_key=work_key_of(job, context.settings, upload_name),
+        retired_key=None if is_local else retired_key_of(job, context.settings, upload_name),
     )
 
     def with_free_pages(waiting: Snapshot) -> Snapshot | None:

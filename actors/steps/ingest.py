@@ -172,7 +172,10 @@ def _store(
             provenance = Provenance.CACHED if bill.cached else Provenance.REAL
             how = "found by polling" if event_id is None else f"reported by webhook {event_id}"
             why = f"provider job {attempt.provider_job_id} completed, {how}"
-            part = provider_part(job, parsed, provenance, asked=asked, why=why)
+            parsed_at = context.clock()
+            if attempt.borrowed and result.job.created_at is not None:
+                parsed_at = min(parsed_at, result.job.created_at)
+            part = provider_part(job, parsed, provenance, asked=asked, why=why, parsed_at=parsed_at)
             store_part(context, snapshot, part, AttemptEnd(attempt, bill))
     except ProviderBusy as error:
         NoResult(context, snapshot, attempt).again(str(error), context.after(error.retry_after_s or 1.0))

@@ -68,5 +68,6 @@ def _complete(context: Context, snapshot: Snapshot, attempt: Attempt, path: str)
     except NotFound:
         return  # A redelivered message: the first delivery deleted the file.
     why = "result received in a signed 003 event"
-    part = undivided_part(snapshot.job, parsed, Provenance.REAL, why=why, is_paged=len(parsed.pages) > 1)
+    is_paged = len(parsed.pages) > 1
+    part = undivided_part(snapshot.job, parsed, Provenance.REAL, why=why, parsed_at=context.clock(), is_paged=is_paged)
     store_part(context, snapshot, part, AttemptEnd(attempt, Bill(None), is_003=True))

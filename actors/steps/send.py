@@ -40,12 +40,13 @@ from domain.errors import (
     Transient,
 )
 from domain.job import events
-from domain.job.coverage import requested_pages_of, wanted_pages
+from domain.job.coverage import needed_pages, requested_pages_of, wanted_pages
 from domain.job.engines import Engine
 from domain.job.page_sets import PageSet
 from domain.job.plan import Plan
 from domain.job.polling import next_poll_at
 from domain.job.provider_request import options_for_range, range_of
+from domain.job.sharing import abandoned_since
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.learning import DEFAULT_PAUSE_S
 from domain.settings import Mode
@@ -54,7 +55,7 @@ from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, Provid
 from models.admin.runtime_settings import read_flags
 from models.jobs import attempts, records
 from models.jobs.attempts import FILE_GONE
-from models.jobs.duplicates import abandoned_attempts, job_fingerprint
+from models.jobs.duplicates import abandoned_attempts, find_duplicates, job_fingerprint
 from models.jobs.snapshot import Snapshot, locked
 from models.storage import erasures
 from models.tables import Attempt, Job
@@ -233,8 +234,13 @@ def _identities(abandoned: Sequence[Attempt]) -> set[tuple[UUID, str | None]]:
 
 
 def _find_abandoned(context: Context, job: Job) -> Sequence[Attempt]:
-    """Attempts of cancelled or failed duplicates that may have been paid for."""
-    return abandoned_attempts(job, context.after(-context.settings.reuse_seconds))
+    """Attempts of cancelled or failed duplicates that may have been paid for, unless a new parse has retired them."""
+    abandoned = abandoned_attempts(job, abandoned_since(context.clock(), context.settings.reuse_seconds))
+    if not abandoned:
+        return ()
+    freshness = find_duplicates(job, context.settings, context.clock()).freshness
+    needed = needed_pages(job)
+    return [paid for paid in abandoned if not needed & freshness.retired_since(paid.submitted_at or paid.created_at)]
 
 
 def _give_way(context: Context, snapshot: Snapshot, attempt: Attempt, plan: Plan) -> None:

@@ -36,6 +36,8 @@ class JobColumns(TypedDict, total=False):
     turn: int | None
     waits_for: str | None
     work_key: str | None
+    retired_key: str | None
+    has_old_work_key: bool
     leader_job_id: UUID | None
     reused_from: UUID | None
     version: int
@@ -60,8 +62,10 @@ class JobColumns(TypedDict, total=False):
     partial_bytes: int
     parts: Sequence[Mapping[str, Any]] | None
     routing_saved: int
-    own_pages: str
-    absent_from: int | None
+    offer: Mapping[str, Any] | None
+    offer_key: str
+    newest_parse_at: datetime | None
+    parsed_at: datetime | None
     copied_pages: int
     reuse_saved: int
     copied_from: list[str] | None

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from domain.job.documents import ParsedPage
 from domain.job.earlier_releases import decode_job, decode_target_pages
+from domain.job.offers import Offer, decode_offer
 from domain.job.page_ranges import requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import AttemptRow, JobRow
@@ -40,6 +42,16 @@ def inherited_pages(job: JobRow) -> PageSet | None:
     """The pages that a retry or redo keeps from its document's earlier result. None once it has taken that over."""
     inherited = decode_job(job).get("inherited_pages", job.inherited_pages)
     return None if inherited is None else PageSet.parse(inherited)
+
+
+def offer_of(job: JobRow) -> Offer:
+    """What a job's stored result has for other jobs."""
+    return decode_offer(decode_job(job).get("offer", job.offer))
+
+
+def parsed_at_of(job: JobRow) -> datetime | None:
+    """When the oldest of a job's pages was parsed; None if it has none."""
+    return decode_job(job).get("parsed_at", job.parsed_at)
 
 
 def wanted_pages(job: JobRow) -> PageSet:
@@ -129,7 +141,7 @@ def remaining_after(job: JobRow, asked: PageSet | None, received: PageSet) -> Pa
 def first_absent_page(job: JobRow, asked: PageSet | None, received: PageSet) -> int | None:
     """The first page that an estimated document does not have, if the answer to a request for `asked` shows that."""
     if not job.pages_guessed or asked is None or received.last == asked.last:
-        return job.absent_from
+        return None
     return next(iter(asked - asked.up_to(received.last)), received.last + 1)
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
+from fnmatch import fnmatchcase
 from hashlib import sha256
 from typing import Any, Final
 
@@ -14,6 +16,9 @@ _DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_c
 """Values that mean the same as omitting the option. The official SDK always sends a version."""
 _USUAL_SPELLINGS: Final = {"jpeg": "jpg", "tif": "tiff", "heif": "heic", "htm": "html"}
 """Extensions that name the same type."""
+_GLOB_CONDITIONS: Final = ("filename_match_glob", "filename_match_glob_list")
+_SIMPLE_GLOB: Final = re.compile(r"[\w .*?-]+")
+"""Without brackets, braces, slashes or escapes, on which dialects differ."""
 
 
 def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -24,6 +29,31 @@ def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
 def work_options(options: Mapping[str, Any]) -> dict[str, Any]:
     """The options that decide what the provider makes of a page: all but the page selection."""
     return {name: value for name, value in effective_options(options).items() if name != "page_ranges"}
+
+
+def name_facts(options: Mapping[str, Any], filename: str) -> list[object]:
+    """What auto-mode rules can tell from a file's name. Names with equal facts get the same parse.
+
+    The provider does not say how it matches. So a simple glob is tried with and without case, and for any other
+    condition only the same name counts.
+    """
+    processing = options.get("processing_options")
+    rules = processing.get("auto_mode_configuration") if isinstance(processing, Mapping) else None
+    facts: list[object] = []
+    for rule in rules if isinstance(rules, list) else ():
+        for name, condition in sorted(rule.items()) if isinstance(rule, Mapping) else ():
+            if name in _GLOB_CONDITIONS and condition:
+                globs = condition if isinstance(condition, list) else [condition]
+                facts += [_glob_fact(str(glob), filename) for glob in globs]
+            elif name.startswith("filename") and condition:
+                facts.append(filename)
+    return facts
+
+
+def _glob_fact(glob: str, filename: str) -> object:
+    if not _SIMPLE_GLOB.fullmatch(glob) or filename.startswith("."):
+        return filename
+    return [fnmatchcase(filename, glob), fnmatchcase(filename.lower(), glob.lower())]
 
 
 def work_key(
@@ -39,7 +69,8 @@ def work_key(
     if options.get("disable_cache"):
         return None
     file_type = _USUAL_SPELLINGS.get(extension(filename), extension(filename))
-    return _digest(content_sha256, file_type, tier, work_options(options), base_url, tenant)
+    work = (content_sha256, file_type, tier, work_options(options), base_url, tenant)
+    return _digest(*work, *name_facts(options, filename))
 
 
 def old_work_keys(
@@ -54,7 +85,7 @@ def old_work_keys(
 
 def submission_tag(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:
     """32 hex digits, sent to the provider, that tell apart different submissions with the same document id."""
-    return _digest(content_sha256, extension(filename), tier, options, tenant)[:32]
+    return _digest(content_sha256, extension(filename), tier, options, tenant, *name_facts(options, filename))[:32]
 
 
 def _digest(*values: Any) -> str:
@@ -65,7 +96,7 @@ def work_key_for(
     settings: Settings, content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str
 ) -> str | None:
     """`work_key` under the given settings; None if they turn reuse off."""
-    if not settings.reuse_seconds:
+    if settings.reuse_seconds == 0:
         return None
     scope = None if settings.reuse_across_tenants else tenant
     return work_key(content_sha256, filename, tier, options, base_url=settings.base_url, tenant=scope)

@@ -9,6 +9,7 @@ from uuid import UUID, uuid4
 
 from domain.errors import ParsegateError
 from domain.job.columns import JobColumns, ResultColumns
+from domain.job.offers import Offer
 from domain.job.states import AttemptState, Provenance
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.settlement import DriftKind
@@ -16,13 +17,17 @@ from domain.money.settlement import DriftKind
 
 @dataclass(frozen=True, kw_only=True)
 class Pricing:
-    """The job's columns that result from counting its pages. `estimate` is the smallest reservation it can use."""
+    """The job's columns that result from counting its pages. `estimate` is the smallest reservation it can use.
+
+    A job with `disable_cache` has no `work_key`. Its `retired_key` is that of the results which it replaces.
+    """
 
     pages: int
     pages_guessed: bool
     page_count: dict[str, Any] | None
     estimate: Millicredits
     work_key: str | None
+    retired_key: str | None = None
 
 
 @dataclass(frozen=True)
@@ -359,6 +364,35 @@ class ZeroCostsChecked(Event):
     """The provider was asked again about the job's free attempts. `started_at` is when these checks began."""
 
     started_at: datetime
+
+
+# What a stored result offers for reuse
+
+
+class OfferCorrected(Event):
+    """Another job could not copy what this one offered. The other fields identify the files that it tried."""
+
+    offer: Offer
+    parsed_path: str | None
+    archive_bytes: int | None
+
+
+class FilesRestored(Event):
+    """A stored result's files were written again, with the same pages. `job_columns` describe its archive."""
+
+    job_columns: JobColumns
+
+
+class WorkKeyUpgraded(Event):
+    """A job of release 0.1 gets today's work key. `version` is the job's that `offer` was read from."""
+
+    work_key: str | None
+    offer: Offer
+    version: int
+
+
+class SharingEnded(Event):
+    """No other job may use this job's work any more, because it was deleted or is a trial's."""
 
 
 # Recovery

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from domain.job.columns import JobColumns
 from domain.job.coverage import (
@@ -11,13 +12,15 @@ from domain.job.coverage import (
     first_absent_page,
     is_spreadsheet,
     needed_pages,
+    offer_of,
     remaining_after,
     wanted_pages,
 )
 from domain.job.documents import ParsedDocument
+from domain.job.offers import Offer, Sharing, offer_of_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow
-from domain.job.states import Provenance
+from domain.job.states import FROM_PROVIDER, Provenance
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,7 +34,7 @@ class Part:
         is_last: the job ends with this part, even if pages remain.
         may_go_on: the document may have further pages, although none remain to ask for.
         is_paged: False for a result that came as one text.
-        own: the pages that other jobs may copy.
+        offer: the part's pages that are the provider's, for other jobs to copy.
         reasons: why each remaining page goes to the provider. The page shows it when it arrives.
         job_columns: further columns to write with the part.
     """
@@ -43,7 +46,7 @@ class Part:
     is_last: bool = False
     may_go_on: bool = False
     is_paged: bool = True
-    own: PageSet = EMPTY
+    offer: Offer = field(default_factory=Offer)
     reasons: Mapping[int, str] | None = None
     job_columns: JobColumns = field(default_factory=JobColumns)
 
@@ -59,11 +62,14 @@ def numbers_of(parsed: ParsedDocument) -> PageSet:
 
 
 def undivided_part(
-    job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, why: str, is_paged: bool = True
+    job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, why: str, parsed_at: datetime, is_paged: bool = True
 ) -> Part:
     """A result whose page numbers need not be those that the provider gives a range, so that no part can follow."""
     may_go_on = is_paged and ends_at_its_limit(job, len(parsed.pages))
-    return Part(parsed=parsed, provenance=provenance, why=why, may_go_on=may_go_on, is_paged=is_paged)
+    offer = Offer()
+    if provenance in FROM_PROVIDER:
+        offer = offer_of_pages(wanted_pages(job), parsed_at, sharing=Sharing.UNDIVIDED)
+    return Part(parsed=parsed, provenance=provenance, why=why, may_go_on=may_go_on, is_paged=is_paged, offer=offer)
 
 
 def last_part(job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, why: str) -> Part:
@@ -73,21 +79,30 @@ def last_part(job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, wh
 
 
 def provider_part(
-    job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, asked: PageSet | None, why: str
+    job: JobRow, parsed: ParsedDocument, provenance: Provenance, *, asked: PageSet | None, why: str, parsed_at: datetime
 ) -> Part:
     """The provider's answer to a request for the `asked` pages, which are None if they are unknown."""
     if job.pages is None or is_spreadsheet(job):
         # After a restore, a job may adopt a result before its own pages are counted.
-        return undivided_part(job, parsed, provenance, why=why)
+        return undivided_part(job, parsed, provenance, why=why, parsed_at=parsed_at)
     received = numbers_of(parsed)
+    needed = needed_pages(job)
+    if received - wanted_pages(job):
+        # The provider ignored the selection, or numbered its pages in a way of its own.
+        offer = offer_of_pages(wanted_pages(job), parsed_at, sharing=Sharing.UNDIVIDED)
+    else:
+        absent_from = first_absent_page(job, asked, received)
+        absent = EMPTY if absent_from is None else needed - needed.up_to(absent_from - 1)
+        offer = replace(offer_of_pages((received & needed) | absent, parsed_at), absent_from=absent_from)
     remaining = remaining_after(job, asked, received)
-    # Numbers outside the selection show that the provider ignored it, or numbered its pages from 1.
-    has_document_numbers = not received - wanted_pages(job)
-    return Part(
-        parsed=parsed,
-        provenance=provenance,
-        why=why,
-        remaining=remaining,
-        own=received & needed_pages(job) if has_document_numbers else EMPTY,
-        job_columns={"absent_from": first_absent_page(job, asked, received) if has_document_numbers else None},
-    )
+    return Part(parsed=parsed, provenance=provenance, why=why, remaining=remaining, offer=offer)
+
+
+def offer_with_part(job: JobRow, part: Part, *, from_provider: PageSet, is_truncated: bool) -> Offer:
+    """A job's offer once it has stored a part. `from_provider` are the provider's pages in its result then."""
+    earlier = offer_of(job)
+    if part.offer.sharing is not Sharing.UNDIVIDED:
+        offer = earlier.joined(part.offer)
+        return offer.only(from_provider | offer.absent)
+    is_only_part = not job.parsed_pages and not is_truncated
+    return part.offer if is_only_part else earlier

@@ -1,14 +1,23 @@
-"""Decides where each of a job's missing pages comes from. Admission, the check before paying and quotes all use it."""
+"""Decides where each of a job's missing pages comes from. Admission, the check before paying and quotes all use it.
+
+A job pays for a page only if it is in `Plan.buy`: the document's earlier result lacks it, routing does not keep it
+local, and no other job has it or is paying for it. `domain.job.sharing` says what counts as another job having it.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Final
 from uuid import UUID
 
 from domain.job.coverage import Coverage
 from domain.job.engines import Engine
 from domain.job.page_sets import EMPTY, PageSet
+
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -18,12 +27,16 @@ class KnownPages:
     Attributes:
         stored: pages that can be copied, including those that turned out not to exist.
         failed: pages that were paid for and could not be parsed. They are copied only if no job has them readable.
+        parsed_at: when the provider parsed these pages. A job has one `KnownPages` for each such time.
+        is_divisible: False if `stored` can only be copied together.
         being_bought: the pages of its open attempt. Those that it only intends to buy do not count.
     """
 
     job_id: UUID
     stored: PageSet = EMPTY
     failed: PageSet = EMPTY
+    parsed_at: datetime = _LONG_AGO
+    is_divisible: bool = True
     being_bought: PageSet = EMPTY
 
 
@@ -97,8 +110,17 @@ def plan(
 
 
 def _choose_sources(pages: PageSet, known: Sequence[KnownPages]) -> tuple[dict[UUID, PageSet], PageSet]:
-    """The pages to copy from each job, and those that none has. The job with the most of them comes first."""
-    sources = sorted(known, key=lambda other: len(other.stored & pages), reverse=True)
+    """The pages to copy from each job, and those that none has.
+
+    The newest parse of a page wins. Among the copies of one parse, the job with the most of the pages comes first.
+    """
+    useful: Counter[UUID] = Counter()
+    for other in known:
+        useful[other.job_id] += len(other.stored & pages)
+    sources = sorted(known, key=lambda other: (other.parsed_at, useful[other.job_id]), reverse=True)
+    for other in sources:
+        if pages and not other.is_divisible:
+            return {other.job_id: pages}, EMPTY
     offers = [(other.job_id, other.stored) for other in sources]
     offers += [(other.job_id, other.failed) for other in sources]
     copy: dict[UUID, PageSet] = {}

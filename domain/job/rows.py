@@ -69,8 +69,12 @@ class JobRow(Protocol):
     local_pages: int
     local_version: int
     routing_saved: int
-    own_pages: str
-    absent_from: int | None
+    offer: Mapping[str, Any] | None
+    parsed_at: datetime | None
+    retired_key: str | None
+    version: int
+    old_own_pages: str
+    old_absent_from: int | None
     copied_pages: int
     reuse_saved: int
     copied_from: list[str] | None

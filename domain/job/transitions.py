@@ -6,6 +6,7 @@ the states that it applies to, and an event about an attempt never touches the j
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import singledispatch
 from typing import Final
@@ -14,16 +15,17 @@ from uuid import UUID
 from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.change import Change, Drift, HistoryEntry, NextCheck, Posting, PostingKind, Snapshot, Stale
-from domain.job.columns import AttemptColumns, ResultColumns
-from domain.job.coverage import requested_pages_of
+from domain.job.columns import AttemptColumns, JobColumns, ResultColumns
+from domain.job.coverage import offer_of, requested_pages_of
 from domain.job.earlier_releases import decode_job
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
+from domain.job.offers import offer_of_pages
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
 from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.settlement import DriftKind
-from domain.result.missing_files import awaits_files
+from domain.result.missing_files import awaits_files, has_missing_files
 from domain.wire.events import EventType
 
 RECHECK_AFTER: Final = timedelta(seconds=60)
@@ -43,8 +45,6 @@ def decide(snapshot: Snapshot, event: events.Event, now: datetime) -> Change | N
     change.job = decode_job(snapshot.job) | change.job
     if "message" in change.job:
         change.job["message_code"] = None
-    if awaits_files(change.job.get("warnings")):
-        change.follow_ups.append(FollowUpKind.MISSING_FILES)
     return change
 
 
@@ -83,7 +83,7 @@ def _counted(event: events.Counted, change: Change) -> None:
 @_rule.register
 def _pages_kept(event: events.PagesKept, change: Change) -> None:
     _require_waiting(change, is_queued=False)
-    change.job |= event.job_columns
+    _store_part(change, event.job_columns)
 
 
 @_rule.register
@@ -303,7 +303,7 @@ def _result_stored(event: events.ResultStored, change: Change) -> None:
     if change.state is not JobState.INGESTING:
         return  # It has ended, and only the cost is recorded.
     change.set_attempt(event.attempt_id, parsed_pages=event.pages)
-    change.job |= event.job_columns
+    _store_part(change, event.job_columns)
     if event.is_final:
         _complete(change, "ingest_result", {**event.result_columns, "attempt": event.attempt_id})
 
@@ -320,7 +320,7 @@ def _finished(event: events.Finished, change: Change) -> None:
     if change.state is not JobState.INGESTING:
         _require_waiting(change, is_queued=False)
         change.move_job(JobState.INGESTING, "parsegate", event.why, change.now)
-    change.job |= event.job_columns
+    _store_part(change, event.job_columns)
     _complete(change, "parsegate", {**event.result_columns, "attempt": None})
 
 
@@ -398,6 +398,38 @@ def _zero_costs_checked(event: events.ZeroCostsChecked, change: Change) -> None:
     if has_free_attempts and not is_erased and age < STOP_COST_CHECKS_AFTER:
         due_at = change.now + cost_check_delay(age)
     change.next_check = NextCheck(FollowUpKind.ZERO_COST, event.started_at, due_at)
+
+
+# What a stored result offers for reuse
+
+
+@_rule.register
+def _offer_corrected(event: events.OfferCorrected, change: Change) -> None:
+    job = change.snapshot.job
+    _require((job.parsed_path, job.archive_bytes) == (event.parsed_path, event.archive_bytes))
+    change.job |= event.offer.columns(job.options)
+
+
+@_rule.register
+def _files_restored(event: events.FilesRestored, change: Change) -> None:
+    job = change.snapshot.job
+    offer = replace(offer_of(job), is_lost=False)
+    if "warnings" in event.job_columns:
+        offer = replace(offer, lacks_files=has_missing_files(event.job_columns["warnings"]))
+    change.job |= event.job_columns | offer.columns(job.options)
+
+
+@_rule.register
+def _work_key_upgraded(event: events.WorkKeyUpgraded, change: Change) -> None:
+    job = change.snapshot.job
+    _require(job.version == event.version)
+    change.job |= {"work_key": event.work_key, "has_old_work_key": False}
+    change.job |= event.offer.columns(job.options)
+
+
+@_rule.register
+def _sharing_ended(event: events.SharingEnded, change: Change) -> None:
+    change.job["work_key"] = None
 
 
 # Recovery
@@ -509,7 +541,24 @@ def _set_pricing(change: Change, pricing: events.Pricing) -> None:
         "page_count": pricing.page_count,
         "estimate": pricing.estimate,
         "work_key": pricing.work_key,
+        "retired_key": pricing.retired_key,
     }
+    _retire_earlier_parses(change)
+
+
+def _store_part(change: Change, columns: JobColumns) -> None:
+    change.job |= columns
+    if awaits_files(columns.get("warnings")):
+        change.follow_ups.append(FollowUpKind.MISSING_FILES)
+    # Again, because other jobs may have parsed the pages while this one waited.
+    _retire_earlier_parses(change)
+
+
+def _retire_earlier_parses(change: Change) -> None:
+    """Record that a job with `disable_cache` retires every parse of its pages until now. It offers none itself."""
+    job = change.snapshot.job
+    if change.job.get("retired_key", job.retired_key) is not None:
+        change.job |= offer_of_pages(PageSet.selected_by(job.options), change.now).columns(job.options)
 
 
 def _unsent(change: Change, attempt_id: UUID) -> AttemptRow:

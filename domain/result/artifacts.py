@@ -56,6 +56,7 @@ class Artifact:
         error: why it could not be downloaded.
         origin: for a file that is still to be downloaded, the provider's job and the file's name in that job's result.
         pages: the pages that an image may be from, such as ``3`` or ``3-4``. Set where its name could mislead.
+            For another file that is still to be downloaded, the pages to keep of it.
     """
 
     name: str

@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 from contextlib import nullcontext
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from hashlib import sha256
 from uuid import UUID, uuid4
 
 import falcon.asgi
 
+from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
 from domain.job.submission import Submission, extension
@@ -27,6 +28,7 @@ from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload, firs
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import Bearer
+from models.jobs.duplicates import has_fresh_pages
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.records import accept_submission, get_job, latest_job
 from models.jobs.redo import LOCAL_ONLY_TAG, create_retry
@@ -77,8 +79,8 @@ class OcrJobs(Service):
         expects_local = self._expects_local(work.model)
         call = _call_hash(bearer, submission, work, expects_local)
         first_id = find_call_job(call, now)
-        earlier = None if first_id is None else latest_job(get_job(first_id).document_id)
-        if earlier is not None and earlier.document.deleted_at is None:
+        earlier = None if first_id is None else _latest_job_for_same_file(get_job(first_id))
+        if earlier is not None:
             if self._answers_repeat(earlier, work, expects_local, now):
                 return Submitted(earlier, expects_local), False
             if work.upload is not None and earlier.state != JobState.COMPLETED:
@@ -118,16 +120,21 @@ class OcrJobs(Service):
         """Whether a repeated request gets this job's outcome, and not a new job."""
         if job.state not in FINAL:
             return True
-        if job.finished_at is None or job.finished_at < self._reuse_start(now):
+        if not self._is_fresh(job, now):
             return False
         if job.state == JobState.COMPLETED:
             is_fallback = not expects_local and (job.provenance == Provenance.MOCK or bool(job.fallback_pages))
             # A URL is fetched again. If its content is the same, the pages are copied.
             return work.upload is not None and not job.truncated and not is_fallback
-        return job.state == JobState.FAILED and job.reason != NO_BUDGET and _may_have_paid_in_vain(job)
+        return job.state == JobState.FAILED and job.reason != NO_BUDGET and _may_be_billed_without_result(job)
 
-    def _reuse_start(self, now: datetime) -> datetime:
-        return now - timedelta(seconds=self._settings.reuse_seconds)
+    def _is_fresh(self, job: Job, now: datetime) -> bool:
+        """Whether a job that has ended is recent enough, and a new job would get the same pages."""
+        age_s = (now - (job.finished_at or now)).total_seconds()
+        reuse_seconds = self._settings.reuse_seconds
+        if reuse_seconds is not None and age_s > reuse_seconds:
+            return False
+        return not has_outdated_pages(job) and has_fresh_pages(job, self._settings, now)
 
     def _create(
         self, call: str, submission: Submission, upload: Upload | None, who: str, stale_id: UUID | None
@@ -145,7 +152,15 @@ class OcrJobs(Service):
             return create_once(call, accept, is_repeat=True, arrived_at=now, now=now, stale=stale_id)
 
 
-def _may_have_paid_in_vain(job: Job) -> bool:
+def _latest_job_for_same_file(first: Job) -> Job | None:
+    """A call's job or its latest retry. None if the document was deleted, or a correction has replaced its file."""
+    latest = latest_job(first.document_id)
+    # Read again, because a correction may have come in between.
+    is_replaced = get_job(first.job_id).replaced_by is not None
+    return None if latest is None or is_replaced or latest.document.deleted_at is not None else latest
+
+
+def _may_be_billed_without_result(job: Job) -> bool:
     """Whether an attempt was billed for pages that it did not deliver, or its bill is still to come."""
     attempts = get_snapshot(job.job_id).attempts
     return any(attempt.settled_at is None or (attempt.billed and not attempt.parsed_pages) for attempt in attempts)

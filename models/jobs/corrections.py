@@ -15,7 +15,7 @@ from enum import Enum, auto
 from typing import Any
 from uuid import UUID
 
-from domain.job.duplicates import work_options
+from domain.job.duplicates import name_facts, work_options
 from domain.job.states import FINAL, AttemptState, JobState
 from domain.job.submission import Submission, extension, pending_path
 from models.db.database import reading
@@ -116,7 +116,13 @@ def file_of(job: Job) -> tuple[str | None, str]:
 def is_same_work(earlier: Job, job: Job) -> bool:
     """Whether a result of an earlier job of the document may have pages for `job`."""
     is_same_request = earlier.tier == job.tier and work_options(earlier.options) == work_options(job.options)
-    return is_same_request and (earlier.replaced_by == job.replaced_by or file_of(earlier) == file_of(job))
+    if not is_same_request or earlier.replaced_by == job.replaced_by:
+        return is_same_request
+    return file_of(earlier) == file_of(job) and _name_facts_of(earlier) == _name_facts_of(job)
+
+
+def _name_facts_of(job: Job) -> list[object]:
+    return name_facts(job.options, job.replaced_filename or job.document.filename)
 
 
 def open_attempts_of_same_work(job: Job) -> Sequence[Attempt]:

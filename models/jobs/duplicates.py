@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cache
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from peewee import JOIN, fn
+from peewee import JOIN, OP, SQL, Expression, Select, fn
 
-from domain.job.coverage import needed_pages
+from domain.job.coverage import needed_pages, offer_of
 from domain.job.duplicates import submission_tag, work_key_for
+from domain.job.events import SharingEnded
+from domain.job.offers import Parse
 from domain.job.plan import KnownPages
-from domain.job.sharing import known_pages
+from domain.job.sharing import Freshness, abandoned_since, known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
 from domain.settings import Routing, Settings
 from models.db.compiled_queries import Prepared, padded
-from models.db.database import advisory_lock, is_postgres, reading, writing
+from models.db.database import advisory_lock, is_postgres, reading
 from models.db.rows import build_row, fields_of
-from models.tables import Attempt, Document, Job
+from models.lifecycle import Environment, apply
+from models.tables import Attempt, Job
 
 LEADING: Final = (
     JobState.RESERVED,
@@ -33,14 +37,21 @@ _ABANDONING: Final = (JobState.CANCELLED, JobState.FAILED)
 _MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
 
 
+# Literally the expressions and conditions of the indexes `job_by_offer` and `job_of_incomplete_work`.
+_NO_OFFER: Final = SQL("''")
+_COMPLETED: Final = SQL("'completed'")
+_ONE: Final[Any] = SQL("1")
+
+
 class Duplicates(NamedTuple):
     """What other jobs have done about the same work.
 
     Attributes:
-        known: their pages, newest job first.
+        known: their pages, oldest job first.
         may_have_abandoned: False if `abandoned_attempts` would find none.
     """
 
+    freshness: Freshness
     known: Sequence[KnownPages] = ()
     may_have_abandoned: bool = False
 
@@ -51,6 +62,15 @@ def work_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
     if document.raw_sha256 is None:
         return None
     return work_key_for(settings, document.raw_sha256, upload_name, job.tier, job.options, job.tenant)
+
+
+def retired_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
+    """The work key whose results a job with `disable_cache` retires; None for any other job."""
+    sha256 = job.document.raw_sha256
+    if sha256 is None or not job.options.get("disable_cache"):
+        return None
+    options = {**job.options, "disable_cache": False}
+    return work_key_for(settings, sha256, upload_name, job.tier, options, job.tenant)
 
 
 def job_fingerprint(job: Job) -> str | None:
@@ -65,24 +85,34 @@ def job_fingerprint(job: Job) -> str | None:
 
 def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:
     """Find the other jobs with the same work key. One statement, so a job that is storing a part is not missed."""
-    if job.work_key is None or not settings.reuse_seconds:
-        return Duplicates()
-    finished_since = now - timedelta(seconds=settings.reuse_seconds)
+    freshness = Freshness(now, settings.reuse_seconds)
+    if job.work_key is None or settings.reuse_seconds == 0:
+        return Duplicates(freshness)
+    ended_since = abandoned_since(now, settings.reuse_seconds)
     active_since = now - timedelta(seconds=settings.stuck_after_seconds)
     with reading():
-        rows = _DUPLICATES.rows(job.work_key, job.job_id, finished_since, active_since)
-    known = []
-    may_have_abandoned = False
+        rows = _DUPLICATES.rows(job.work_key, job.job_id, ended_since, active_since)
+    others = []
+    retirements: list[Parse] = []
     for row in rows:
         other = build_row(Job, dict(zip(_JOB, row, strict=False)))
         columns = dict(zip(_ATTEMPT, row[len(_JOB) :], strict=True))
-        attempt = build_row(Attempt, columns) if columns["attempt_id"] else None
-        known.append(known_pages(job, other, attempt))
-        may_have_abandoned |= other.state in _ABANDONING
-    return Duplicates(known, may_have_abandoned)
+        if other.retired_key is not None:
+            retirements += offer_of(other).parses
+        else:
+            others.append((other, build_row(Attempt, columns) if columns["attempt_id"] else None))
+    freshness = replace(freshness, retirements=retirements)
+    known = [pages for other, attempt in others for pages in known_pages(job, other, attempt, freshness)]
+    return Duplicates(freshness, known, may_have_abandoned=any(other.state in _ABANDONING for other, _ in others))
 
 
-def _duplicates(work_key: Any, job_id: Any, finished_since: Any, active_since: Any) -> Any:
+def has_fresh_pages(job: Job, settings: Settings, now: datetime) -> bool:
+    """True if a new job would still get the provider's pages that this job has."""
+    offer = offer_of(job)
+    return find_duplicates(job, settings, now).freshness.usable_pages(offer) == offer.pages
+
+
+def _duplicates(work_key: Any, job_id: Any, ended_since: Any, active_since: Any) -> Any:
     is_worth_waiting_for = (
         (Attempt.job == Job.job_id)
         & Attempt.state.not_in(list(ATTEMPT_FINAL))
@@ -92,29 +122,64 @@ def _duplicates(work_key: Any, job_id: Any, finished_since: Any, active_since: A
         # A local result is of no use to a job that wants the provider's.
         & (Attempt.provenance != Provenance.MOCK)
     )
-    sent: Any = Attempt.alias()
-    was_sent = fn.EXISTS(sent.select(sent.number).where(sent.job == Job.job_id, _may_be_paid(sent)))
-    has_abandoned = Job.state.in_(_ABANDONING) & was_sent
-    # Not a join: until a new database has statistics, PostgreSQL would repeat the whole search for every document.
-    deleted = Document.select(Document.document_id).where(
-        Document.document_id == Job.document, Document.deleted_at.is_null(False)
-    )
+    offer_keys = _offer_keys(work_key)
+    found = _newest_offers(work_key, offer_keys) + _leading(work_key) + _one_abandoning(work_key, job_id, ended_since)
+    # Without statistics, PostgreSQL would join a subquery with the whole table, but it looks up an array's ids.
+    is_found = Job.job_id == fn.ANY(fn.ARRAY(found)) if is_postgres() else Job.job_id.in_(found)
     query = Job.select(Job, Attempt).join(Attempt, JOIN.LEFT_OUTER, on=is_worth_waiting_for)
-    query = query.where(
-        Job.work_key == work_key,
-        Job.job_id != job_id,
-        Job.finished_at.is_null() | (Job.finished_at >= finished_since),
-        ~fn.EXISTS(deleted),
-        _has_pages() | Attempt.attempt_id.is_null(False) | has_abandoned,
+    return (
+        query.where(is_found, Job.job_id != job_id).order_by(Job.created_at, Job.job_id).with_cte(offer_keys).tuples()
     )
-    return query.order_by(Job.created_at.desc(), Job.job_id).tuples()
 
 
-def _has_pages() -> Any:
-    """Leaves out the jobs that certainly have nothing to copy, such as thousands of copies of one result."""
-    is_original = (Job.state == JobState.COMPLETED) & Job.reused_from.is_null() & (Job.copied_pages == 0)
-    is_from_provider = Job.provenance.not_in([Provenance.MOCK, Provenance.LOCAL])
-    return (Job.own_pages != "") | (is_original & is_from_provider)
+def _offer_keys(work_key: Any) -> Any:
+    """The distinct offer keys of some work. Each takes one step in the index, however many copies have it."""
+
+    def first_after(previous: Any) -> Any:
+        job: Any = Job.alias()
+        later = job.select(_offer_key(job)).where(_is_about(job, work_key), _offer_key(job) > previous)
+        return later.order_by(_offer_key(job)).limit(_ONE)
+
+    keys: Any = Select(columns=[first_after(_NO_OFFER)]).cte("offer_keys", recursive=True, columns=["offer_key"])
+    following = Select(from_list=[keys], columns=[first_after(keys.c.offer_key)])
+    return keys.union_all(following.where(keys.c.offer_key.is_null(False)))
+
+
+def _newest_offers(work_key: Any, offer_keys: Any) -> Any:
+    """For each offer key, the job with the newest parse. Of its copies, the first is the one that bought it."""
+    job: Any = Job.alias()
+    same = job.select(job.job_id).where(_is_about(job, work_key), _offer_key(job) == offer_keys.c.offer_key)
+    newest = same.order_by(fn.coalesce(job.newest_parse_at, job.finished_at).desc(), job.created_at).limit(_ONE)
+    return Select(from_list=[offer_keys], columns=[newest])
+
+
+def _leading(work_key: Any) -> Any:
+    job: Any = Job.alias()
+    return job.select(job.job_id).where(_is_incomplete(job, work_key), job.state.in_(LEADING))
+
+
+def _one_abandoning(work_key: Any, job_id: Any, since: Any) -> Any:
+    job: Any = Job.alias()
+    sent: Any = Attempt.alias()
+    was_sent = fn.EXISTS(sent.select(sent.number).where(sent.job == job.job_id, _may_be_paid(sent)))
+    has_ended = job.state.in_(_ABANDONING) & (job.finished_at >= since) & (job.job_id != job_id)
+    return Select(
+        columns=[job.select(job.job_id).where(_is_incomplete(job, work_key), has_ended, was_sent).limit(_ONE)]
+    )
+
+
+def _is_about(job: Any, work_key: Any) -> Any:
+    """Whether a job does this work, or retires its results."""
+    key = fn.coalesce(job.work_key, job.retired_key)
+    return (key == work_key) & key.is_null(False)
+
+
+def _offer_key(job: Any) -> Any:
+    return fn.coalesce(job.offer_key, job.parsed_sha256.concat(job.old_own_pages).concat(job.provenance))
+
+
+def _is_incomplete(job: Any, work_key: Any) -> Any:
+    return (job.work_key == work_key) & (job.state != _COMPLETED)
 
 
 def _may_be_paid(attempt: Any) -> Any:
@@ -138,7 +203,7 @@ def _lock_leader(job_id: Any) -> Any:
 def _abandoned(work_key: Any, document_id: Any, since: Any) -> Any:
     query = Attempt.select(Attempt, Job).join(Job).order_by(Attempt.created_at)
     return query.where(
-        Job.work_key == work_key,
+        _is_incomplete(Job, work_key),
         Job.document != document_id,
         Job.state.in_(_ABANDONING),
         Job.finished_at >= since,
@@ -155,32 +220,30 @@ _LOCK_LEADER: Final[Prepared[tuple[UUID]]] = Prepared(_lock_leader, Job.job_id)
 _ABANDONED: Final[Prepared[Attempt]] = Prepared(_abandoned, Job.work_key, Job.document, Job.finished_at)
 
 
-def keys_with_pages(jobs: Sequence[Job], settings: Settings, now: datetime) -> set[str]:
-    """Those of the jobs' work keys under which another job may have pages to copy."""
-    keys = [job.work_key for job in jobs if job.work_key is not None]
-    if not keys or not settings.reuse_seconds:
+def jobs_with_offers(jobs: Sequence[Job]) -> set[UUID]:
+    """Those of the jobs for which another job may have pages to copy."""
+    job_ids = [job.job_id for job in jobs if job.work_key is not None]
+    if not job_ids:
         return set()
-    since = now - timedelta(seconds=settings.reuse_seconds)
-    wanted = padded(keys)
+    wanted = padded(job_ids)
     with reading():
-        holders = _holders(len(wanted)).rows(since, *wanted)
-    waiting = {(job.work_key, job.job_id) for job in jobs}
-    return {key for key, job_id in holders if (key, job_id) not in waiting or keys.count(key) > 1}
+        return {job_id for (job_id,) in _with_offers(len(wanted)).rows(*wanted)}
 
 
 @cache
-def _holders(key_count: int) -> Prepared[tuple[str, UUID]]:
-    def build(since: Any, *keys: Any) -> Any:
-        is_reusable = Job.finished_at.is_null() | (Job.finished_at >= since)
-        return Job.select(Job.work_key, Job.job_id).where(Job.work_key.in_(keys), is_reusable, _has_pages()).tuples()
+def _with_offers(job_count: int) -> Prepared[tuple[UUID]]:
+    def build(*job_ids: Any) -> Any:
+        other: Any = Job.alias()
+        has_offer = _is_about(other, Job.work_key) & (_offer_key(other) > _NO_OFFER) & (other.job_id != Job.job_id)
+        first_offer = other.select(other.job_id).where(has_offer).limit(_ONE)
+        return Job.select(Job.job_id).where(Job.job_id.in_(job_ids), Expression(first_offer, OP.IS_NOT, None)).tuples()
 
-    return Prepared(build, Job.finished_at, *[Job.work_key] * key_count)
+    return Prepared(build, *[Job.job_id] * job_count)
 
 
 def _deferred(work_key: Any, job_id: Any) -> Any:
     return Job.select().where(
-        Job.work_key == work_key,
-        Job.finished_at.is_null(),
+        _is_incomplete(Job, work_key),
         Job.state == JobState.DEFERRED,
         Job.turn.is_null(False),
         Job.job_id != job_id,
@@ -196,10 +259,15 @@ def deferred_jobs_helped_by(job: Job) -> list[UUID]:
         return []
     with reading():
         deferred = _DEFERRED.rows(job.work_key, job.job_id)
-        source = Job.get_or_none(Job.job_id == job.job_id, _has_pages()) if deferred else None
+        source = Job.get_or_none(Job.job_id == job.job_id) if deferred else None
     if source is None:
         return []
-    return [other.job_id for other in deferred if known_pages(other, source, None).stored & needed_pages(other)]
+    freshness = Freshness(source.updated_at)
+    return [
+        other.job_id
+        for other in deferred
+        if any(known.stored & needed_pages(other) for known in known_pages(other, source, None, freshness))
+    ]
 
 
 def abandoned_attempts(job: Job, since: datetime) -> Sequence[Attempt]:
@@ -216,7 +284,8 @@ def completed_attempts(job: Job) -> Sequence[Attempt]:
         return ()
     query = Attempt.select(Attempt, Job).join(Job).order_by(Attempt.created_at.desc())
     query = query.where(
-        Job.work_key == job.work_key,
+        _is_about(Job, job.work_key),
+        Job.retired_key.is_null(),
         Job.document != job.document_id,
         Attempt.state == AttemptState.COMPLETED,
         Attempt.provider_job_id.is_null(False),
@@ -232,21 +301,7 @@ def lock_work_key(job: Job) -> None:
         advisory_lock(int(job.work_key[:15], 16))
 
 
-def stop_sharing_pages(source: Job) -> None:
-    """Stop offering a result page by page, unless it has changed since `source` was read."""
-    with writing():
-        Job.update(own_pages="", absent_from=None).where(*_is_unchanged(source)).execute()
-
-
-def stop_sharing_result(source: Job) -> None:
-    """Stop offering a result that is lost, unless it has changed since `source` was read."""
-    if source.state != JobState.COMPLETED:
-        stop_sharing_pages(source)  # Its key still leads to its attempts, whose results the provider may have.
-        return
-    with writing():
-        Job.update(work_key=None).where(*_is_unchanged(source)).execute()
-
-
-def _is_unchanged(job: Job) -> tuple[Any, ...]:
-    same_archive = Job.archive_bytes.is_null() if job.archive_bytes is None else Job.archive_bytes == job.archive_bytes
-    return Job.job_id == job.job_id, Job.parsed_path == job.parsed_path, same_archive
+def end_sharing(condition: Any, now: datetime) -> None:
+    """Take the work key from the jobs that meet a condition. Call it in a transaction."""
+    for job in list(Job.select(Job.job_id).where(condition, Job.work_key.is_null(False))):
+        apply(job.job_id, SharingEnded(), Environment(now))

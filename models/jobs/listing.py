@@ -59,7 +59,7 @@ _LISTED_FIELDS: Final = tuple(field for field in fields_of(Job).values() if fiel
 
 
 def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) -> Sequence[Job]:
-    """List up to `limit` jobs after the cursor, newest first, with their documents and only the option `page_ranges`."""
+    """List up to `limit` jobs after the cursor, newest first, with their documents and only their `page_ranges`."""
     if filters.id_prefix is not None:
         # Looked up first, tenant included, so that the planner cannot walk a whole index by tenant or age.
         matches = [job.job_id for job in find_by_id_prefix(filters.id_prefix, filters.tenant)]

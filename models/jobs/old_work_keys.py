@@ -1,24 +1,30 @@
-"""Upgrades the jobs of earlier versions, so that their pages can be reused one by one.
+"""Gives the recent jobs of release 0.1 today's work keys, so that work in progress is not paid for twice.
 
-A migration cannot do that, because a work key is a hash that depends on the settings.
+A migration cannot do that, because a work key is a hash that depends on the settings. Older jobs keep their keys, so
+that an upgrade does not delay the start. Such a key still matches if it has no page selection or routing in it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
-from datetime import datetime, timedelta
+from dataclasses import replace
+from datetime import datetime
 from typing import Final
 
 from domain.errors import NotFound, ParsegateError, ResultLost
-from domain.job.coverage import is_spreadsheet, needed_pages, pages_from, result_provenance, wanted_pages
+from domain.job.coverage import is_spreadsheet, needed_pages, offer_of, pages_from, result_provenance, wanted_pages
 from domain.job.duplicates import old_work_keys, work_key_for
-from domain.job.page_sets import EMPTY, PageSet
+from domain.job.earlier_releases import OLD_REUSE_PERIOD
+from domain.job.events import WorkKeyUpgraded
+from domain.job.offers import Offer, Parse
+from domain.job.page_sets import PageSet
 from domain.job.states import FROM_PROVIDER
 from domain.result.stored import pages_of
 from domain.settings import Settings
-from models.db.database import reading, writing
+from models.db.database import reading
 from models.jobs.corrections import file_of
+from models.lifecycle import Environment, apply
 from models.storage.results import read_pages
 from models.storage.store import Store
 from models.tables import Document, Job
@@ -33,30 +39,19 @@ def upgrade_work_keys(
 
     If the store or the parser is unavailable, the rest is left for the next start.
     """
-    expired = Job.finished_at < now - timedelta(seconds=settings.reuse_seconds)
-    with writing():
-        Job.update(has_old_work_key=False).where(Job.has_old_work_key, expired).execute()
     marked = Job.select(Job, Document).join(Document).where(Job.has_old_work_key).limit(BATCH_SIZE)
-    with suppress(ParsegateError):
-        while True:
-            with reading():
-                jobs = list(marked.clone())
-            if not jobs:
-                return
-            for job in jobs:
-                _upgrade(store, job, _new_key(settings, job, upload_name_of))
+    for is_recent in (Job.finished_at.is_null(), Job.finished_at >= now - OLD_REUSE_PERIOD):
+        with suppress(ParsegateError):
+            while jobs := _read(marked.where(is_recent)):
+                for job in jobs:
+                    work_key = _new_key(settings, job, upload_name_of)
+                    event = WorkKeyUpgraded(work_key=work_key, offer=_offer(store, job), version=job.version)
+                    apply(job.job_id, event, Environment(now))  # If it has changed meanwhile, it is read again.
 
 
-def _upgrade(store: Store, job: Job, work_key: str | None) -> None:
-    own = _own_pages(store, job)
-    absent_from = None
-    if own and job.pages_guessed and not job.truncated and not job.fallback_pages and not needed_pages(job):
-        absent_from = own.last + 1
-    update = Job.update(work_key=work_key, own_pages=str(own), absent_from=absent_from, has_old_work_key=False)
-    # A job that has changed meanwhile stays marked, and is read again.
-    same_key = Job.work_key.is_null() if job.work_key is None else Job.work_key == job.work_key
-    with writing():
-        update.where(Job.job_id == job.job_id, Job.version == job.version, same_key).execute()
+def _read(query: Iterable[Job]) -> list[Job]:
+    with reading():
+        return list(query)
 
 
 def _new_key(settings: Settings, job: Job, upload_name_of: Callable[[Document], str]) -> str | None:
@@ -73,14 +68,22 @@ def _new_key(settings: Settings, job: Job, upload_name_of: Callable[[Document], 
     return work_key_for(settings, content_sha256, name, job.tier, job.options, job.tenant)
 
 
-def _own_pages(store: Store, job: Job) -> PageSet:
-    if job.work_key is None or job.archive_bytes is None or not job.paid_pages or is_spreadsheet(job):
-        return EMPTY
-    if job.paid_pages == job.pages and not job.options.get("page_ranges") and not job.pages_guessed:
-        return wanted_pages(job)
+def _offer(store: Store, job: Job) -> Offer:
+    """A job's offer. Where its row does not prove which pages are the provider's, its stored result does."""
+    offer = offer_of(job)
+    is_divisible = job.archive_bytes is not None and job.paid_pages > 0 and not is_spreadsheet(job)
+    if offer.parses or job.work_key is None or not is_divisible:
+        return offer
     try:
         pages = pages_of(read_pages(store, job)).pages
     except ResultLost:
-        return EMPTY
+        return offer
     paid = pages_from(pages, FROM_PROVIDER, default=result_provenance(job))
-    return EMPTY if paid - wanted_pages(job) else paid
+    wanted = wanted_pages(job)
+    if paid - wanted:
+        return offer
+    offer = replace(offer, failed=paid & PageSet.of(job.failed_pages or ()))
+    if job.pages_guessed and not job.truncated and not job.fallback_pages and not needed_pages(job):
+        offer = replace(offer, absent_from=paid.last + 1)
+        paid |= wanted - wanted.up_to(paid.last)
+    return replace(offer, parses=(Parse(paid, job.finished_at or job.updated_at),))

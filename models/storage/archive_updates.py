@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from datetime import datetime
 
+from domain.job.columns import JobColumns
 from domain.job.documents import StagedArchive
+from domain.job.events import FilesRestored
 from domain.job.states import JobState
 from domain.job.submission import result_paths
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.redo import job_with_result
 from models.jobs.snapshot import locked
+from models.lifecycle import Environment, apply
 from models.storage.placement import placing
 from models.storage.store import Store
 from models.tables import Job, Result
@@ -26,7 +30,7 @@ def owns_result(job: Job) -> bool:
     return bool(job.partial_bytes)
 
 
-def replace_archive(store: Store, job: Job, archive: StagedArchive) -> bool:
+def replace_archive(store: Store, job: Job, archive: StagedArchive, now: datetime) -> bool:
     """Move a staged archive into place, or delete it and return False if `job`'s result has changed since."""
     target = result_paths(str(job.parsed_path)).archive
     growth = archive.size - (job.archive_bytes or 0)
@@ -38,10 +42,12 @@ def replace_archive(store: Store, job: Job, archive: StagedArchive) -> bool:
         with placing(store, job.document_id, {archive.path: target}, is_wanted), _lock_result(job) as is_unchanged:
             if is_unchanged:
                 store.move(archive.path, target)
-                partial_bytes = job.partial_bytes + growth if job.partial_bytes else 0
-                Job.update(
-                    archive_bytes=archive.size, warnings=list(archive.warnings), partial_bytes=partial_bytes
-                ).where(Job.job_id == job.job_id).execute()
+                columns: JobColumns = {
+                    "archive_bytes": archive.size,
+                    "warnings": list(archive.warnings),
+                    "partial_bytes": job.partial_bytes + growth if job.partial_bytes else 0,
+                }
+                apply(job.job_id, FilesRestored(job_columns=columns), Environment(now))
                 Result.update(stored_bytes=Result.stored_bytes + growth).where(Result.job == job.job_id).execute()
             return is_unchanged
     finally:

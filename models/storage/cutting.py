@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -145,9 +145,12 @@ def _choose(whole: Side, wanted: PageSet, options: Mapping[str, Any], same_selec
     if unplaced and (options.get("output_options") or {}).get("images_to_save"):
         raise CannotCut(f"Nothing tells which page the image {unplaced[0].name!r} is from.")
     for file in undivided:
-        if file.kind.startswith(_PER_PAGE_FILES):
-            problem = "is not divided by page" if file.is_stored else "has not been downloaded"
-            raise CannotCut(f"The file {file.name!r} {problem}.")
+        if not file.kind.startswith(_PER_PAGE_FILES):
+            continue
+        if file.is_stored:
+            raise CannotCut(f"The file {file.name!r} is not divided by page.")
+        # It is cut when it arrives; see `cut_download`.
+        files.append((replace(file, pages=str(wanted)), partial(side.chunks, file)))
     return _Cut(side, images, files)
 
 
@@ -212,6 +215,25 @@ def _cut_file(whole: Side, side: Side, file: Artifact) -> Content | None:
                 encoded = json.dumps(value).encode()
                 return lambda: [encoded]
     return None
+
+
+def cut_download(file: Artifact, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    """The entries of `file.pages` in a per-page file that was missing when those pages were cut. Raises `CannotCut`."""
+    wanted = PageSet.parse(file.pages)
+    try:
+        if is_json_lines(file):
+            for line in filter(bytes.strip, split_lines(chunks)):
+                number = page_number_of(json.loads(line))
+                if not number:
+                    raise ValueError("A line has no page number.")
+                if number in wanted:
+                    yield line + b"\n"
+        elif (value := _entries_of(json.loads(b"".join(chunks)), wanted)) is not None:
+            yield json.dumps(value).encode()
+        else:
+            raise ValueError("The file lists no pages.")
+    except ValueError:
+        raise CannotCut("the file is not divided by page") from None
 
 
 def _cut_separated_text(whole: Side, side: Side, file: Artifact) -> Content | None:

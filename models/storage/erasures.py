@@ -23,6 +23,7 @@ from models.db.purge import Delay, needs_purging, purge, request_purge
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
 from models.jobs.corrections import superseded_files
+from models.jobs.duplicates import end_sharing
 from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
 from models.recovery.orphans import find_orphans
@@ -120,10 +121,10 @@ def _blank(document_id: UUID, now: datetime) -> None:
         user_metadata=None,
         reader_format=None,
         callback_url=None,
-        work_key=None,
         partial_bytes=0,
         replaced_filename=None,
     ).where(Job.document == document_id).execute()
+    end_sharing(Job.document == document_id, now)
     _blank_texts(document_id)
 
 

@@ -16,6 +16,7 @@ from domain.settings import SIMULATOR_KEY, Settings
 from models.admin.runtime_settings import find_setting, instance_id
 from models.db.database import reading, server_now, transaction
 from models.jobs.cancel import cancel_job
+from models.jobs.duplicates import end_sharing
 from models.tables import Attempt, Job
 from models.trial.marker import DataSet
 
@@ -93,7 +94,8 @@ def disarm_trial_jobs(evidence: Evidence, settings: Settings) -> None:
         # An older job is a live one that the simulator took over. It must not be lost.
         job_ids = [job.job_id for job in unfinished if evidence.since is not None and job.created_at >= evidence.since]
         is_marked = evidence.is_trial_job() & (Job.state.in_(list(FINAL)) | Job.job_id.in_(job_ids))
-        Job.update(simulated=True, work_key=None).where(is_marked).execute()
+        Job.update(simulated=True).where(is_marked).execute()
+        end_sharing(is_marked, now)
         for job_id in job_ids:
             cancel_job(
                 job_id, who="upgrade", now=now, instance=instance_id(now), exchange=settings.amqp_url is not None

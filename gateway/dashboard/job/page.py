@@ -12,7 +12,7 @@ import falcon
 import falcon.asgi
 
 from domain.errors import ResultLost
-from domain.job.coverage import has_readable_result, remaining_pages, retryable_pages, shows_result
+from domain.job.coverage import has_readable_result, parsed_at_of, remaining_pages, retryable_pages, shows_result
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
@@ -93,6 +93,7 @@ class JobPage(Page):
         state, may_change = job.state, viewer.bearer.has_scope(TokenScope.SUBMIT)
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
+        parsed_at = parsed_at_of(source) if source.copied_pages and shows_result(source) else None
         return {
             "story": [
                 (formatter.precise_time(entry.at), entry)
@@ -108,6 +109,7 @@ class JobPage(Page):
             "provenance": source.provenance if shows_result(source) else None,
             "saved": formatter.priced_for(job).amount(job.routing_saved) if job.routing_saved else None,
             "remaining": remaining_pages(job).describe() if has_readable_result(job) else "",
+            "parsed_at": None if parsed_at is None else formatter.time(parsed_at),
             "before": position.jobs_ahead,
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
             "may_cancel": may_change and is_own and state not in FINAL,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Self
-from uuid import UUID
 
 from pydantic import Field
 
-from domain.job.coverage import remaining_pages, shows_result
+from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
+from domain.job.earlier_releases import sources_of
 from domain.job.local_version import local_version_of
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.money.amounts import to_credits, to_usd
@@ -103,6 +103,9 @@ class JobResponse(ResponseModel):
     created_at: Time = Field(description="When the job was created.")
     updated_at: Time = Field(description="When the job last changed.")
     finished_at: Time | None = Field(description="When the job reached a final state.")
+    parsed_at: Time | None = Field(
+        description="When the oldest of the result's pages was parsed. It is before the job if pages were reused."
+    )
     parsed_path: str | None = Field(description="The path of the result's Markdown in the store.")
     parsed_sha256: str | None = Field(description="The SHA-256 of the file at `parsed_path`.")
     mode: Mode | None = Field(
@@ -154,21 +157,16 @@ class JobResponse(ResponseModel):
             created_at=job.created_at,
             updated_at=job.updated_at,
             finished_at=job.finished_at,
+            parsed_at=parsed_at_of(job) if has_result else None,
             # A partial result's files are replaced as it grows, so their path is not published.
             parsed_path=job.parsed_path if job.state == JobState.COMPLETED else None,
             parsed_sha256=job.parsed_sha256 if job.state == JobState.COMPLETED else None,
             mode=None if job.mode is None else Mode(job.mode),
             reused_from=job.reused_from,
-            copied_from=_sources_of(job),
+            copied_from=sources_of(job),
             redoes=job.redoes,
             batch_id=job.batch_id,
         )
-
-
-def _sources_of(job: Job) -> list[UUID]:
-    if job.copied_from is not None:
-        return [UUID(job_id) for job_id in job.copied_from]
-    return [] if job.reused_from is None else [job.reused_from]
 
 
 class HistoryEntryResponse(ResponseModel):

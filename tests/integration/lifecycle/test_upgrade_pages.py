@@ -32,30 +32,34 @@ SELECTED = [2, 3, 4]
 SELECTION = {"page_ranges": {"target_pages": "2-4"}}
 LAYOUT = "TpTTpT"
 # The pages of each document's released jobs, and the credits that they cost together.
-IN_BOTH_RELEASES = {
+IN_EVERY_RELEASE = {
     "whole": (ALL, 6),
     "selection": (SELECTED, 3),
     "selection_parsing": (SELECTED, 3),
 }
-DOCUMENTS = {
-    "7d5b0fb": IN_BOTH_RELEASES,
-    "f4f12f4": {
-        **IN_BOTH_RELEASES,
-        "copying": (ALL, 6),
-        "waiting": (SELECTED, 3),
-        "split": (ALL, 6),
-        "split_selection": (SELECTED, 3),
-        "split_routed": (ALL, 4),
-        "split_cancelled": (ALL, 6),
-        "split_parsing": (ALL, 6),
-        "routed": (ALL, 4),
-        "routed_reserved": (ALL, 4),
-        "routed_parsing": (ALL, 4),
-        "routed_all_easy": (ALL, 0),
-    },
+IN_LATER_RELEASES = {
+    **IN_EVERY_RELEASE,
+    "waiting": (SELECTED, 3),
+    "split": (ALL, 6),
+    "split_selection": (SELECTED, 3),
+    "split_routed": (ALL, 4),
+    "split_cancelled": (ALL, 6),
+    "split_parsing": (ALL, 6),
+    "routed": (ALL, 4),
+    "routed_reserved": (ALL, 4),
+    "routed_parsing": (ALL, 4),
 }
+DOCUMENTS = {
+    "7d5b0fb": IN_EVERY_RELEASE,
+    "f4f12f4": {**IN_LATER_RELEASES, "copying": (ALL, 6), "routed_all_easy": (ALL, 0)},
+    "2750e616": {**IN_LATER_RELEASES, "copy_of_deleted": (ALL, 6), "selection_of_deleted": (SELECTED, 6)},
+}
+AGES = {"2750e616": timedelta(days=7)}
+"""How long ago a release wrote its data. Older releases' results are sure to be reused only if they are recent."""
+PAID_AGAIN = {"selection_of_deleted": 3}
+"""The pages that only the deleted document had."""
 # Release 0.1.0 stored only Markdown and text, so its finished results are reused only for the same selection.
-INDIVISIBLE = {"7d5b0fb": {"whole", "selection"}, "f4f12f4": set()}
+INDIVISIBLE = {"7d5b0fb": {"whole", "selection"}, "f4f12f4": set(), "2750e616": set()}
 
 
 class Upgraded:
@@ -66,6 +70,10 @@ class Upgraded:
         self.documents = DOCUMENTS[commit]
         self.divisible = [name for name in self.documents if name not in INDIVISIBLE[commit]]
         self.job_ids = job_ids
+        self.age = AGES.get(commit, timedelta())
+
+    def cost_of_all_pages(self):
+        return {name: len(ALL) + PAID_AGAIN.get(name, 0) for name in self.divisible}
 
     def submit(self, name, **fields):
         return self.world.submit_file(self.world.folder / f"{name}.pdf", tier="fast", tenant=name, **fields)
@@ -133,13 +141,14 @@ def test_released_jobs_finish_and_later_jobs_pay_only_for_new_pages(upgraded):
     upgraded.finish_released_jobs()
     released_cost = {name: cost for name, (_, cost) in upgraded.documents.items()}
     assert upgraded.credits_billed() == released_cost
+    upgraded.world.ahead += upgraded.age
 
     for name, (pages, _) in upgraded.documents.items():
         if name in upgraded.divisible or pages == SELECTED:
             assert upgraded.finish(upgraded.submit(name, options=SELECTION)) == SELECTED, name
         if name in upgraded.divisible or pages == ALL:
             assert upgraded.finish(upgraded.submit(name)) == ALL, name
-    assert upgraded.credits_billed() == released_cost | dict.fromkeys(upgraded.divisible, len(ALL))
+    assert upgraded.credits_billed() == released_cost | upgraded.cost_of_all_pages()
 
 
 def test_jobs_submitted_before_the_released_ones_finish_share_their_pages(upgraded):
@@ -150,4 +159,4 @@ def test_jobs_submitted_before_the_released_ones_finish_share_their_pages(upgrad
     upgraded.finish_released_jobs()
 
     billed = upgraded.credits_billed()
-    assert {name: billed[name] for name in upgraded.divisible} == dict.fromkeys(upgraded.divisible, len(ALL))
+    assert {name: billed[name] for name in upgraded.divisible} == upgraded.cost_of_all_pages()

@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from datetime import timedelta
 from hashlib import sha256
 
 import pytest
@@ -136,16 +135,6 @@ def test_a_document_is_assembled_from_several_selections(site, asked):
     assert provenances(site, job["job_id"]) == ["cached"] * 2 + ["real"] * 2 + ["cached"] * 2
 
 
-def test_copying_pages_does_not_extend_their_reuse_period(site, asked):
-    content = pdf(4)
-    run(site, select(site, content, "1-2"))
-    site.world.ahead += timedelta(hours=30)
-    run(site, submit(site, content))
-    site.world.ahead += timedelta(hours=30)
-    run(site, submit(site, content))
-    assert asked == ["1-2", "3-4", "1-2"]
-
-
 def test_a_job_does_not_wait_for_pages_that_a_deferred_job_only_plans_to_buy(site, asked):
     content = pdf(7)
     user_budget(site, "ann", 4)
@@ -228,6 +217,10 @@ def test_two_copies_that_are_retried_on_another_tier_pay_once_and_share_no_cheap
     assert asked == ["1-2", "3-4", "1-2"]
 
 
+def mark_as_old(work_key):
+    Job.update(work_key=work_key, offer=None, offer_key="", has_old_work_key=True).execute()
+
+
 @pytest.mark.parametrize("fields", [{"routing": "auto"}, {"options": {"page_ranges": {"target_pages": "2"}}}], ids=str)
 def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, fields):
     content = mixed_pdf("pTp")
@@ -236,7 +229,7 @@ def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, f
     keyed = {"routing": "auto"} if "routing" in fields else old.options
     work = [old.document.raw_sha256, "pdf", "agentic", keyed, services.settings.base_url, old.tenant]
     old_key = sha256(json.dumps(work, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
-    Job.update(work_key=old_key, own_pages="", has_old_work_key=True).execute()
+    mark_as_old(old_key)
     upgrade_old_work_keys(services)
     run(site, submit(site, content, tier="agentic"))
     assert asked == ["2", "1,3"]
@@ -252,7 +245,7 @@ def test_an_old_result_of_a_file_without_an_extension_is_reused_under_any_name(s
     old = upload(name)
     work = [old.document.raw_sha256, extension, "fast", {}, site.world.services.settings.base_url, old.tenant]
     old_key = sha256(json.dumps(work, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
-    Job.update(work_key=old_key, own_pages="", has_old_work_key=True).execute()
+    mark_as_old(old_key)
     upgrade_old_work_keys(site.world.services)
     assert [upload(filename).reused_from for filename in (name, "a.pdf")] == [old.job_id] * 2
     assert billed(site) == 2

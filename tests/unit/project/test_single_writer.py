@@ -17,10 +17,9 @@ TABLES = {"Job": Job, "Attempt": Attempt, "History": History}
 SHARED_COLUMNS = {
     "Job": {
         *("due_at", "tries", "message", "message_code", "waits_for", "estimate"),  # scheduling
-        *("has_webhooks", "reader_format", "reader_finished", "archive_bytes", "warnings", "work_key"),
+        *("has_webhooks", "reader_format", "reader_finished", "warnings"),
         *("erased_at", "user_metadata", "callback_url", "options", "partial_bytes"),  # erasure
         *("replaced_by", "replaced_filename", "simulated"),  # marks on earlier jobs, by a correction or an upgrade
-        *("own_pages", "absent_from", "has_old_work_key"),  # what a result offers for reuse; a copy verifies it
     },
     "Attempt": {
         *("due_at", "tries", "fetch_failures", "download_failures", "unreachable_since"),  # scheduling

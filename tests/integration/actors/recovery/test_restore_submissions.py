@@ -17,6 +17,7 @@ from actors.scheduler.loop import sweep
 from actors.steps.erase import erase_document
 from actors.steps.submit import fetch_source
 from domain.errors import RequestConflict
+from domain.job.sharing import SEARCH_ABANDONED_FOR
 from domain.job.states import JobState, Provenance
 from domain.job.submission import Submission
 from domain.money.budgets import GLOBAL_DAY
@@ -205,7 +206,7 @@ def test_same_submission_under_another_id_adopts_the_paid_result(copies: Backups
         restore_backup(world, copy)
         run_reconciliation(world)
         if but == "too old":
-            world.ahead += timedelta(seconds=world.services.settings.reuse_seconds)
+            world.ahead += SEARCH_ABANDONED_FOR
         tenant = "another" if but == "another tenant's" else "default"
         job = world.submit_file(world.folder / f"{first}.txt", tenant=tenant)
         run_to_completion(world)

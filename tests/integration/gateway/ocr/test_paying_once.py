@@ -245,3 +245,26 @@ def test_a_job_that_was_deferred_without_a_caller_is_ended_by_the_next_repeat(si
     assert Job.get_by_id(job_id).state == "deferred"
     assert error_of(site.ocr(inline(site.pdf(1)))) == (402, "budget_exhausted")
     assert (Job.get_by_id(job_id).state, Job.select().count()) == ("failed", 2)
+
+
+def test_a_repeat_gets_its_own_files_text_after_its_document_was_corrected(site):
+    limit(GLOBAL_DAY, 10)
+    pages_of(site.ocr(inline(site.pdf(2, "Earlier"))))
+    pdf = site.pdf(3, "Own")
+    refused = site.ocr(inline(pdf))
+    assert error_of(refused) == (402, "budget_exhausted")
+    limit(GLOBAL_DAY, 100)
+    document_id = Job.get_by_id(refused.headers["Parsegate-Job-Id"]).document_id
+    correction = {"files": {"file": ("other.pdf", site.pdf(1, "Other"))}, "data": {"document_id": str(document_id)}}
+    site.http.post("/v1/documents", **correction).raise_for_status()
+
+    assert ["Own" in page["markdown"] for page in pages_of(site.ocr(inline(pdf)))] == [True] * 3
+
+
+def test_a_repeat_does_not_get_a_result_that_disable_cache_has_retired(site):
+    pdf = site.pdf(1)
+    first = site.ocr(inline(pdf)).headers["Parsegate-Job-Id"]
+    fresh = {"files": {"file": ("a.pdf", pdf)}, "data": {"options": '{"disable_cache": true}'}}
+    site.http.post("/v1/documents", **fresh).raise_for_status()
+    site.step()
+    assert site.ocr(inline(pdf)).headers["Parsegate-Job-Id"] != first

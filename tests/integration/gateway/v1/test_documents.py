@@ -542,6 +542,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "parsed_pages": None,
         "split": False,
         "remaining_pages": None,
+        "parsed_at": None,
         "fallback_pages": None,
         "routing": "provider",
         "routing_note": None,

@@ -11,6 +11,7 @@ import pytest
 from domain.errors import RequestRejected
 from domain.job import events as e
 from domain.job.change import Change
+from domain.job.offers import Offer
 from domain.job.states import (
     ATTEMPT_FINAL,
     ATTEMPT_TRANSITIONS,
@@ -45,6 +46,10 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
         page_count=None,
         options={},
         done_pages="",
+        retired_key=None,
+        offer=None,
+        archive_bytes=None,
+        version=1,
         cost=0,
         parsed_path=None,
         pages_guessed=False,
@@ -112,6 +117,12 @@ TABLE = [
     (e.PagesKept(job_columns={}), {"new": ""}),
     (e.RoutingSkipped(reason="not_pdf", note="note"), {"new": ""}),
     (e.PagesLost(), {"new": ""}),
+    (e.OfferCorrected(offer=Offer(), parsed_path=None, archive_bytes=None), dict.fromkeys(SITUATIONS, "")),
+    (e.OfferCorrected(offer=Offer(), parsed_path="replaced", archive_bytes=None), {}),
+    (e.FilesRestored(job_columns={}), dict.fromkeys(SITUATIONS, "")),
+    (e.WorkKeyUpgraded(work_key="key", offer=Offer(), version=1), dict.fromkeys(SITUATIONS, "")),
+    (e.WorkKeyUpgraded(work_key="key", offer=Offer(), version=0), {}),
+    (e.SharingEnded(), dict.fromkeys(SITUATIONS, "")),
     (e.Priced(pricing=PRICING), {"new": ""}),
     (e.PricingFailed(error=ERROR), {"new": "failed"}),
     (e.PricingFailed(error=RequestRejected("No.", reason="over_a_whole_window")), {"new": "rejected"}),
