@@ -7,6 +7,7 @@ import pytest
 
 from domain.job.states import JobState
 from domain.job.submission import result_paths
+from models.admin.tokens import TokenScope
 from models.db.database import database
 from models.jobs import duplicates
 from models.jobs.records import get_job
@@ -139,7 +140,9 @@ def test_disable_cache_retires_the_older_parse_and_shares_nothing(site, asked, i
 def test_disable_cache_retires_only_its_own_pages_and_its_own_tenants(site, asked):
     content = pdf(3)
     run(site, submit(site, content))
-    run(site, submit(site, content, options=NEW_PARSE, tenant="other"))
+    site.gateway.client(tenant="other")
+    run(site, submit(site, content, options=NEW_PARSE))
+    site.gateway.client()
     run(site, select(site, content, "2", NEW_PARSE))
     run(site, submit(site, content))
     assert asked == [3, 3, "2", "2"]
@@ -171,6 +174,7 @@ def test_disable_cache_retires_the_result_of_a_cancelled_job(site, asked):
 def test_a_local_parse_with_disable_cache_retires_nothing(site, asked):
     content = pdf(2)
     run(site, submit(site, content))
+    site.gateway.client(TokenScope.ADMIN)
     run(site, submit(site, content, options=NEW_PARSE, mode="mock"))
     assert (run(site, submit(site, content))["credits"], asked) == (0, [2])
 
