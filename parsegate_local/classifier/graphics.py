@@ -1,6 +1,6 @@
 """Tell graphics that carry content from those that only decorate text.
 
-Decoration is a short list: rules, panels behind text, bullets, and a running logo in a margin.
+Decoration is a short list: rules, panels behind text, bullets, and artwork that runs through the document.
 Anything else is content.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from domain.job.page_classes import PageReason
 from parsegate_local.pdf.draft import Draft
@@ -19,22 +19,49 @@ from parsegate_local.pdf.ink.marks import Kind, Mark, image_share
 from parsegate_local.pdf.layout.lines import Line
 
 _B = TypeVar("_B", bound=Box)
-_Logo = tuple[int, int, int]
+_Identity = tuple[int, int, int, int]
 _MIN_SCAN_SHARE: Final = 0.7
+"""Of the page's area. A scan may be placed within margins."""
 _MARGIN_SHARE: Final = 0.12
+"""Of the page's width or height: about the usual margin of an inch, and a little more."""
 _MAX_LOGO_SHARE: Final = 0.03
+"""Of the page's area. Larger artwork in a margin must be on most pages."""
+_LETTERHEAD_SHARE: Final = 0.2
+"""Of the page's height. Artwork that is on most pages may reach this far from the top or the bottom."""
+_MIN_STATIONERY_SHARE: Final = 0.4
+"""Of the pages. Left and right pages may differ, and a chart is not repeated this often."""
+_PLACE_STEP_PT: Final = 4.0
+"""Artwork is in the same place on two pages if its top rounds to the same multiple of this."""
 _MIN_BAND_SHARE: Final = 0.6
 """An empty rectangle in a margin that spans this much of the page is a coloured band."""
 _RULE_PT: Final = 4.0
+"""Upright rules that are closer count as one, and those up to twice as long are mere corners."""
 _MAX_BULLET_PT: Final = 7.0
+"""A drawn bullet is smaller than a letter of the text."""
 _MAX_INDENT_PT: Final = 30.0
+"""From a bullet to its text. Word's default is 18 points."""
 _MAX_CHECKBOX_PT: Final = 20.0
+"""A larger square is a picture or a panel."""
+_MAX_TICK_SHARE: Final = 0.8
+"""Of a box's width. A wider mark inside is the box's own second outline."""
 _MIN_BLANK_PT: Final = 40.0
+"""A shorter rule has no room for a written word."""
+_MAX_BLANK_DROP_EM: Final = 0.6
+"""A line to write on lies at most this far below its label."""
 _MAX_LABEL_CHARACTERS: Final = 30
+"""A longer text is a sentence, not the label of a blank or a box."""
+_MIN_NODE_HEIGHT_EM: Final = 1.7
+"""A lower panel is a highlight on one line."""
+_MAX_NODE_ASPECT: Final = 15.0
+"""Width by height. A wider panel is the shading of a heading."""
 _MAX_WORDLESS_SHAPES: Final = 3
+"""More shapes may be the letters of a word."""
 _MAX_BLANKS: Final = 1
+"""One line for a signature does not make a form."""
 _MAX_LABELLED_BOXES: Final = 2
+"""More small boxes with labels are a diagram or a bar chart."""
 _MAX_VERTICAL_RULES: Final = 6
+"""Frames and column rules need no more. A barcode or a chart's grid does."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,40 +69,49 @@ class Graphics:
     """The verdict on a page's graphics.
 
     Args:
-        reason: None if they are all decoration.
-        logos: artwork in the margins that may hold words. It is decoration only if other pages have it too.
+        reason: None if they are all decoration, provided that `logos` and `stationery` run through the document.
+        logos: small artwork in the margins that may hold words. Another page must have it too.
+        stationery: larger artwork, and watermarks without words. Most pages must have it.
     """
 
     reason: PageReason | None = None
     logos: list[Mark] = field(default_factory=list)
+    stationery: list[Mark] = field(default_factory=list)
+    reason_unless_running: PageReason = PageReason.PICTURE
 
 
-class LogoCounter:
-    """Tells a running logo from a letterhead, whose words may be nowhere else in the document."""
+class ArtworkCounter:
+    """Tells running artwork from a picture or a letterhead, whose words may be nowhere else in the document."""
 
     def __init__(self) -> None:
-        self._pages: Counter[_Logo] = Counter()
+        self._page_count = 0
+        self._pages: Counter[_Identity] = Counter()
 
-    def add(self, logos: list[Mark]) -> None:
-        """Count the logos of one page."""
-        self._pages.update(set(map(_identity, logos)))
+    def add(self, evidence: Evidence) -> None:
+        """Count the artwork of one page."""
+        self._page_count += 1
+        at_edges = [mark for mark in evidence.marks if not mark.is_rule and _is_near_edge(evidence.page, mark)]
+        self._pages.update(set(map(_identity, [*at_edges, *evidence.background])))
 
-    def export(self) -> list[_Logo]:
-        """Return each logo once for every page that has it."""
-        return list(self._pages.elements())
+    def export(self) -> dict[str, Any]:
+        """Return what was counted, in a form that survives JSON."""
+        return {"pages": self._page_count, "artwork": list(self._pages.items())}
 
-    def merge(self, exported: list[list[int]]) -> None:
-        """Add the logos that another counter has seen."""
-        self._pages.update((top, width, height) for top, width, height in exported)
+    def merge(self, exported: dict[str, Any]) -> None:
+        """Add what another counter has counted."""
+        self._page_count += exported["pages"]
+        self._pages.update({tuple(identity): count for identity, count in exported["artwork"]})
 
-    def are_running(self, logos: list[Mark]) -> bool:
-        """Whether each of these is on another page too."""
-        return all(self._pages[_identity(logo)] > 1 for logo in logos)
+    def is_running(self, graphics: Graphics) -> bool:
+        """Whether all the artwork of a page is on enough other pages."""
+        most_pages = max(2, _MIN_STATIONERY_SHARE * self._page_count)
+        has_running_logos = all(self._pages[_identity(mark)] > 1 for mark in graphics.logos)
+        return has_running_logos and all(self._pages[_identity(mark)] >= most_pages for mark in graphics.stationery)
 
 
-def _identity(logo: Mark) -> _Logo:
-    """Left and right pages may mirror each other."""
-    return round(logo.top / 4), round(logo.width), round(logo.height)
+def _identity(mark: Mark) -> _Identity:
+    """Return what is the same wherever the artwork is repeated. Left and right pages may mirror each other."""
+    return round(mark.top / _PLACE_STEP_PT), round(mark.width), round(mark.height), mark.checksum or 0
 
 
 def judge_graphics(evidence: Evidence, draft: Draft) -> Graphics:
@@ -91,23 +127,41 @@ def judge_graphics(evidence: Evidence, draft: Draft) -> Graphics:
     others = [mark for mark in marks if not mark.is_rule and not _is_bullet(mark, cells, rules)]
     panels = {mark: held for mark in others if mark.kind is Kind.RECTANGLE and (held := _crossing(mark, cells))}
     artwork = [mark for mark in others if mark not in panels and not _is_band(page, mark)]
-    in_body = [mark for mark in artwork if not _is_in_margin(page, mark)]
-    blanks = (rule for rule in rules if _is_blank_to_fill(rule, cells))
-    if not in_body and len(list(islice(blanks, _MAX_BLANKS + 1))) > _MAX_BLANKS:
+    body = draft.body or page
+    body_cells = list(filter(body.holds, cells))
+    inner = [mark for mark in artwork if not _is_in_margin(page, mark)]
+    if not all(_may_be_letterhead(page, mark, body_cells) for mark in inner):
+        return Graphics(PageReason.FORM if all(map(_is_checkbox, inner)) else PageReason.PICTURE)
+    blanks = (rule for rule in rules if _is_blank_to_fill(rule, body_cells))
+    if len(list(islice(blanks, _MAX_BLANKS + 1))) > _MAX_BLANKS:
         return Graphics(PageReason.FORM)
-    if in_body:
-        return Graphics(PageReason.FORM if all(map(_is_checkbox, in_body)) else PageReason.PICTURE)
     if any(_is_ticked(mark, marks) for mark in panels if _is_checkbox(mark)):
         return Graphics(PageReason.FORM)
+    if _is_diagram({mark: held for mark, held in panels.items() if body.holds(mark)}, list(filter(body.holds, rules))):
+        return Graphics(PageReason.PICTURE)
+    is_scan = image_share(page, evidence.background) >= _MIN_SCAN_SHARE
+    otherwise = PageReason.SCAN if is_scan else PageReason.PICTURE
+    if inner or sum(mark.area for mark in artwork) > _MAX_LOGO_SHARE * page.area:
+        return Graphics(stationery=[*artwork, *evidence.background], reason_unless_running=otherwise)
+    logos = [mark for mark in artwork if mark.is_detailed or len(artwork) > _MAX_WORDLESS_SHAPES]
+    return Graphics(logos=logos, stationery=evidence.background, reason_unless_running=otherwise)
+
+
+def _is_diagram(panels: dict[Mark, list[Line]], rules: list[Mark]) -> bool:
     labelled = {(round(mark.left), round(mark.top)) for mark, held in panels.items() if _is_labelled_box(mark, held)}
     verticals = {round(rule.left / _RULE_PT) for rule in rules if rule.height > 2 * _RULE_PT}
-    is_diagram = len(labelled) > _MAX_LABELLED_BOXES or len(verticals) > _MAX_VERTICAL_RULES
-    artwork_share = sum(mark.width * mark.height for mark in artwork) / (page.width * page.height)
-    if is_diagram or artwork_share > _MAX_LOGO_SHARE:
-        return Graphics(PageReason.PICTURE)
-    if len(artwork) > _MAX_WORDLESS_SHAPES:
-        return Graphics(logos=artwork)
-    return Graphics(logos=[mark for mark in artwork if mark.is_detailed])
+    return len(labelled) > _MAX_LABELLED_BOXES or len(verticals) > _MAX_VERTICAL_RULES
+
+
+def _may_be_letterhead(page: Box, mark: Mark, cells: list[Line]) -> bool:
+    """Whether a mark is near the top or the bottom, above or below all of the text."""
+    is_outside = all(mark.middle < cell.top for cell in cells) or all(mark.middle > cell.bottom for cell in cells)
+    return is_outside and _is_near_edge(page, mark) and not _is_checkbox(mark)
+
+
+def _is_near_edge(page: Box, mark: Mark) -> bool:
+    reach = _LETTERHEAD_SHARE * page.height
+    return mark.bottom < reach or mark.top > page.bottom - reach or _is_in_margin(page, mark)
 
 
 def _is_part_of(table: Box, mark: Mark) -> bool:
@@ -127,7 +181,7 @@ def _is_bullet(mark: Mark, cells: list[Line], rules: list[Mark]) -> bool:
 
 def _is_ticked(box: Mark, marks: list[Mark]) -> bool:
     """A tick box or a radio button can be as small as a bullet. The chosen one has a second mark inside."""
-    return any(mark.width < 0.8 * box.width and box.contains(mark) for mark in marks)
+    return any(mark.width < _MAX_TICK_SHARE * box.width and box.contains(mark) for mark in marks)
 
 
 def _crossing(mark: Mark, boxes: list[_B]) -> list[_B]:
@@ -137,7 +191,7 @@ def _crossing(mark: Mark, boxes: list[_B]) -> list[_B]:
 def _is_labelled_box(mark: Mark, held: list[Line]) -> bool:
     """A bar or a node of a diagram has a few words in it. A highlight fits its line, and a shaded heading is wide."""
     is_short = sum(len(cell.text) for cell in held) <= _MAX_LABEL_CHARACTERS
-    return is_short and mark.height > 1.7 * held[0].size and mark.width < 15 * mark.height
+    return is_short and mark.height > _MIN_NODE_HEIGHT_EM * held[0].size and mark.width < _MAX_NODE_ASPECT * mark.height
 
 
 def _is_band(page: Box, mark: Mark) -> bool:
@@ -146,7 +200,8 @@ def _is_band(page: Box, mark: Mark) -> bool:
 
 
 def _is_in_margin(page: Box, mark: Mark) -> bool:
-    across, down = _MARGIN_SHARE * page.width, _MARGIN_SHARE * page.height
+    across = _MARGIN_SHARE * page.width
+    down = _MARGIN_SHARE * page.height
     return mark.bottom < down or mark.top > page.bottom - down or mark.right < across or mark.left > page.right - across
 
 
@@ -159,7 +214,7 @@ def _is_blank_to_fill(rule: Mark, cells: list[Line]) -> bool:
     if rule.width < _MIN_BLANK_PT:
         return False
     height = rule.middle
-    level = [cell for cell in cells if cell.top < height < cell.bottom + 0.6 * cell.size and cell.middle < height]
+    level = [cell for cell in cells if cell.middle < height < cell.bottom + _MAX_BLANK_DROP_EM * cell.size]
     if any(rule.shares_column(cell) for cell in level):
         return False
     return any(cell.right <= rule.left and len(cell.text) <= _MAX_LABEL_CHARACTERS for cell in level)

@@ -5,21 +5,22 @@ A page is easy only if its result passed verification, and it has nothing else t
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import astuple
 from itertools import starmap
 from typing import Any, BinaryIO, Final
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
-from parsegate_local.classifier.graphics import Graphics, LogoCounter, judge_graphics
+from parsegate_local.classifier.graphics import ArtworkCounter, Graphics, judge_graphics
 from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
 from parsegate_local.file_kind import file_kind
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, open_pdf
 from parsegate_local.pdf.doubts import Doubt
-from parsegate_local.pdf.draft import Draft, draft_page
+from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
+from parsegate_local.pdf.layout.heading_levels import Outline
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.steps import Steps
 
@@ -78,14 +79,34 @@ class _Classifier:
         self._steps = steps
         self._with_text = with_text
         self._vocabulary = Vocabulary()
-        self._logos = LogoCounter()
+        self._outline = Outline()
+        self._artwork = ArtworkCounter()
         self._reasons: dict[int, PageReason] = {}
         self._candidates: dict[int, tuple[Draft, Graphics]] = {}
 
     def draft(self, numbers: Sequence[int]) -> dict[str, Any]:
-        fonts = FontChecker()
+        examined = dict(self._examine(numbers))
+        confine_drafts({number: draft for number, (_, draft) in examined.items() if draft.is_typeset})
         words = Vocabulary()
-        logos = LogoCounter()
+        outline = Outline()
+        artwork = ArtworkCounter()
+        for number, (evidence, draft) in examined.items():
+            self._steps.begin([number])
+            try:
+                graphics = judge_graphics(evidence, draft)
+            except PAGE_ERRORS:
+                continue
+            words.learn(draft.lines)
+            if draft.is_typeset:
+                outline.learn(draft.headings)
+            artwork.add(evidence)
+            self._reasons[number] = _reason(evidence, draft, graphics)
+            if PageClass(number, self._reasons[number]).is_easy:
+                self._candidates[number] = draft, graphics
+        return {"words": words.export(), "outline": outline.export(), "artwork": artwork.export()}
+
+    def _examine(self, numbers: Sequence[int]) -> Iterator[tuple[int, tuple[Evidence, Draft]]]:
+        fonts = FontChecker()
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
         with open_pdf(self._content) as document:
             for number in numbers:
@@ -93,28 +114,25 @@ class _Classifier:
                 try:
                     evidence = examine_page(document, number, fonts)
                     draft = draft_page(evidence)
-                    graphics = judge_graphics(evidence, draft)
                 except PAGE_ERRORS:
                     continue
-                words.learn(draft.lines)
-                logos.add(graphics.logos)
-                self._reasons[number] = _reason(evidence, draft, graphics)
-                if PageClass(number, self._reasons[number]).is_easy:
-                    self._candidates[number] = draft, graphics
-        return {"words": words.export(), "logos": logos.export()}
+                del evidence.glyphs[1:]  # they take most of the memory, and now it only matters that there are some
+                yield number, (evidence, draft)
 
     def learn(self, findings: dict[str, Any]) -> None:
         self._vocabulary.merge(findings["words"])
-        self._logos.merge(findings["logos"])
+        self._outline.merge(findings["outline"])
+        self._artwork.merge(findings["artwork"])
 
     def write(self) -> dict[str, Any]:
         reasons = self._reasons
         pages = []
         for number, (draft, graphics) in self._candidates.items():
             self._steps.begin([number])
+            self._outline.set_levels(draft.headings)
             page = draft.write(number, self._vocabulary)
-            if not self._logos.are_running(graphics.logos):
-                reasons[number] = PageReason.PICTURE
+            if not self._artwork.is_running(graphics):
+                reasons[number] = graphics.reason_unless_running
             elif draft.doubts:
                 reasons[number] = PageReason.LAYOUT
             elif self._with_text:
@@ -132,7 +150,9 @@ def _reason(evidence: Evidence, draft: Draft, graphics: Graphics) -> PageReason:
     lines = draft.lines
     text = "\n".join([*(line.text for line in lines), *draft.notes])
     found = {graphics.reason, *(_REASONS[doubt] for doubt in draft.doubts)}
-    if has_blanks(text):
+    body = draft.body or draft.page
+    # A running header may be underlined with a row of underscores.
+    if has_blanks("\n".join([*(line.text for line in lines if body.holds(line)), *draft.notes])):
         found.add(PageReason.FORM)
     if has_formula(draft.parts):
         found.add(PageReason.FORMULA)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Final
@@ -15,12 +15,13 @@ from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink.examine import Evidence
 from parsegate_local.pdf.ink.glyphs import Glyph
 from parsegate_local.pdf.layout import right_to_left
-from parsegate_local.pdf.layout.arrange import arrange
-from parsegate_local.pdf.layout.blocks import Block, Table
+from parsegate_local.pdf.layout.arrange import Arrangement, arrange
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.drawn_signs import with_drawn_signs
-from parsegate_local.pdf.layout.grids import find_grids
+from parsegate_local.pdf.layout.grids import Grid, find_grids
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
+from parsegate_local.pdf.layout.running import find_bodies
 from parsegate_local.pdf.layout.words import Word, build_words
 from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Vocabulary
@@ -46,6 +47,10 @@ class Draft:
     Args:
         words: those outside `tables`.
         notes: texts that follow the page's own, such as one along its edge.
+        watermark: its words, which come last.
+        is_typeset: its words are printed from fonts, and were not recognized in a picture.
+        body: the part of the page between its running header and footer, once other pages have shown those.
+        grids: the ruled tables, which are in `tables` too.
     """
 
     page: Box
@@ -54,11 +59,20 @@ class Draft:
     notes: list[str] = field(default_factory=list)
     doubts: set[Doubt] = field(default_factory=set)
     parts: list[Block | Table] = field(default_factory=list)
+    watermark: str = ""
+    is_typeset: bool = False
+    body: Box | None = None
+    grids: list[Grid] = field(default_factory=list)
+    arrangement: Arrangement = field(default_factory=Arrangement)
 
     @property
     def lines(self) -> list[Line]:
         """Every line, in reading order."""
         return [line for part in self.parts for line in part.lines]
+
+    @property
+    def headings(self) -> list[Block]:
+        return [part for part in self.parts if isinstance(part, Block) and part.kind is Kind.HEADING]
 
     @property
     def may_have_unruled_table(self) -> bool:
@@ -69,14 +83,27 @@ class Draft:
         self.tables += more_tables
         taken = {word for table in self.tables for line in table.lines for word in line.words}
         self.words = [word for word in self.words if word not in taken]
-        arrangement = arrange(self.words, self.page, self.tables)
-        self.parts = arrangement.parts
-        self.doubts |= arrangement.doubts
+        self.arrangement = arrange(self.words, self.page, self.tables, self.body or self.page)
+        self.parts = self.arrangement.parts
+        self.doubts |= self.arrangement.doubts
+
+    def confine(self, body: Box) -> None:
+        """Take what lies above and below `body` for a running header and footer, which raise no doubt."""
+        self.body = body
+        verified = {grid.table for grid in self.grids if grid.is_verified}
+        unverified = [line for table in self.tables if table not in verified for line in table.lines]
+        misread = [*self.arrangement.body, *unverified, *(heading.lines[0] for heading in self.headings)]
+        if all(map(body.holds, misread)):
+            return
+        self.doubts -= self.arrangement.doubts | {Doubt.TABLE}
+        if any(map(body.holds, unverified)):
+            self.doubts.add(Doubt.TABLE)
+        self.arrange()
 
     def write(self, number: int, vocabulary: Vocabulary) -> ParsedPage:
         """Return the page of the result. This may add a doubt."""
         joiner = Joiner(vocabulary, Habits(self.parts))
-        page = write_page(number, self.parts, self.page, joiner, self.notes)
+        page = write_page(number, self.parts, self.page, joiner, list(filter(None, [*self.notes, self.watermark])))
         if joiner.has_guessed:
             self.doubts.add(Doubt.LINE_END)
         return page
@@ -84,7 +111,8 @@ class Draft:
 
 def draft_page(evidence: Evidence) -> Draft:
     """Arrange what a reader sees on a page."""
-    draft = Draft(evidence.page, doubts=set(evidence.doubts))
+    draft = Draft(evidence.page, doubts=set(evidence.doubts), watermark=clean(evidence.watermark))
+    draft.is_typeset = not evidence.is_ocr_layer
     glyphs = evidence.glyphs
     right_to_left_count = len(_RIGHT_TO_LEFT.findall("".join([glyph.text for glyph in glyphs])))
     if right_to_left_count:
@@ -106,11 +134,18 @@ def draft_page(evidence: Evidence) -> Draft:
     draft.words, has_stray_stroke = with_drawn_signs(draft.words, evidence.marks)
     if has_stray_stroke:
         draft.doubts.add(Doubt.UNCLEAR_TEXT)
-    grids = find_grids(evidence.marks, draft.words)
-    if not all(grid.is_verified for grid in grids):
+    draft.grids = find_grids(evidence.marks, draft.words)
+    if not all(grid.is_verified for grid in draft.grids):
         draft.doubts.add(Doubt.TABLE)
-    draft.arrange([grid.table for grid in grids])
+    draft.arrange([grid.table for grid in draft.grids])
     return draft
+
+
+def confine_drafts(drafts: Mapping[int, Draft]) -> None:
+    """Set the running headers and footers of some pages apart from their text. The keys are the pages' numbers."""
+    pages = {number: (draft.page, draft.arrangement.lines) for number, draft in drafts.items()}
+    for number, body in find_bodies(pages).items():
+        drafts[number].confine(body)
 
 
 def _has_ruby(words: list[Word]) -> bool:

@@ -41,6 +41,10 @@ class Box:
         """Return a box that is larger by `margin` on every side."""
         return Box(self.left - margin, self.top - margin, self.right + margin, self.bottom + margin)
 
+    def gap_down(self, other: Box) -> float:
+        """Return the height of the space between the two, which is negative if they share a row."""
+        return max(other.top - self.bottom, self.top - other.bottom)
+
     def shares_column(self, other: Box) -> bool:
         """Whether some part of one is above or below the other."""
         return self.left < other.right and other.left < self.right
@@ -48,6 +52,10 @@ class Box:
     def shares_row(self, other: Box) -> bool:
         """Whether some part of one is beside the other."""
         return self.top < other.bottom and other.top < self.bottom
+
+    def overlaps(self, other: Box) -> bool:
+        """Whether they share some area."""
+        return self.shares_row(other) and self.shares_column(other)
 
     def contains(self, other: Box) -> bool:
         """Whether all of `other` is inside."""

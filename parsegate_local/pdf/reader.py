@@ -14,13 +14,14 @@ import pypdfium2 as pdfium
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, has_form, ink_share, open_pdf
 from parsegate_local.pdf.doubts import Doubt
-from parsegate_local.pdf.draft import Draft, draft_page
+from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
 from parsegate_local.pdf.engine import Engine, Layout, is_legible, open_engine
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
+from parsegate_local.pdf.layout.heading_levels import Outline
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
 from parsegate_local.pdf.tessdata import choose_languages
@@ -200,6 +201,7 @@ class _Batches:
         self._content = content
         self._reader = reader
         self._vocabulary = Vocabulary()
+        self._outline = Outline()
         self._drafts: dict[int, Draft] = {}
         self._failed: list[ParsedPage] = []
 
@@ -217,16 +219,24 @@ class _Batches:
                     self._failed.append(_failed(number, str(error)))
                 except PAGE_ERRORS:
                     self._failed.append(damaged_page(number))
-        return words.export()
+        # OCR does not give the same places and sizes twice, so its pages are not compared with each other.
+        typeset = {number: draft for number, draft in self._drafts.items() if draft.is_typeset}
+        confine_drafts(typeset)
+        outline = Outline()
+        outline.learn(heading for draft in typeset.values() for heading in draft.headings)
+        return {"words": words.export(), "outline": outline.export()}
 
     def learn(self, findings: dict[str, Any]) -> None:
-        self._vocabulary.merge(findings)
+        self._vocabulary.merge(findings["words"])
+        self._outline.merge(findings["outline"])
 
     def write(self) -> dict[str, Any]:
         pages = self._failed
         doubts = []
         for number, draft in self._drafts.items():
             self._reader.steps.begin([number])
+            if draft.is_typeset:
+                self._outline.set_levels(draft.headings)
             pages.append(draft.write(number, self._vocabulary))
             doubts += [(number, doubt.name) for doubt in draft.doubts - {Doubt.LINE_END}]  # too slight for a warning
         self._drafts = {}
@@ -259,7 +269,7 @@ def _is_stamped_scan(evidence: Evidence) -> bool:
     """Whether a page is mostly picture and has a little text, which did not come from an earlier OCR."""
     if evidence.is_ocr_layer or not 0 < len(evidence.glyphs) <= _MAX_STAMP_CHARACTERS:
         return False
-    return image_share(evidence.page, evidence.marks) >= _MIN_SCAN_COVERAGE
+    return image_share(evidence.page, [*evidence.marks, *evidence.background]) >= _MIN_SCAN_COVERAGE
 
 
 def _listed(numbers: Collection[int]) -> str:

@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
 import pypdfium2 as pdfium
 import pypdfium2.raw as pdfium_c
 
 _PASSIVE: Final = {pdfium_c.FPDF_ANNOT_LINK, pdfium_c.FPDF_ANNOT_POPUP}
+_MARKUP: Final = {
+    pdfium_c.FPDF_ANNOT_HIGHLIGHT,
+    pdfium_c.FPDF_ANNOT_UNDERLINE,
+    pdfium_c.FPDF_ANNOT_SQUIGGLY,
+    pdfium_c.FPDF_ANNOT_STRIKEOUT,
+}
+"""PDFium draws these even without a stored appearance, so a picture shows whether a reader sees them."""
+_PICTURE_PX: Final = 800
+"""The longer side of the page. The thinnest underline still changes some pixels."""
+_EMPTY_STRING_BYTES: Final = 2
+"""PDFium counts the final null character, in UTF-16."""
 _NOT_SHOWN: Final = pdfium_c.FPDF_ANNOT_FLAG_HIDDEN | pdfium_c.FPDF_ANNOT_FLAG_NOVIEW
 
 
@@ -26,13 +39,46 @@ class Annotations:
 
 
 def has_annotations(page: pdfium.PdfPage) -> bool:
-    """Whether the page has a field, a comment, a stamp or a signature, or is the placeholder of an XFA form."""
-    subtypes = set()
+    """Whether the page has a field, a comment, a stamp or a signature, or is the placeholder of an XFA form.
+
+    A highlight or a signature that cannot be seen does not count.
+    """
+    if page.pdf.get_formtype() == pdfium_c.FORMTYPE_XFA_FULL:
+        return True
+    has_markup = False
+    for annotation in _annotations(page):
+        subtype = pdfium_c.FPDFAnnot_GetSubtype(annotation)
+        if subtype in _MARKUP and not _has_comment(annotation):
+            has_markup = True
+        elif subtype not in _PASSIVE and not _is_unseen_signature(annotation):
+            return True
+    return has_markup and _pixels(page, with_annotations=True) != _pixels(page, with_annotations=False)
+
+
+def _annotations(page: pdfium.PdfPage) -> Iterator[Any]:
     for index in range(pdfium_c.FPDFPage_GetAnnotCount(page)):
         annotation = pdfium_c.FPDFPage_GetAnnot(page, index)
-        subtypes.add(pdfium_c.FPDFAnnot_GetSubtype(annotation))
-        pdfium_c.FPDFPage_CloseAnnot(annotation)
-    return bool(subtypes - _PASSIVE or page.pdf.get_formtype() == pdfium_c.FORMTYPE_XFA_FULL)
+        try:
+            yield annotation
+        finally:
+            pdfium_c.FPDFPage_CloseAnnot(annotation)
+
+
+def _has_comment(annotation: Any) -> bool:
+    lengths = (pdfium_c.FPDFAnnot_GetStringValue(annotation, key, None, 0) for key in (b"Contents", b"RC"))
+    return any(length > _EMPTY_STRING_BYTES for length in lengths)
+
+
+def _is_unseen_signature(annotation: Any) -> bool:
+    """Whether it is a field without any area, which is how a file is signed without a mark on the page."""
+    box = pdfium_c.FS_RECTF()
+    has_no_area = pdfium_c.FPDFAnnot_GetRect(annotation, box) and box.left == box.right and box.top == box.bottom
+    return bool(has_no_area and pdfium_c.FPDFAnnot_GetSubtype(annotation) == pdfium_c.FPDF_ANNOT_WIDGET)
+
+
+def _pixels(page: pdfium.PdfPage, *, with_annotations: bool) -> bytes:
+    with closing(page.render(scale=_PICTURE_PX / max(page.get_size()), draw_annots=with_annotations)) as bitmap:
+        return bytes(bitmap.buffer)
 
 
 def flatten(page: pdfium.PdfPage) -> Annotations:
@@ -40,13 +86,11 @@ def flatten(page: pdfium.PdfPage) -> Annotations:
     # Flattening drops an annotation that has no appearance. Rendering makes PDFium generate those that it can.
     page.render(scale=1 / max(page.get_size())).close()
     found = Annotations()
-    for index in range(pdfium_c.FPDFPage_GetAnnotCount(page)):
-        annotation = pdfium_c.FPDFPage_GetAnnot(page, index)
+    for index, annotation in enumerate(_annotations(page)):
         if pdfium_c.FPDFAnnot_GetFlags(annotation) & _NOT_SHOWN:
             found.hidden.add(index)
             pdfium_c.FPDFAnnot_SetFlags(annotation, pdfium_c.FPDF_ANNOT_FLAG_HIDDEN)  # flattening ignores NOVIEW
         elif pdfium_c.FPDFAnnot_GetSubtype(annotation) not in {*_PASSIVE, pdfium_c.FPDF_ANNOT_WIDGET}:
             found.has_undrawn |= bool(annotation) and not pdfium_c.FPDFAnnot_HasKey(annotation, b"AP")
-        pdfium_c.FPDFPage_CloseAnnot(annotation)
     pdfium_c.FPDFPage_Flatten(page, pdfium_c.FLAT_NORMALDISPLAY)
     return found

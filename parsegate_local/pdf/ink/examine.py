@@ -6,6 +6,8 @@ import re
 from collections import Counter
 from contextlib import closing
 from dataclasses import dataclass, field
+from math import inf
+from statistics import median
 from typing import Final
 
 import pypdfium2 as pdfium
@@ -17,18 +19,27 @@ from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
-from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, page_objects
-from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, contrast, left_out, levels
+from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, PageObjects, page_objects
+from parsegate_local.pdf.ink.picture import (
+    MAX_UNSEEN_CONTRAST,
+    MIN_CONTRAST,
+    PagePicture,
+    busy_rows,
+    contrast,
+    left_out,
+    levels,
+)
 from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.visibility import visible_text
+from parsegate_local.pdf.ink.watermarks import find_watermark
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 _MIN_FIGURE_SHARE: Final = 0.03
 """Of the page's area. A smaller image is quick to draw, and may turn out to be a logo without words."""
 _FIGURE_CLEARANCE_PT: Final = 2.0
 """Drawing rounds an image's edges to whole pixels, which are smaller than this."""
-_MAX_UNSEEN_CONTRAST: Final = 4
-_MAX_PLAIN_STROKES: Final = 3
+_SAMPLE_STEP: Final = 10
+"""Every tenth glyph is enough to find the size and direction of the main text."""
 _REPLACEMENT_TEXT: Final = re.compile(r"\d\d|(?:[A-Za-z0-9].*?){4}")
 """More than a ligature holds. A file may name any text for what it prints, and no shape can be compared with that."""
 
@@ -40,6 +51,8 @@ class Evidence:
     Args:
         glyphs: those that can be seen, or that an OCR program laid over a picture.
         marks: the graphics that can be seen.
+        watermark: the words of a watermark, which is in neither `glyphs` nor `marks`.
+        background: a watermark without words, or an image behind all the text. It is not in `marks`.
         wrong_share: the share of the glyphs that may not be the characters that they claim to be.
         hidden_annotations: the indexes of those that a viewer does not show.
     """
@@ -47,6 +60,8 @@ class Evidence:
     page: Box
     glyphs: list[Glyph] = field(default_factory=list)
     marks: list[Mark] = field(default_factory=list)
+    watermark: str = ""
+    background: list[Mark] = field(default_factory=list)
     doubts: set[Doubt] = field(default_factory=set)
     wrong_share: float = 0.0
     has_annotations: bool = False
@@ -86,9 +101,10 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
         page.set_rotation((page.get_rotation() - angle) % 360)
         glyphs = _glyphs_of(page)
     evidence = Evidence(Box(0, 0, *page.get_size()))
-    text_objects, marks, has_drawings = page_objects(page)
-    glyphs = restore_repeats(glyphs, text_objects)
-    mark_unlisted_spaces(glyphs, text_objects)
+    objects = page_objects(page)
+    marks = objects.marks
+    glyphs = restore_repeats(glyphs, objects.texts)
+    mark_unlisted_spaces(glyphs, objects.texts)
     evidence.has_too_many_marks = len(marks) == MAX_MARKS
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)
@@ -97,28 +113,45 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
         evidence.marks = marks
         evidence.is_ocr_layer = 2 * sum(glyph.style.is_invisible for glyph in glyphs) > len(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
-        return evidence
-    figures = {mark for mark in marks if _is_figure(mark, glyphs, evidence.page)}
-    sizes = sorted(glyph.style.size for glyph in glyphs[::10]) or [100.0]
-    has_graphics = has_drawings or pdfium_c.FPDFPage_GetAnnotCount(page) > 0
-    with left_out([mark.image for mark in figures]):
-        picture = PagePicture(page, text_objects, sizes[len(sizes) // 2], has_graphics=has_graphics)
+    else:
+        _compare_with_picture(evidence, page, glyphs, objects, fonts)
+    return evidence
+
+
+def _compare_with_picture(
+    evidence: Evidence, page: pdfium.PdfPage, glyphs: list[Glyph], objects: PageObjects, fonts: FontChecker
+) -> None:
+    """Add the glyphs and marks that can be seen to `evidence`, with the doubts about them."""
+    text_size = median([glyph.style.size for glyph in glyphs[::_SAMPLE_STEP]] or [inf])
+    watermark = find_watermark(page, glyphs, objects, text_size)
+    marks = objects.marks
+    text_objects = objects.texts
+    if watermark.objects:
+        glyphs = [glyph for glyph in glyphs if glyph.source not in watermark.objects]
+        text_objects = [handle for handle in text_objects if handle not in watermark.objects]
+    others = [mark for mark in marks if mark.source not in watermark.objects]
+    figures = {mark for mark in others if _is_figure(mark, glyphs, evidence.page)}
+    has_graphics = bool(objects.drawings or watermark.objects) or pdfium_c.FPDFPage_GetAnnotCount(page) > 0
+    with left_out([mark.source for mark in figures]):
+        picture = PagePicture(page, text_objects, text_size, has_graphics=has_graphics)
+        if watermark.objects and picture.clear_backdrop_of(watermark.objects):
+            evidence.watermark = watermark.text
+            evidence.background = [] if watermark.text else [mark for mark in marks if mark.source in watermark.objects]
         text = visible_text(glyphs, evidence.page, picture, _artwork(evidence.page, marks))
     evidence.glyphs = text.glyphs
     evidence.doubts |= text.doubts
     evidence.is_ocr_layer = text.is_ocr_layer
-    evidence.marks = [mark for mark in marks if mark in figures or _is_seen(mark, picture)]
+    evidence.marks = [mark for mark in others if mark in figures or _is_seen(mark, picture)]
     for mark in evidence.marks:
         if mark.kind is Kind.IMAGE and not mark.is_rule:
             mark.is_detailed = mark in figures or _is_detailed(mark, picture)
-    if not text.glyphs and all(mark.kind is Kind.RECTANGLE for mark in marks):
+    if not text.glyphs and not watermark.objects and all(mark.kind is Kind.RECTANGLE for mark in marks):
         evidence.is_blank = contrast(picture.backdrop) == contrast(picture.text_ink) == 0
     if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
         evidence.wrong_share = len(wrong) / len(text.glyphs)
     if any(len(glyph.text) > 1 and _REPLACEMENT_TEXT.search(glyph.text) for glyph in text.glyphs):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
-    return evidence
 
 
 def _on_page(glyphs: list[Glyph], page: Box) -> list[Glyph]:
@@ -136,10 +169,10 @@ def _is_figure(mark: Mark, glyphs: list[Glyph], page: Box) -> bool:
 
     It cannot hide or show a glyph, and drawing it takes longer than all else, so it is taken to be visible unseen.
     """
-    if not mark.image or mark.is_rule or mark.area < _MIN_FIGURE_SHARE * page.area:
+    if mark.checksum is None or mark.is_rule or mark.area < _MIN_FIGURE_SHARE * page.area:
         return False
     near = mark.grown(_FIGURE_CLEARANCE_PT)
-    return not any(near.shares_row(glyph) and near.shares_column(glyph) for glyph in glyphs)
+    return not any(map(near.overlaps, glyphs))
 
 
 def _artwork(page: Box, marks: list[Mark]) -> list[Box]:
@@ -155,21 +188,17 @@ def _glyphs_of(page: pdfium.PdfPage) -> list[Glyph]:
 
 
 def _main_angle(glyphs: list[Glyph]) -> int:
-    angles = Counter(glyph.style.angle for glyph in glyphs[::5])
+    angles = Counter(glyph.style.angle for glyph in glyphs[::_SAMPLE_STEP])
     return max((0, 90, 180, 270), key=angles.__getitem__)
 
 
 def _is_seen(mark: Mark, picture: PagePicture) -> bool:
     """A mark may be white on white, clipped away or in a hidden layer."""
-    return contrast(picture.crop(picture.backdrop, mark.grown(1))) > _MAX_UNSEEN_CONTRAST
+    return contrast(picture.crop(picture.backdrop, mark.grown(1))) > MAX_UNSEEN_CONTRAST
 
 
 def _is_detailed(mark: Mark, picture: PagePicture) -> bool:
     """Whether some row of pixels crosses as many strokes as a word has."""
     image = picture.crop(picture.backdrop, mark)
     darkest, lightest = levels(image)
-    if lightest - darkest < MIN_CONTRAST:
-        return False
-    pixels = above(image, (darkest + lightest) // 2).tobytes()
-    rows = (pixels[start : start + image.width] for start in range(0, len(pixels), 2 * image.width))
-    return any(row.count(b"\x00\xff") > _MAX_PLAIN_STROKES for row in rows)
+    return lightest - darkest >= MIN_CONTRAST and any(busy_rows(image, (darkest + lightest) // 2))

@@ -30,6 +30,8 @@ _STEPS_PER_EM: Final = 100.0
 _STEP_OFFSET: Final = 0.37
 """Fonts measure in thousandths of an em. With this offset, none of those lies on the edge between two steps."""
 _MAX_OVERLAP_EM: Final = 0.03
+_MIN_ASCENDER_EM: Final = 0.62
+"""Every ligature begins with an "f", which is taller than this. A bold "m" resembles "ffi", but is shorter."""
 _MAX_WORD_LETTERS: Final = 20
 _LOOK_ALIKES: Final = (
     *("1Ili|!ìíj][Jt", "0Oo", "2z", "uvU", "×xX", "µμ", "aα", "ßβB"),
@@ -84,6 +86,14 @@ class FontChecker:
         font_name = key[0]
         if font_name:
             self._passed.add(key)
+
+
+def has_claimed_outline(glyph: Glyph) -> bool:
+    """Whether a letter, digit or common sign looks right in its font. It needs no picture, so it may be turned."""
+    if not _can_be_compared(glyph.text):
+        return glyph.text.isalnum()
+    shape = outline_shape(glyph)
+    return shape is not None and _is_plausible(glyph, [shape], is_text_font=False)
 
 
 def _kinds(glyphs: list[Glyph]) -> dict[tuple[Font, _Key], list[int]]:
@@ -170,6 +180,8 @@ def _is_bullet(text: str, shapes: list[Shape], *, is_text_font: bool) -> bool:
 
 
 def _is_ligature(text: str, shapes: list[Shape]) -> bool:
+    if all(shape.top < _MIN_ASCENDER_EM for shape in shapes):
+        return False
     nearest = min(_distance(shapes, ligature) for ligature in LIGATURES)
     return not text.isdigit() and nearest < 2 * _MATCH and _distance(shapes, text) - nearest > 1.5 * _MATCH
 
@@ -204,7 +216,7 @@ def _is_plausible(glyph: Glyph, shapes: list[Shape], *, is_text_font: bool) -> b
     if not shapes:
         return is_text_font and text.isascii() and text.isprintable() and text != " "
     claimed = _distance(shapes, text)
-    if is_text_font and text.isalnum() and glyph.is_raised:
+    if is_text_font and (text.isalnum() or text in "®©") and glyph.is_raised:
         # The font itself may set it as a superscript.
         as_script = min((shape.unlikeness(known) for shape in shapes for known in shapes_of(text)), default=claimed)
         return as_script < min(4 * _MATCH, _distance(shapes, "°") + _MATCH / 2)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from ctypes import c_float, c_int, c_uint, cast
+from ctypes import c_float, c_int, c_uint, cast, create_string_buffer
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from itertools import chain, islice, pairwise, repeat
 from typing import Any, Final
+from zlib import crc32
 
 import pypdfium2 as pdfium
 import pypdfium2.raw as pdfium_c
@@ -28,6 +29,7 @@ _MAX_SEGMENTS: Final = 2000
 _MIN_PAPER_LEVEL: Final = 250
 _PATTERN_COLOUR: Final = (191, 191, 191)
 """What PDFium reports for a fill with a pattern, which may hold an image."""
+_NO_PAINT: Final = (255, 255, 255, 0)
 
 _Point = tuple[float, float]
 
@@ -48,13 +50,17 @@ class Mark(Box):
     Args:
         pen: the width of its outline, or 0 if it is only filled.
         is_detailed: an image with enough strokes to hold a word.
-        image: PDFium's handle of an image object. 0 for anything else, such as a gradient or a pattern.
+        source: PDFium's handle of the object that draws it.
+        checksum: of an image's data. None for anything else, such as a gradient or a pattern.
+        tone: the grey level of a path's darkest paint on white paper. None for an image.
     """
 
     kind: Kind
     pen: float = 0.0
     is_detailed: bool = False
-    image: int = 0
+    source: int = 0
+    checksum: int | None = None
+    tone: int | None = None
 
     @property
     def is_rule(self) -> bool:
@@ -65,18 +71,29 @@ class Mark(Box):
         return thickness <= max(_MAX_RULE_PT, min(length / 60, 2 * _MAX_RULE_PT))
 
 
-def page_objects(page: pdfium.PdfPage) -> tuple[list[int], list[Mark], bool]:
-    """Return the handles of the text objects, up to `MAX_MARKS` marks on the page, and whether it has any graphics.
+@dataclass(frozen=True, slots=True)
+class PageObjects:
+    """What a page is drawn from.
 
-    A page without marks may have graphics, because PDFium reports a fill with a gradient as white.
+    Args:
+        texts, drawings: PDFium's handles of the text objects, and of all others.
+        marks: up to `MAX_MARKS` that are on the page. A drawing may have none: PDFium reports a gradient as white.
     """
+
+    texts: list[int]
+    drawings: list[int]
+    marks: list[Mark]
+
+
+def page_objects(page: pdfium.PdfPage) -> PageObjects:
+    """List the objects of a page, also those inside forms."""
     width, height = page.get_size()
     handles = list(map(bulk.page_object, repeat(bulk.address(page.raw)), range(pdfium_c.FPDFPage_CountObjects(page))))
     texts: list[int] = []
     drawings = list(_drawings(handles, to_viewport(page), texts, 0))
     marks = (mark for item, matrix in drawings for mark in _marks(item, matrix))
     inside = (mark for mark in marks if mark.right > 0 < mark.bottom and mark.left < width and mark.top < height)
-    return texts, list(islice(inside, MAX_MARKS)), bool(drawings)
+    return PageObjects(texts, [bulk.address(item) for item, _ in drawings], list(islice(inside, MAX_MARKS)))
 
 
 def image_share(page: Box, marks: list[Mark]) -> float:
@@ -104,7 +121,7 @@ def _drawings(
 def _marks(item: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
     object_type = pdfium_c.FPDFPageObj_GetType(item)
     if object_type == pdfium_c.FPDF_PAGEOBJ_IMAGE:
-        yield replace(_whole(item, view, Kind.IMAGE), image=bulk.address(item))
+        yield replace(_whole(item, view, Kind.IMAGE), checksum=_checksum(item))
     elif object_type != pdfium_c.FPDF_PAGEOBJ_PATH:
         yield _whole(item, view, Kind.IMAGE)
     elif pdfium_c.FPDFPath_CountSegments(item) > _MAX_SEGMENTS:
@@ -123,7 +140,13 @@ def _whole(item: Any, view: pdfium.PdfMatrix, kind: Kind) -> Mark:
     bounds = [c_float() for _ in range(4)]
     pdfium_c.FPDFPageObj_GetBounds(item, *bounds)
     left, top, right, bottom = view.on_rect(*(side.value for side in bounds))
-    return Mark(left, top, right, bottom, kind)
+    return Mark(left, top, right, bottom, kind, source=bulk.address(item))
+
+
+def _checksum(image: Any) -> int:
+    data = create_string_buffer(pdfium_c.FPDFImageObj_GetImageDataRaw(image, None, 0))
+    pdfium_c.FPDFImageObj_GetImageDataRaw(image, data, len(data))
+    return crc32(data)
 
 
 def _path_marks(path: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
@@ -133,22 +156,32 @@ def _path_marks(path: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
     pdfium_c.FPDFPageObj_GetStrokeWidth(path, width)
     # A bar may be drawn as a thick line.
     pen = stroke.value * width.value * abs(view.a * view.d - view.b * view.c) ** 0.5 / 2
-    colour = _fill_colour(path) if fill.value else None
-    is_paper = not stroke.value and (colour is None or min(colour) >= _MIN_PAPER_LEVEL)
+    filling = _paint(pdfium_c.FPDFPageObj_GetFillColor, path) if fill.value else _NO_PAINT
+    outline = _paint(pdfium_c.FPDFPageObj_GetStrokeColor, path) if stroke.value else _NO_PAINT
+    *colour, opacity = filling
+    is_paper = not stroke.value and (not opacity or min(colour) >= _MIN_PAPER_LEVEL)
+    is_pattern = opacity > 0 and tuple(colour) == _PATTERN_COLOUR
+    tone = min(_tone(*filling), _tone(*outline))
+    source = bulk.address(path)
     for points in _subpaths(path, view):
         kind = Kind.RECTANGLE if _is_bar(points) or _is_rectangle(points) else Kind.SHAPE
         if len(points) > 1 and not (is_paper and kind is Kind.RECTANGLE):
             xs, ys = zip(*points, strict=True)
             box = (min(xs) - pen, min(ys) - pen, max(xs) + pen, max(ys) + pen)
-            yield Mark(*box, Kind.IMAGE if colour == _PATTERN_COLOUR else kind, 2 * pen)
+            yield Mark(*box, Kind.IMAGE if is_pattern else kind, 2 * pen, source=source, tone=tone)
 
 
-def _fill_colour(path: Any) -> tuple[int, int, int] | None:
-    """None if the fill is transparent."""
-    red, green, blue, alpha = (c_uint() for _ in range(4))
-    if not pdfium_c.FPDFPageObj_GetFillColor(path, red, green, blue, alpha):
-        return _PATTERN_COLOUR
-    return (red.value, green.value, blue.value) if alpha.value else None
+def _paint(getter: Any, path: Any) -> tuple[int, int, int, int]:
+    """Return the red, green, blue and opacity of a path's fill or outline, each up to 255."""
+    red, green, blue, opacity = (c_uint() for _ in range(4))
+    if not getter(path, red, green, blue, opacity):
+        return *_PATTERN_COLOUR, 255
+    return red.value, green.value, blue.value, opacity.value
+
+
+def _tone(red: int, green: int, blue: int, opacity: int) -> int:
+    grey = 0.3 * red + 0.59 * green + 0.11 * blue  # as PDFium weighs them
+    return round(255 - (255 - grey) * opacity / 255)
 
 
 def _subpaths(path: Any, view: pdfium.PdfMatrix) -> list[list[_Point]]:

@@ -30,7 +30,8 @@ def outline_shape(glyph: Glyph) -> Shape | None:
     left, right, bottom, top = min(xs), max(xs), min(ys), max(ys)
     size = glyph.style.size
     mismatch = max(abs(right - left - glyph.width / size), abs(top - bottom - glyph.height / size))
-    if mismatch > _MAX_MISMATCH_EM or max(right - left, top - bottom) > _MAX_SIDE_EM:
+    is_other_glyph = mismatch > _MAX_MISMATCH_EM and not glyph.style.angle  # a turned glyph has a larger box
+    if is_other_glyph or max(right - left, top - bottom) > _MAX_SIDE_EM:
         return None
     ink = Image.new("1", (round((right - left) * _EM_PX) + 2, round((top - bottom) * _EM_PX) + 2))
     for contour in contours:

@@ -16,11 +16,20 @@ from parsegate_local.pdf.ink import bulk
 
 MIN_CONTRAST: Final = 40
 """How many of 256 grey levels ink must differ from what is around it to be plainly visible."""
+MAX_UNSEEN_CONTRAST: Final = 4
+"""In grey levels. A reader does not notice so small a difference."""
+_MAX_PLAIN_STROKES: Final = 3
+"""A row of pixels through a word crosses more strokes than this, and one through a simple emblem does not."""
 _PIXELS_PER_EM: Final = 24
+"""Enough for a letter to fill the 16 by 16 bits of a `Shape`."""
 _MAX_SCALE: Final = 4.0
+"""Pixels to the point. It gives text of 6 points its full resolution."""
 _MIN_SCALE: Final = 1.5
+"""Pixels to the point. A page of large type may also have a small note."""
 _MAX_PIXELS: Final = 6_000_000
-
+"""Bounds the memory for a poster. Several pictures of this size exist at once."""
+_MAX_SIDE_PX: Final = 60_000
+"""Bounds the length of a page that is only a thin strip."""
 
 _B = TypeVar("_B", bound=Box)
 Pixels = tuple[int, int, int, int]
@@ -41,7 +50,7 @@ class PagePicture:
         wanted = min(max(_PIXELS_PER_EM / text_size, _MIN_SCALE), _MAX_SCALE)
         self._page = page
         self._text_objects = text_objects
-        self.scale = min(wanted, sqrt(_MAX_PIXELS / (width * height)), _MAX_PIXELS / 100 / max(width, height))
+        self.scale = min(wanted, sqrt(_MAX_PIXELS / (width * height)), _MAX_SIDE_PX / max(width, height))
         self._whole = self._draw()
         self._across = self._whole.width / width
         self._down = self._whole.height / height
@@ -60,6 +69,12 @@ class PagePicture:
         with_text = self._draw(is_grey=False)
         for channel in ImageChops.difference(with_text, self._draw(self._text_objects, is_grey=False)).split():
             self.text_ink = ImageChops.lighter(self.text_ink, channel)
+
+    def clear_backdrop_of(self, objects: Collection[int]) -> bool:
+        """Take a watermark out of `backdrop`, so that text on it counts as plain. Return whether it could be seen."""
+        with_watermark = self.backdrop
+        self.backdrop = self._draw(without=[*self._text_objects, *objects])
+        return levels(ImageChops.difference(with_watermark, self.backdrop))[1] > MAX_UNSEEN_CONTRAST
 
     def ink_of(self, text_objects: Collection[int]) -> Image.Image:
         """Return how much just these objects change each pixel."""
@@ -103,9 +118,14 @@ class PagePicture:
         return image.crop((left, top, min(max(right, left + 1), width), min(max(bottom, top + 1), height)))
 
     def _draw(self, without: Collection[int] = (), *, is_grey: bool = True) -> Image.Image:
-        with left_out(without), closing(self._page.render(scale=self.scale, grayscale=is_grey)) as bitmap:
-            image: Image.Image = bitmap.to_pil()  # its pixels belong to Python, so they outlive the bitmap
-            return image
+        return draw(self._page, self.scale, without=without, is_grey=is_grey)
+
+
+def draw(page: pdfium.PdfPage, scale: float, *, without: Collection[int] = (), is_grey: bool = True) -> Image.Image:
+    """Return a picture of a page, with `scale` pixels to the point, and without some of its objects."""
+    with left_out(without), closing(page.render(scale=scale, grayscale=is_grey)) as bitmap:
+        image: Image.Image = bitmap.to_pil()  # its pixels belong to Python, so they outlive the bitmap
+        return image
 
 
 @contextmanager
@@ -134,6 +154,13 @@ def contrast(image: Image.Image) -> int:
 def above(image: Image.Image, level: int) -> Image.Image:
     """Return an image in which the pixels of at least this level are white, and the others black."""
     return Image.frombytes("L", image.size, image.tobytes().translate(_threshold(level)))
+
+
+def busy_rows(image: Image.Image, level: int) -> Iterator[bool]:
+    """Yield for every second row of pixels whether it crosses a grey level as often as a row through a word does."""
+    pixels = image.tobytes().translate(_threshold(level))
+    for start in range(0, len(pixels), 2 * image.width):
+        yield pixels.count(b"\x00\xff", start, start + image.width) > _MAX_PLAIN_STROKES
 
 
 @cache

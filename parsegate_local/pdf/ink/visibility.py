@@ -121,8 +121,8 @@ def _keep(glyphs: list[Glyph], sight: _Sight, result: VisibleText) -> None:
     match sight:
         case _Sight.VISIBLE:
             result.glyphs += glyphs
-        case _Sight.UNCLEAR if all(glyph.text == "." for glyph in glyphs):
-            result.glyphs += glyphs  # the edge of a line of dots
+        case _Sight.UNCLEAR if all(glyph.text in "._" for glyph in glyphs):
+            result.glyphs += glyphs  # the edge of a line of dots, or an underscore on an underline
         case _Sight.UNCLEAR:
             result.glyphs += glyphs
             result.doubts.add(Doubt.UNCLEAR_TEXT)

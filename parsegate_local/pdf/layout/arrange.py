@@ -11,31 +11,50 @@ from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.columns import Column, reading_order
 from parsegate_local.pdf.layout.contents import contents_blocks, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
-from parsegate_local.pdf.layout.headings import body_size, join_numbered_headings, mark_headings, mark_list_depths
+from parsegate_local.pdf.layout.headings import (
+    body_size,
+    join_numbered_headings,
+    mark_headings,
+    mark_list_depths,
+    possible_titles,
+    unmark_stationery,
+)
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
-from parsegate_local.pdf.layout.margins import split_margins, without_line_numbers
+from parsegate_local.pdf.layout.margins import margin_columns, split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
 from parsegate_local.pdf.layout.words import Word
 
 
 @dataclass(slots=True)
 class Arrangement:
-    """A page's parts in reading order."""
+    """A page's parts in reading order.
+
+    Args:
+        lines: before they were joined across gaps, also those in tables.
+        body: the lines and the places of tables that were read as neither header nor footer.
+    """
 
     parts: list[Block | Table] = field(default_factory=list)
     doubts: set[Doubt] = field(default_factory=set)
+    lines: list[Line] = field(default_factory=list)
+    body: list[Line] = field(default_factory=list)
 
 
-def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arrangement:
-    """Arrange the words outside `tables`, and put each table in its place among them."""
+def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) -> Arrangement:
+    """Arrange the words outside `tables`, and put each table in its place among them.
+
+    Anything above or below `within` is a running header or footer.
+    """
     lines = without_line_numbers(attach_drop_caps(build_lines(words)))
     lines = attach_markers(join_scattered(lines))
     result = Arrangement()
     stand_ins = {_stand_in(table): table for table in tables}
-    header, body, footer = _with_whole_sentences(*split_margins([*lines, *stand_ins], page))
+    header, body, footer = _with_whole_sentences(*split_margins([*lines, *stand_ins], page, within))
+    result.body = body
     is_typewritten = 2 * sum(line.is_monospaced for line in lines) > len(lines)
 
     every_line = [*lines, *(line for table in tables for line in table.lines)]
+    result.lines = every_line
     rows = rows_of(body)
     if not tables and is_contents(rows, header):
         main: list[Block | Table] = list(contents_blocks(rows))
@@ -45,12 +64,12 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table] = ()) -> Arran
         main = _parts(order.columns, stand_ins, is_typewritten=is_typewritten)
         mark_headings([part for part in main if isinstance(part, Block)], every_line)
 
-    top = _parts(_margin_columns(header), stand_ins, is_typewritten=True)
-    bottom = _parts(_margin_columns(footer), stand_ins, is_typewritten=True)
-    # A title in the margin is larger than the text, and has nothing beside it. A running header is neither.
-    size = body_size(every_line)
-    if len(rows_of(header)) == len(header):
-        mark_headings([part for part in top if isinstance(part, Block) and part.lines[0].size > 1.1 * size], every_line)
+    top = _parts(margin_columns(header), stand_ins, is_typewritten=True)
+    bottom = _parts(margin_columns(footer), stand_ins, is_typewritten=True)
+    if top:
+        blocks = [part for part in top if isinstance(part, Block)]
+        mark_headings(possible_titles(blocks, page, body_size(every_line)), every_line)
+    unmark_stationery([part for part in (*top, *main, *bottom) if isinstance(part, Block)], page, within)
     result.parts = join_numbered_headings([*top, *main, *bottom])
     mark_list_depths([part for part in result.parts if isinstance(part, Block)])
     return result
@@ -89,17 +108,6 @@ def _stand_in(table: Table) -> Line:
         size=last.size,
         text_left=table.left,
     )
-
-
-def _margin_columns(lines: list[Line]) -> list[Column]:
-    """The parts of a header or a footer can be read in any order, so they raise no doubt."""
-    columns: list[list[Line]] = []
-    for line in sorted(lines, key=lambda line: line.left):
-        if columns and line.left - max(other.right for other in columns[-1]) < 2 * line.size:
-            columns[-1].append(line)
-        else:
-            columns.append([line])
-    return [rows_of(column) for column in columns]
 
 
 def _parts(columns: list[Column], tables: dict[Line, Table], *, is_typewritten: bool) -> list[Block | Table]:

@@ -20,13 +20,37 @@ from parsegate_local.pdf.layout.gutters import Gutter, find_gutters
 from parsegate_local.pdf.layout.lines import Line, are_level, bands, level_groups, rows_of
 
 _MAX_DEPTH: Final = 12
+"""Bounds the recursion on a page of scattered words."""
 _MAX_VERIFIED_DEPTH: Final = 2
 """Up to three columns."""
 _MIN_PROSE_WIDTH_EM: Final = 10.0
+"""A newspaper's column is about 15 em wide. Narrower lines are mostly cells."""
 _MIN_PROSE_CHARACTERS: Final = 22
+"""The same for condensed type."""
 _MIN_SECTION_GAP_EM: Final = 0.8
+"""About an empty line, across both columns."""
+_MAX_RUN_IN_GAP_EM: Final = 0.6
+"""The lines of one paragraph stand closer than this."""
 _MAX_ACCIDENT_EM: Final = 1.4
 _MAX_ACCIDENT_ROWS: Final = 3
+"""Stretched spaces line up by chance, but seldom wider, or in more rows, than this."""
+_SIZE_TOLERANCE_PT: Final = 1.0
+"""Two parts of one line do not differ more in size."""
+_MIN_ARTICLE_LINES: Final = 4
+"""With fewer lines on the left, one line on the right is more likely a value than the end of an article."""
+_COMPARED_LINES: Final = 30
+"""Enough to tell whether two sides are level, and it bounds the work."""
+_MIN_LEVEL_SHARE: Final = 0.7
+"""Of a table's lines. The others belong to cells that are centred in their rows."""
+_BASELINE_TOLERANCE_EM: Final = 0.3
+_MAX_CELL_SIZE_RATIO: Final = 1.5
+"""The cells of a row may differ this much in baseline and size, since they may use different fonts."""
+_MAX_LABEL_WORDS: Final = 5
+"""A longer line that ends in a colon introduces a list."""
+_MAX_VALUE_CHARACTERS: Final = 40
+"""Bounds the time for matching `_VALUE`."""
+_MIN_CELL_TURNS: Final = 6
+"""The drawing goes left and right this often in a table of three rows. Columns need two turns, or four with notes."""
 _VALUE: Final = re.compile(r"\W*\d[\d\W]*\w{0,4}\W*")
 
 Column = list[Line]
@@ -80,7 +104,7 @@ def _column_gutter(rows: list[list[Line]], order: Order) -> Gutter | None:
 
 def _is_column_of_one_line(gutter: Gutter) -> bool:
     """The last column of an article may end after a line."""
-    is_beside = all(gutter.facing) and len(gutter.left) > 3
+    is_beside = all(gutter.facing) and len(gutter.left) >= _MIN_ARTICLE_LINES
     return is_beside and _is_prose(gutter.left) and _is_drawn_in_turn(gutter.left, gutter.right)
 
 
@@ -88,7 +112,7 @@ def _is_accident(gutter: Gutter, left: list[Line], right: list[Line]) -> bool:
     """Whether the wide spaces of a few justified lines happen to stand below each other."""
     if gutter.facing_rows > _MAX_ACCIDENT_ROWS or _is_drawn_in_turn(left, right):
         return False
-    if abs(left[0].size - right[0].size) > 1:
+    if abs(left[0].size - right[0].size) > _SIZE_TOLERANCE_PT:
         return False
     rows = rows_of([*left, *right])
     if gutter.width < _MAX_ACCIDENT_EM * left[0].size and _is_prose(rows):
@@ -98,12 +122,12 @@ def _is_accident(gutter: Gutter, left: list[Line], right: list[Line]) -> bool:
 
 def _is_table(gutter: Gutter, left: list[Line], right: list[Line]) -> bool:
     """Whether the sides are read across: their rows are level, and they are not two texts."""
-    has_values = _share(left, _is_label) >= 0.5 or _share(right, _is_value) >= 0.5 or _share(left, _is_value) >= 0.5
+    has_values = _are_mostly(left, _is_label) or _are_mostly(right, _is_value) or _are_mostly(left, _is_value)
     if not has_values and _is_prose(_beside(gutter, right)) and _is_prose(_beside(gutter, left)):
         return False
     shorter, longer = sorted((left, right), key=len)
-    level = sum(any(_share_baseline(line, other) for other in longer) for line in shorter[:30])
-    if level < 0.7 * len(shorter[:30]):
+    compared = shorter[:_COMPARED_LINES]
+    if _share(compared, lambda line: any(_share_baseline(line, other) for other in longer)) < _MIN_LEVEL_SHARE:
         return False
     if has_values:
         return True
@@ -116,7 +140,8 @@ def _is_table(gutter: Gutter, left: list[Line], right: list[Line]) -> bool:
 
 def _share_baseline(first: Line, second: Line) -> bool:
     small, large = sorted((first.size, second.size))
-    return abs(first.baseline - second.baseline) < 0.3 * small and large < 1.5 * small
+    is_level = abs(first.baseline - second.baseline) < _BASELINE_TOLERANCE_EM * small
+    return is_level and large < _MAX_CELL_SIZE_RATIO * small
 
 
 def _beside(gutter: Gutter, lines: list[Line]) -> list[Line]:
@@ -138,19 +163,23 @@ def _is_list_of_labels(left: list[Line], right: list[Line]) -> bool:
 
 
 def _is_label(line: Line) -> bool:
-    return line.text.endswith(":") and len(line.words) <= 5
+    return line.text.endswith(":") and len(line.words) <= _MAX_LABEL_WORDS
 
 
 def _is_value(line: Line) -> bool:
-    return _VALUE.fullmatch(line.text[:40]) is not None
+    return _VALUE.fullmatch(line.text[:_MAX_VALUE_CHARACTERS]) is not None
 
 
 def _share(lines: list[Line], test: Callable[[Line], bool]) -> float:
     return sum(map(test, lines)) / len(lines)
 
 
+def _are_mostly(lines: list[Line], test: Callable[[Line], bool]) -> bool:
+    return 2 * sum(map(test, lines)) >= len(lines)
+
+
 def _is_prose(lines: list[Line]) -> bool:
-    return bool(lines) and _share(lines, _is_long) >= 0.5
+    return bool(lines) and _are_mostly(lines, _is_long)
 
 
 def _is_long(line: Line) -> bool:
@@ -167,8 +196,8 @@ def _is_drawn_in_turn(left: list[Line], right: list[Line]) -> bool:
 def _read_side_by_side(gutter: Gutter, rows: list[list[Line]], order: Order, *, depth: int) -> None:
     sections = _sections(gutter, rows[gutter.first : gutter.last + 1])
     paired = [(left, right) for left, right in sections if left and right]
-    if len(paired) > 1 and len(rows_of([*paired[0][0], *paired[0][1]])) == 1:
-        del paired[0]  # a running header on a page with wide margins
+    if len(paired) > 1 and _is_header(*paired[0], right_column=paired[1][1]):
+        del paired[0]
     if _has_table_rows(gutter, paired):
         order.doubts.add(Doubt.TABLE)
     elif not _is_verified(paired, depth) or _is_inset(gutter, rows, sections):
@@ -177,6 +206,14 @@ def _read_side_by_side(gutter: Gutter, rows: list[list[Line]], order: Order, *, 
         inner_depth = depth + 1 if left and right else depth
         _divide(left, order, depth=inner_depth)
         _divide(right, order, depth=inner_depth)
+
+
+def _is_header(left: list[Line], right: list[Line], *, right_column: list[Line]) -> bool:
+    """Whether the first row is a running header on a page with wide margins, and not the titles of the columns."""
+    title = around(right)
+    column = around(right_column)
+    is_aligned = min(abs(title.left - column.left), abs(title.centre - column.centre)) < right[0].size
+    return len(rows_of([*left, *right])) == 1 and not is_aligned
 
 
 def _sections(gutter: Gutter, rows: list[list[Line]]) -> list[tuple[list[Line], list[Line]]]:
@@ -210,7 +247,7 @@ def _has_table_rows(gutter: Gutter, paired: list[tuple[list[Line], list[Line]]])
     in_order = sorted([*gutter.left, *gutter.right], key=lambda line: line.words[-1].order)
     on_left = set(gutter.left)
     turns = [len(list(turn)) for _, turn in groupby(in_order, key=on_left.__contains__)]
-    is_drawn_by_cells = len(turns) >= 6 and median(turns) > 1
+    is_drawn_by_cells = len(turns) >= _MIN_CELL_TURNS and median(turns) > 1
     return len(set(sizes)) < len(sizes) or is_drawn_by_cells
 
 
@@ -225,6 +262,6 @@ def _is_verified(paired: list[tuple[list[Line], list[Line]]], depth: int) -> boo
 
 def _is_inset(gutter: Gutter, rows: list[list[Line]], sections: list[tuple[list[Line], list[Line]]]) -> bool:
     """Whether a paragraph flows around one side, as it does around a quotation. Reading in turn would interrupt it."""
-    runs_in = gutter.first > 0 and _gap_em(rows[gutter.first - 1], rows[gutter.first]) < 0.6
-    runs_out = gutter.last + 1 < len(rows) and _gap_em(rows[gutter.last], rows[gutter.last + 1]) < 0.6
+    runs_in = gutter.first > 0 and _gap_em(rows[gutter.first - 1], rows[gutter.first]) < _MAX_RUN_IN_GAP_EM
+    runs_out = gutter.last + 1 < len(rows) and _gap_em(rows[gutter.last], rows[gutter.last + 1]) < _MAX_RUN_IN_GAP_EM
     return (runs_in and all(sections[0])) or (runs_out and all(sections[-1]))

@@ -4,23 +4,56 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
-from parsegate_local.pdf.layout.lines import Line, are_level, bands
+from parsegate_local.pdf.layout.lines import Line, are_level, bands, rows_of
 
 _MARGIN_SHARE: Final = 0.125
+"""Of the page's height. Headers and footers lie within a margin of about 3.5 cm."""
 _MIN_CLEARANCE_EM: Final = 0.9
+"""About an empty line, which sets a header or footer apart from the text."""
 _MAX_MARGIN_ROWS: Final = 4
+"""More rows without a gap are text that begins high on the page."""
+_MAX_FIGURES: Final = 1
+"""The page's number. With more numbers standing alone, the rows may be a table."""
+_MIN_COLUMN_GAP_EM: Final = 2.0
+"""The left, middle and right parts of a header stand further apart than the words of one part."""
+_MIN_ORDERED_LINES: Final = 10
+"""With fewer lines, the order of drawing has no middle to speak of."""
+_EDGE_DRAWN_PARTS: Final = 5
+"""A header or footer is drawn within the first or the last fifth of a page's lines."""
+_SIZE_TOLERANCE_PT: Final = 0.5
+"""Programs round one font size differently by less than this."""
+_MAX_INDENT_EM: Final = 7.0
+"""Double-spaced text indents its first lines by up to an inch."""
+_PITCH_TOLERANCE: Final = 1.15
+"""The gaps between the lines of one text vary by less than this factor."""
+
 _MIN_LINE_NUMBERS: Final = 3
+_MAX_NUMBER_DIGITS: Final = 4
+_MAX_STACKS: Final = 6
+"""Bounds the work on a page of figures. Line numbers are among the leftmost stacks, or the only one."""
+_LINE_NUMBER_STEPS: Final = frozenset({1, 5, 10})
+_LINES_PER_EXCEPTION: Final = 8
+"""One number in so many may be out of step or touch the text, as at a heading."""
+_MAX_UNEVEN_PITCH_EM: Final = 0.2
+"""The numbers on ruled paper are evenly spaced, apart from rounding."""
+_MIN_RULED_LINES: Final = 10
+"""A shorter, evenly spaced stack may be a list."""
+_MAX_ROWS_PER_NUMBER: Final = 1.3
+"""Headings are often not counted. Numbered paragraphs have several rows for each number."""
 _MIN_MID_SENTENCE_SHARE: Final = 0.25
+"""Of the numbered lines. In prose, most lines begin in the middle of a sentence, and in a list almost none."""
+_MAX_CELL_WORDS: Final = 3
+"""A line with no more words may be a table's cell, whatever its first letter."""
 _FIGURE: Final = re.compile(r"\W*\d[\d.,]*\W*")
 
 
 def without_line_numbers(lines: list[Line]) -> list[Line]:
     """Drop the numbers that count the lines of a bill, a pleading or a manuscript."""
-    candidates = [line for line in lines if len(line.text) <= 4 and line.text.isdecimal()]
+    candidates = [line for line in lines if len(line.text) <= _MAX_NUMBER_DIGITS and line.text.isdecimal()]
     dropped: set[Line] = set()
     for stack in _stacks(candidates):
         if _counts_lines(stack, [line for line in lines if line not in stack]):
@@ -32,30 +65,39 @@ def _stacks(numbers: list[Line]) -> list[list[Line]]:
     """Group numbers that stand below each other."""
     stacks: list[list[Line]] = []
     for number in sorted(numbers, key=lambda number: number.left):
-        if stacks and number.left < stacks[-1][-1].right and abs(number.size - stacks[-1][-1].size) < 1:
+        if (
+            stacks
+            and number.left < stacks[-1][-1].right
+            and abs(number.size - stacks[-1][-1].size) < 2 * _SIZE_TOLERANCE_PT
+        ):
             stacks[-1].append(number)
         else:
             stacks.append([number])
-    return [sorted(stack, key=lambda line: line.top) for stack in stacks if len(stack) >= _MIN_LINE_NUMBERS][:6]
+    return [sorted(stack, key=lambda line: line.top) for stack in stacks if len(stack) >= _MIN_LINE_NUMBERS][
+        :_MAX_STACKS
+    ]
 
 
 def _counts_lines(stack: list[Line], others: list[Line]) -> bool:
     """Numbered paragraphs, notes and rows also count upwards, but each of them begins something."""
     steps = Counter(int(second.text) - int(first.text) for first, second in pairwise(stack))
+    max_exceptions = len(stack) // _LINES_PER_EXCEPTION
     step, count = steps.most_common(1)[0]
-    if step not in {1, 5, 10} or count < len(stack) - 1 - len(stack) // 8:
+    if step not in _LINE_NUMBER_STEPS or count < len(stack) - 1 - max_exceptions:
         return False
     box = around(stack)
     level = [line for line in others if line.shares_row(box)]
-    if sum(line.shares_column(box) for line in level) > len(stack) // 8:
+    if sum(line.shares_column(box) for line in level) > max_exceptions:
         return False
     beside = [_nearest(number, level) for number in stack]
     pitches = sorted(second.baseline - first.baseline for first, second in pairwise(stack))
-    is_even = pitches[-1] - pitches[0] < 0.2 * stack[0].size
-    if is_even and len(stack) >= 10 and sum(line is None for line in beside) >= 2:
+    is_even = pitches[-1] - pitches[0] < _MAX_UNEVEN_PITCH_EM * stack[0].size
+    if is_even and len(stack) >= _MIN_RULED_LINES and sum(line is None for line in beside) >= 2:
         return True  # ruled paper, which also numbers empty lines
-    mid_sentence = sum(line is not None and line.text[0].islower() and len(line.words) > 3 for line in beside)
-    has_every_line = step > 1 or len(bands(level)) <= 1.3 * len(stack) + 1 or is_even
+    mid_sentence = sum(
+        line is not None and line.text[0].islower() and len(line.words) > _MAX_CELL_WORDS for line in beside
+    )
+    has_every_line = step > 1 or len(bands(level)) <= _MAX_ROWS_PER_NUMBER * len(stack) + 1 or is_even
     return has_every_line and mid_sentence >= max(2, _MIN_MID_SENTENCE_SHARE * len(stack))
 
 
@@ -64,8 +106,8 @@ def _nearest(number: Line, lines: list[Line]) -> Line | None:
     return min(level, key=lambda line: max(line.left - number.right, number.left - line.right), default=None)
 
 
-def split_margins(lines: list[Line], page: Box) -> tuple[list[Line], list[Line], list[Line]]:
-    """Return the lines of the header, the body and the footer."""
+def split_margins(lines: list[Line], page: Box, body: Box) -> tuple[list[Line], list[Line], list[Line]]:
+    """Return the lines of the header, the body and the footer. Those outside `body` are known to be running."""
     rows = bands(lines)
     margin = _MARGIN_SHARE * page.height
     in_header = _count_set_apart(rows, [around(row).top < margin for row in rows[:_MAX_MARGIN_ROWS]])
@@ -77,17 +119,41 @@ def split_margins(lines: list[Line], page: Box) -> tuple[list[Line], list[Line],
         in_header = 0
     if _is_drawn_amid(upwards[:in_footer], drawn):
         in_footer = 0
+    in_header = max(in_header, sum(row[0].middle < body.top for row in rows))
+    in_footer = max(in_footer, sum(row[0].middle > body.bottom for row in rows))
+    in_footer = min(in_footer, len(rows) - in_header)
     parts = (rows[:in_header], rows[in_header : len(rows) - in_footer], rows[len(rows) - in_footer :])
-    header, body, footer = ([line for row in part for line in row] for part in parts)
-    return header, body, footer
+    header, main, footer = ([line for row in part for line in row] for part in parts)
+    return header, main, footer
+
+
+def margin_columns(lines: list[Line]) -> list[list[Line]]:
+    """Return the parts of a header or a footer, each with one line for each baseline. They raise no doubt."""
+    columns: list[list[Line]] = []
+    for line in sorted(lines, key=lambda line: line.left):
+        if columns and line.left - max(other.right for other in columns[-1]) < _MIN_COLUMN_GAP_EM * line.size:
+            columns[-1].append(line)
+        else:
+            columns.append([line])
+    if sum(len(column) > 1 for column in columns) > 1 and _is_drawn_across(columns):
+        return [rows_of(lines)]  # each value stays beside its label
+    return [rows_of(column) for column in columns]
+
+
+def _is_drawn_across(columns: list[list[Line]]) -> bool:
+    """Whether the file draws the lines row by row, and not one column after the other."""
+    column_of = {line: index for index, column in enumerate(columns) for line in column}
+    drawn = sorted(column_of, key=lambda line: line.first_drawn)
+    return len(list(groupby(drawn, key=column_of.get))) > len(columns)
 
 
 def _is_drawn_amid(rows: list[list[Line]], drawn: list[int]) -> bool:
     """Whether texts side by side are drawn far apart, one of them in the middle of the page's: they head columns."""
     lines = [line for row in rows for line in row]
-    if len(lines) < 2 or len(drawn) < 10:
+    if len(lines) < 2 or len(drawn) < _MIN_ORDERED_LINES:
         return False
-    early, late = drawn[len(drawn) // 5], drawn[-len(drawn) // 5]
+    early = drawn[len(drawn) // _EDGE_DRAWN_PARTS]
+    late = drawn[-len(drawn) // _EDGE_DRAWN_PARTS]
     return any(early < line.first_drawn < late and not _FIGURE.fullmatch(line.text) for line in lines)
 
 
@@ -96,7 +162,7 @@ def _count_set_apart(rows: list[list[Line]], is_in_margin: list[bool]) -> int:
     figures = 0
     for index, is_marginal in enumerate(is_in_margin[: len(rows) - 1]):
         figures += sum(_FIGURE.fullmatch(line.text) is not None for line in rows[index])
-        if not is_marginal or figures > 1:
+        if not is_marginal or figures > _MAX_FIGURES:
             break
         size = min(line.size for line in (*rows[index], *rows[index + 1]))
         if _gap(rows[index], rows[index + 1]) >= _MIN_CLEARANCE_EM * size:
@@ -105,14 +171,15 @@ def _count_set_apart(rows: list[list[Line]], is_in_margin: list[bool]) -> int:
 
 
 def _gap(first: list[Line], second: list[Line]) -> float:
-    one, other = around(first), around(second)
-    return max(other.top - one.bottom, one.top - other.bottom)
+    return around(first).gap_down(around(second))
 
 
 def _is_double_spaced(rows: list[list[Line]]) -> bool:
     """Whether the outermost of three rows is just one more line of the text."""
     if len(rows) < 3 or len(rows[0]) > 1:
         return False
-    outer, inner = rows[0][0], min(rows[1], key=lambda line: line.left)
-    is_alike = abs(outer.size - inner.size) < 0.5 and abs(outer.left - inner.left) < 7 * outer.size
-    return is_alike and _gap(rows[0], rows[1]) < 1.15 * _gap(rows[1], rows[2])
+    outer = rows[0][0]
+    inner = min(rows[1], key=lambda line: line.left)
+    is_aligned = abs(outer.left - inner.left) < _MAX_INDENT_EM * outer.size
+    is_alike = is_aligned and abs(outer.size - inner.size) < _SIZE_TOLERANCE_PT
+    return is_alike and _gap(rows[0], rows[1]) < _PITCH_TOLERANCE * _gap(rows[1], rows[2])

@@ -1,0 +1,124 @@
+"""Watermarks, repeated artwork and unseen annotations cost nothing, and no word of a watermark is lost."""
+
+from __future__ import annotations
+
+from math import cos, radians, sin
+
+import pytest
+from PIL import Image, ImageDraw, ImageFont
+
+from tests.support.samples import expensive_pdfs
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, paragraph, pdf, reasons, text
+from tests.support.samples.local_parsing import parse
+
+FIRST = b"".join(paragraph(60, top, LEASE) for top in range(200, 620, 60))
+SECOND = b"".join(paragraph(60, top, RENT) for top in range(200, 620, 60))
+PLAIN = kept(pdf(FIRST)).markdown
+
+
+def typed(words, *, degrees=45, grey=0.8):
+    turn = radians(degrees)
+    matrix = b"%f %f %f %f 130 260 Tm" % (cos(turn), sin(turn), -sin(turn), cos(turn))
+    return b"q %g g BT /B 60 Tf %b (%b) Tj ET Q\n" % (grey, matrix, words.encode())
+
+
+def lettered(words, *, degrees=45, level=200):
+    picture = Image.new("L", (600, 800), 255)
+    ImageDraw.Draw(picture).text((300, 400), words, fill=level, font=ImageFont.load_default(70), anchor="mm")
+    return picture.rotate(degrees, Image.Resampling.BICUBIC, fillcolor=255)
+
+
+def disc(level=225):
+    picture = Image.new("L", (600, 800), 255)
+    ImageDraw.Draw(picture).ellipse((150, 250, 450, 550), fill=level)
+    return picture
+
+
+def with_images(pages, *pictures):
+    """The pictures are named I0, I1 and so on."""
+    entries = b"/Subtype/Image/Width %d/Height %d/BitsPerComponent 8/ColorSpace/DeviceGray"
+    objects = [expensive_pdfs.stream(entries % picture.size, picture.tobytes()) for picture in pictures]
+    names = b"".join(b"/I%d %d 0 R" % (index, index + 3) for index in range(len(pictures)))
+    return pdf(*pages, resources=b"/XObject<<%b>>" % names, objects=objects)
+
+
+def placed(index=0, top=0, height=800):
+    return b"q 600 0 0 %d 0 %d cm /I%d Do Q\n" % (height, 800 - top - height, index)
+
+
+@pytest.mark.parametrize("degrees", [0, 45])
+@pytest.mark.parametrize("is_on_top", [False, True])
+def test_a_typed_watermark_follows_the_text(degrees, is_on_top):
+    watermark = typed("DRAFT COPY", degrees=degrees)
+    transparent = b"q /G gs %b Q" % watermark
+    content = pdf(FIRST + transparent if is_on_top else watermark + FIRST, resources=b"/ExtGState<</G<</ca 0.5>>>>")
+    assert kept(content).markdown == f"{PLAIN}\n\nDRAFT COPY"
+    assert parse(content, "a.pdf").pages[0].markdown == kept(content).markdown
+
+
+def test_a_dark_stamp_across_the_text_is_paid_for():
+    assert reasons(pdf(typed("VOID", grey=0.1) + FIRST)) == ["layout"]
+
+
+def test_a_watermark_under_a_white_box_is_left_out():
+    assert kept(pdf(typed("DRAFT") + box(0, 0, 600, 800, grey=1) + FIRST)).markdown == PLAIN
+
+
+@pytest.mark.parametrize(("words", "degrees"), [("DRAFT", 45), ("Confidential", -30), ("DO NOT COPY", 0)])
+def test_the_words_of_a_drawn_watermark_are_read(words, degrees):
+    content = with_images([placed() + FIRST], lettered(words, degrees=degrees))
+    assert kept(content).markdown == f"{PLAIN}\n\n{words}"
+
+
+@pytest.mark.parametrize("words", ["UTKAST", "DRAFT 2", "COPY 17/4", "VOLT", "Rev. B"])
+def test_a_drawn_watermark_that_cannot_be_read_is_paid_for_on_every_page(words):
+    assert "plain_text" not in reasons(with_images([placed() + FIRST, placed() + SECOND], lettered(words)))
+
+
+def test_faint_words_inside_a_pale_shape_are_paid_for():
+    picture = disc(level=200)
+    ImageDraw.Draw(picture).text((300, 400), "SAMPLE", fill=180, font=ImageFont.load_default(40), anchor="mm")
+    assert "plain_text" not in reasons(with_images([placed() + FIRST, placed() + SECOND], picture))
+
+
+def test_a_pale_background_is_decoration_only_if_it_is_repeated():
+    assert reasons(with_images([placed() + FIRST, placed() + SECOND], disc())) == ["plain_text"] * 2
+    assert reasons(with_images([placed() + FIRST, SECOND], disc())) == ["scan", "plain_text"]
+    assert reasons(with_images([placed() + FIRST, placed() + SECOND], disc(level=60))) == ["scan"] * 2
+
+
+def test_a_pale_image_still_hides_the_text_under_it():
+    page = text(200, 424, "Offer 4100") + placed()
+    assert kept(with_images([page + FIRST, page + SECOND], disc())).markdown == PLAIN
+
+
+def test_a_banner_is_decoration_only_if_the_same_image_is_on_most_pages():
+    banners = (lettered("North", degrees=0, level=0), lettered("South", degrees=0, level=0))
+    same = [placed(0, 10, 130) + FIRST, placed(0, 10, 130) + SECOND]
+    assert reasons(with_images(same, *banners)) == ["plain_text"] * 2
+    assert reasons(with_images([same[0], placed(1, 10, 130) + SECOND], *banners)) == ["picture"] * 2
+    assert reasons(with_images([*same, *[FIRST] * 4], *banners))[:2] == ["picture"] * 2
+
+
+def test_a_picture_between_paragraphs_is_paid_for_although_it_is_repeated():
+    page = paragraph(60, 200, LEASE) + placed(0, 300, 130) + paragraph(60, 500, RENT)
+    assert reasons(with_images([page, page], disc(level=0))) == ["picture"] * 2
+
+
+HIGHLIGHT = b"/Subtype/Highlight/Rect[60 596 200 610]/QuadPoints[60 610 200 610 60 596 200 596]/C[1 1 0]"
+
+
+@pytest.mark.parametrize(
+    ("annotation", "reason"),
+    [
+        (HIGHLIGHT + b"/CA 0", "plain_text"),
+        (HIGHLIGHT + b"/F 2", "plain_text"),
+        (b"/Subtype/Widget/FT/Sig/Rect[0 0 0 0]", "plain_text"),
+        (HIGHLIGHT, "form"),
+        (HIGHLIGHT + b"/CA 0/Contents(Not agreed)", "form"),
+        (b"/Subtype/Widget/FT/Tx/Rect[60 50 200 70]", "form"),
+    ],
+    ids=["transparent", "hidden", "unseen signature", "visible", "with a comment", "empty field"],
+)
+def test_an_annotation_counts_only_if_it_shows_or_says_something(annotation, reason):
+    assert reasons(pdf(FIRST, page=b"/Annots[<</Type/Annot%b>>]" % annotation)) == [reason]

@@ -1,0 +1,55 @@
+"""Headings are those of the document's outline, each at its level."""
+
+from __future__ import annotations
+
+import io
+import re
+
+import pytest
+
+from parsegate_local import steps
+from parsegate_local.classifier.pages import classify_pdf
+from tests.support.samples.drawn_pages import LEASE, RENT, lines, paragraph, pdf, text
+from tests.support.samples.local_parsing import parse
+
+
+def headings(*pages):
+    content = pdf(*pages)
+    parsed = parse(content, "a.pdf")
+    assert classify_pdf(io.BytesIO(content)).pages == parsed.pages
+    return re.findall(r"^#+ .*", parsed.markdown, re.M)
+
+
+def sections(*titles, words=LEASE):
+    """Each title is its words and its size."""
+    return b"".join(
+        text(60, 250 + 90 * index, title, font="B", size=size) + paragraph(60, 275 + 90 * index, words)
+        for index, (title, size) in enumerate(titles)
+    )
+
+
+@pytest.mark.parametrize(("top", "expected"), [(80, ["### Repairs"]), (44, [])], ids=["text", "header"])
+def test_a_bold_first_line_is_a_heading_unless_it_stands_where_headers_do(top, expected):
+    assert headings(text(60, top, "Repairs", font="B") + paragraph(60, 106, LEASE)) == expected
+
+
+@pytest.mark.parametrize("address", ["Dayton, OH 45402", "London EC1A 4HD", "Tel. +49 30 1234", "www.example.org"])
+def test_a_letterhead_is_no_heading(address):
+    letterhead = text(60, 60, "Northlight Mutual", font="B", size=20) + lines(60, 80, ["4 Mill Road", address], size=9)
+    assert headings(letterhead + sections(("Your claim", 11))) == ["### Your claim"]
+
+
+def test_a_bold_footer_close_to_the_text_is_no_heading():
+    page = paragraph(60, 300, LEASE) + paragraph(60, 708, RENT) + text(60, 752, "Company confidential", font="B")
+    assert headings(page) == []
+
+
+def test_numbers_give_the_levels_of_headings_in_one_style():
+    found = headings(sections(("1. Rent", 11), ("1.1 Amount", 11), ("1.1.1 Index", 11), ("2. Repairs", 11)))
+    assert found == ["### 1. Rent", "#### 1.1 Amount", "##### 1.1.1 Index", "### 2. Repairs"]
+
+
+def test_a_style_keeps_its_level_on_a_page_without_the_larger_ones(monkeypatch):
+    monkeypatch.setattr(steps, "BATCH_PAGES", 1)
+    found = headings(sections(("Rent", 16), ("Amount", 13.5)), sections(("Interest", 13.5), words=RENT))
+    assert found == ["## Rent", "### Amount", "### Interest"]
