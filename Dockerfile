@@ -24,8 +24,10 @@ RUN /opt/parsegate/bin/pip install --no-deps --no-build-isolation .
 FROM python:3.11-slim
 
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PATH=/opt/parsegate/bin:$PATH
-# English for OCR. The package has only data: liteparse brings Tesseract itself.
-RUN apt-get update && apt-get install -y --no-install-recommends tesseract-ocr-eng && rm -rf /var/lib/apt/lists/*
+# Tesseract with English. For more: docker build --build-arg OCR_PACKAGES="tesseract-ocr-deu tesseract-ocr-rus" .
+ARG OCR_PACKAGES=""
+RUN apt-get update && apt-get install -y --no-install-recommends tesseract-ocr tesseract-ocr-eng $OCR_PACKAGES \
+    && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/parsegate /opt/parsegate
 
 # Run as an unprivileged user. Only /data and /tmp need to be writable.

@@ -34,6 +34,7 @@ from bench import (
     ranges,
     reports,
     scale,
+    scans,
     start,
     store,
     webhooks,
@@ -61,12 +62,13 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "folder": folder.run,
     "ranges": ranges.run,
     "reports": reports.run,
+    "scans": scans.run,
     "local-folder": local.run_folder,
     "local-long": local.run_long,
     "local-tenants": local.run_tenants,
 }
 USUAL: Final = tuple(
-    name for name in COMPARISONS if name not in {"duplicates", "flight", "folder", "ranges", "reports"}
+    name for name in COMPARISONS if name not in {"duplicates", "flight", "folder", "ranges", "reports", "scans"}
 )
 """What fits in half an hour."""
 ROUNDS: Final = 5

@@ -5,9 +5,14 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 
-from bench.typeset.languages import PACKAGES
+from bench import scan_pages
+from bench.typeset import languages
 from tests.support.system.servers import Postgres, RabbitMQ
+
+OWN_PACKAGES = {"typeset": languages.PACKAGES, "scans": scan_pages.PACKAGES}
+"""The programs, fonts and data that only one benchmark needs."""
 
 
 def missing() -> list[str]:
@@ -16,15 +21,15 @@ def missing() -> list[str]:
     return needed + [package for tool, package in {"wrk": "wrk", "npm": "npm"}.items() if shutil.which(tool) is None]
 
 
-def missing_for_typeset() -> list[str]:
-    """The programs and fonts of the typeset check. Without Debian's package manager, they are taken to be there."""
+def not_installed(packages: Sequence[str]) -> list[str]:
+    """Those that are missing. Without Debian's package manager, they are taken to be there."""
     if shutil.which("dpkg-query") is None:
         return []
     listing = subprocess.check_output(
         ["dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package}\n"], text=True
     )
-    return [package for package in PACKAGES if f"installed {package}" not in listing.splitlines()]
+    return [package for package in packages if f"installed {package}" not in listing.splitlines()]
 
 
 if __name__ == "__main__":
-    print(*(missing_for_typeset() if sys.argv[1:] == ["typeset"] else missing()))
+    print(*(not_installed(OWN_PACKAGES[sys.argv[1]]) if sys.argv[1:] else missing()))

@@ -36,6 +36,7 @@ from domain.config.values import (
     parse_dollars,
     parse_hex_keys,
     parse_http_url,
+    parse_languages,
     parse_networks,
     parse_percentages,
     parse_secrets,
@@ -203,6 +204,12 @@ class Settings(BaseModel):
     verify_pages: Annotated[bool, BeforeValidator(parse_switch)] = _setting("PARSEGATE_VERIFY_PAGES", default=True)
     """Whether the local parser checks each page of a PDF against a picture of it. Without that it is faster, but its
     results may contain hidden text, and have a warning that says so. Routing always verifies.
+    """
+    ocr_languages: Annotated[tuple[str, ...], BeforeValidator(parse_languages)] = _setting(
+        "PARSEGATE_OCR_LANGUAGES", default=()
+    )
+    """The local parser's OCR languages for jobs that name none, in the provider's codes, such as `de,en`. Unset: each
+    page's language is chosen among the installed ones.
     """
     thresholds: Annotated[tuple[int, ...], BeforeValidator(parse_percentages)] = _setting(
         "PARSEGATE_BUDGET_THRESHOLDS", default=(50, 80, 100)

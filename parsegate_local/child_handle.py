@@ -199,12 +199,10 @@ class _Watch:
     """Watches a working child for a missed deadline, and for a hang that its own CPU timer would never end."""
 
     def __init__(self, pid: int, stall_s: float, deadline: float, on_wait: Callable[[], None] = lambda: None) -> None:
-        self._status, self._stall_s, self._deadline, self._on_wait = (
-            Path(f"/proc/{pid}/stat"),
-            stall_s,
-            deadline,
-            on_wait,
-        )
+        self._pid = pid
+        self._stall_s = stall_s
+        self._deadline = deadline
+        self._on_wait = on_wait
         self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
         self._cpu_ticks: list[str] = []
         self.received_bytes = 0
@@ -214,13 +212,22 @@ class _Watch:
         now = time.monotonic()
         if now >= self._look_at:
             # Idle time is counted in looks, so a pause of the whole machine is not held against the child.
-            ticks = self._status.read_text().rpartition(")")[2].split()[11:13]
+            ticks = _cpu_ticks(self._pid)
             self._idle_s = self._idle_s + _POLL_S if ticks == self._cpu_ticks else 0.0
             self._cpu_ticks, self._look_at = ticks, now + _POLL_S
             self._on_wait()
         if now >= self._deadline or self._idle_s >= self._stall_s:
             raise TimeoutError
         return min(self._look_at, self._deadline) - now
+
+
+def _cpu_ticks(pid: int) -> list[str]:
+    """Return the CPU counters of a child, and of the OCR program that it may be waiting for."""
+    ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
+    with suppress(OSError):  # the program has just ended, or the kernel does not list children
+        for program in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+            ticks += _cpu_ticks(int(program))
+    return ticks
 
 
 def _max_response_bytes(pages: int) -> int:

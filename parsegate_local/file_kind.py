@@ -25,15 +25,16 @@ _PDF_MAGIC: Final = b"%PDF-"
 _PDF_SEARCH_BYTES: Final = 1024
 """PDF readers accept this many bytes before the header."""
 
+JPEG_MAGIC: Final = b"\xff\xd8\xff"
 _IMAGE_MAGIC: Final = (
     b"\x89PNG\r\n\x1a\n",
-    b"\xff\xd8\xff",
+    JPEG_MAGIC,
     b"GIF87a",
     b"GIF89a",
     b"\0\0\0\x0cJXL ",
     b"\0\0\0\x0cjP  ",
 )
-_PREVIEWED_IMAGE: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....WEBP", re.S)
+_PREVIEWED_IMAGE: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....WEBP|....ftyp(?:hei[cx]|m[is]f1)", re.S)
 _TIFF_MAGIC: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 _BITMAP_HEADER_BYTES: Final = {b"\x0c\0\0\0", b"\x28\0\0\0", b"\x6c\0\0\0", b"\x7c\0\0\0"}
 _OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"

@@ -7,17 +7,32 @@ from contextlib import closing
 from typing import BinaryIO, Final
 
 import pypdfium2
-from PIL import Image, ImageOps
+from pi_heif import register_heif_opener
+from PIL import Image, ImageOps, JpegImagePlugin
 
 from domain.errors import DocumentRefused
-from parsegate_local.file_kind import HEAD_BYTES, preview_kind
+from parsegate_local.file_kind import HEAD_BYTES, JPEG_MAGIC, preview_kind
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 MAX_WIDTH_PX: Final = 1200
 MAX_HEIGHT_PX: Final = 2400
-IMAGE_FORMATS: Final = ("PNG", "JPEG", "GIF", "WEBP", "BMP", "TIFF")
-"""Listed because some of Pillow's other readers start programs, such as Ghostscript."""
-IMAGE_ERRORS: Final = (Image.DecompressionBombError, OSError, EOFError, ValueError, SyntaxError, TypeError)
+_IMAGE_FORMATS: Final = ("PNG", "GIF", "WEBP", "BMP", "TIFF", "HEIF")
+"""Besides JPEG. Listed because some of Pillow's other readers start programs, such as Ghostscript."""
+IMAGE_NAMES: Final = "PNG, JPEG, HEIC, GIF, WebP, BMP and TIFF"
+IMAGE_ERRORS: Final = (
+    Image.DecompressionBombError,
+    OSError,
+    EOFError,
+    ValueError,
+    SyntaxError,
+    TypeError,
+    RuntimeError,
+)
+_MAX_JPEG_PIXELS: Final = 250_000_000
+"""Phones have sensors of up to 200 megapixels. Pillow's own limit is lower, but a JPEG is decoded at a fraction."""
+
+# A thread for each tile would exhaust the sandbox's address space.
+register_heif_opener(decode_threads=1, thumbnails=False, depth_images=False, aux_images=False)
 
 
 def draw_page(content: BinaryIO, page_number: int) -> bytes:
@@ -29,7 +44,7 @@ def draw_page(content: BinaryIO, page_number: int) -> bytes:
     is_pdf, index = preview_kind(content.read(HEAD_BYTES)) == "pdf", page_number - 1
     content.seek(0)
     try:
-        picture = _pdf_page(content, index) if is_pdf else image_frame(content, index, (MAX_WIDTH_PX, MAX_HEIGHT_PX))
+        picture = _pdf_page(content, index) if is_pdf else _image_frame(content, index, (MAX_WIDTH_PX, MAX_HEIGHT_PX))
         paper, encoded = on_white(picture), io.BytesIO()
     except (pypdfium2.PdfiumError, *IMAGE_ERRORS):
         raise DocumentRefused(f"Page {page_number} of this file cannot be previewed.", reason="no_preview") from None
@@ -37,9 +52,10 @@ def draw_page(content: BinaryIO, page_number: int) -> bytes:
     return encoded.getvalue()
 
 
-def on_white(picture: Image.Image) -> Image.Image:
-    """Replace transparency with white paper."""
-    paper, picture = Image.new("RGB", picture.size, "white"), picture.convert("RGBA")
+def on_white(picture: Image.Image, mode: str = "RGB") -> Image.Image:
+    """Replace transparency with white paper. `mode` is "RGB" or "L"."""
+    paper = Image.new(mode, picture.size, "white")
+    picture = picture.convert(f"{mode}A")
     paper.paste(picture, mask=picture)
     return paper
 
@@ -53,15 +69,39 @@ def _pdf_page(content: BinaryIO, index: int) -> Image.Image:
         return picture.copy()
 
 
-def image_frame(content: BinaryIO, index: int, max_size: tuple[int, int]) -> Image.Image:
-    """Decode a frame, upright and no larger than `max_size`. Raises one of `IMAGE_ERRORS`."""
-    with Image.open(content, formats=IMAGE_FORMATS) as file:
-        file.seek(index)
+def _image_frame(content: BinaryIO, index: int, max_size: tuple[int, int]) -> Image.Image:
+    with open_image(content) as file:
+        if index:
+            file.seek(index)
         file.draft(None, (min(max_size), min(max_size)))  # decodes a large JPEG at a fraction of its size
-        picture = ImageOps.exif_transpose(file)
-    if picture.mode.startswith("I;16"):  # a plain conversion would clip a 16-bit scan to white
-        picture = picture.convert("I").point(lambda value: value / 256).convert("L")
-    elif picture.mode in ("1", "P"):  # Pillow shrinks these modes by dropping pixels, which breaks up text
+        picture = in_8_bits(upright(file)).copy()
+    if picture.mode in ("1", "P"):  # Pillow shrinks these modes by dropping pixels, which breaks up text
         picture = picture.convert("L" if picture.mode == "1" else "RGBA")
     picture.thumbnail(max_size)
+    return picture
+
+
+def open_image(content: BinaryIO) -> Image.Image:
+    """Open an image file at its main frame, without decoding it. Raises one of `IMAGE_ERRORS`."""
+    content.seek(0)
+    is_jpeg = content.read(len(JPEG_MAGIC)) == JPEG_MAGIC
+    content.seek(0)
+    if not is_jpeg:
+        return Image.open(content, formats=_IMAGE_FORMATS)
+    file = JpegImagePlugin.JpegImageFile(content)
+    if file.width * file.height > _MAX_JPEG_PIXELS:
+        raise Image.DecompressionBombError
+    return file
+
+
+def upright(file: Image.Image) -> Image.Image:
+    """Decode an open image, and turn it in place as its EXIF tag says."""
+    ImageOps.exif_transpose(file, in_place=True)
+    return file
+
+
+def in_8_bits(picture: Image.Image) -> Image.Image:
+    """Scale the levels of a 16-bit scan, which a plain conversion would clip to white."""
+    if picture.mode.startswith("I;16"):
+        return picture.convert("I").point(lambda value: value / 256).convert("L")
     return picture

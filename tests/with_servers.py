@@ -30,9 +30,20 @@ from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed
 
 TEARDOWN_S = 60.0
 BROWSER = "chromium"
-OCR_DATA = "tesseract-ocr-eng"
-FONTS = {"fonts-dejavu-core": "DejaVuSerif.ttf", "fonts-wqy-microhei": "wqy-microhei.ttc"}
-"""For the typeset sample: each package, with one of its files."""
+OCR_FILES = {
+    "tesseract-ocr": "bin/tesseract",
+    "tesseract-ocr-eng": "share/tess*/**/eng.traineddata",
+    "tesseract-ocr-deu": "share/tess*/**/deu.traineddata",
+    "tesseract-ocr-rus": "share/tess*/**/rus.traineddata",
+    "tesseract-ocr-chi-sim": "share/tess*/**/chi_sim.traineddata",
+}
+"""Each package, with one of its files in /usr."""
+FONTS = {
+    "fonts-dejavu-core": "DejaVuSerif.ttf",
+    "fonts-liberation2": "LiberationSans-Regular.ttf",
+    "fonts-wqy-microhei": "wqy-microhei.ttc",
+}
+"""For the typeset sample and the pictures of text: each package, with one of its files."""
 TOOLS = {"default": [], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
 """By tier: npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
@@ -58,8 +69,7 @@ def missing(tiers: list[str]) -> list[str]:
         needed.append(BROWSER)
     if not _has_library(DRIVERS_LIBRARY):
         needed.append(DRIVERS_PACKAGE)
-    if not any(Path("/usr/share").glob("tess*/**/eng.traineddata")):
-        needed.append(OCR_DATA)
+    needed += [package for package, file in OCR_FILES.items() if not any(Path("/usr").glob(file))]
     needed += [package for package, name in FONTS.items() if not any(Path("/usr/share/fonts").rglob(name))]
     path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin"  # Debian puts servers there, outside a user's PATH.
     return needed + [tool for tier in tiers for tool in TOOLS[tier] if shutil.which(tool, path=path) is None]

@@ -109,7 +109,7 @@ def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) 
             job.document.filename,
             max_pages=job.pages if target is None else None,
             target_pages=target,
-            languages=ocr.get("languages") or (),
+            languages=ocr.get("languages") or context.settings.ocr_languages,
             charset=job.document.charset,
             verify=context.settings.verify_pages,
             on_wait=lease_renewer(context, job, lease_s),

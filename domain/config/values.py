@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from pydantic import SecretStr
 
+from domain.job.options import LANGUAGES
 from domain.money.amounts import Unit, parse_amount_or_unlimited
 from domain.spelling import parse_boolean
 
@@ -44,6 +45,14 @@ def parse_percentages(text: object) -> tuple[int, ...]:
 def split_commas(text: object) -> object:
     """Split a comma-separated string. Other types are returned unchanged."""
     return [part.strip() for part in text.split(",") if part.strip()] if isinstance(text, str) else text
+
+
+def parse_languages(text: object) -> tuple[str, ...]:
+    """Parse the provider's language codes, such as ``de,en``."""
+    codes = text if isinstance(text, tuple) else tuple(str(text).lower().replace(",", " ").split())
+    if not set(codes) <= set(LANGUAGES):
+        raise ValueError(f"must be the provider's language codes, such as de,en. They are {', '.join(LANGUAGES)}")
+    return codes
 
 
 def parse_networks(text: object) -> object:

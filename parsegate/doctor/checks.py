@@ -45,7 +45,7 @@ from parsegate.doctor.price_check import describe_rate
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
-from parsegate_local.pdf.tessdata import installed_languages
+from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 
 TIMEOUT_S: Final = 5.0
 MAX_CLOCK_SKEW_S: Final = 5.0
@@ -108,7 +108,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         "store", lambda: _check_store(settings), "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
     )
     yield Finding("prices", True, describe_rate(settings, ask_gateway=mode_response is not None))
-    yield _check_ocr()
+    yield _check_ocr(settings)
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
     yield _run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)
     if settings.amqp_url is not None:
@@ -128,12 +128,18 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield _run_check("provider", lambda: _check_provider(settings, current_mode), fix)
 
 
-def _check_ocr() -> Finding:
-    """OCR is optional, so its absence is reported but is not a failure."""
+def _check_ocr(settings: Settings) -> Finding:
+    """OCR is optional, so its absence is a failure only if the settings name a language."""
+    if (wanted := choose_languages(settings.ocr_languages)).missing and settings.ocr_languages:
+        problem = f"PARSEGATE_OCR_LANGUAGES needs {', '.join(wanted.missing)}, which is not installed"
+        return Finding("OCR", False, problem, f"install it ({install_command(wanted.missing)})")
     languages = installed_languages()
     if not languages.available:
         return Finding("OCR", True, f"no languages, so the local parser cannot read scans. {languages.advice}")
-    return Finding("OCR", True, f"{', '.join(languages.available)} in {languages.folder}")
+    message = f"{', '.join(languages.available)} in {languages.folder}"
+    if find_program() is None:
+        message += ". Scans are read better with the tesseract program (Debian and Ubuntu: apt install tesseract-ocr)"
+    return Finding("OCR", True, message)
 
 
 def _check_policies(amqp_url: str, management_url: str | None) -> Finding:

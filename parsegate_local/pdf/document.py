@@ -9,6 +9,7 @@ from typing import BinaryIO, Final
 
 import pypdfium2 as pdfium
 import pypdfium2.raw as pdfium_c
+from PIL import Image
 
 from domain.errors import DocumentRefused
 from parsegate_local.pdfium import PDFIUM_LOCK
@@ -79,6 +80,11 @@ def ink_share(document: pdfium.PdfDocument, number: int) -> float:
         if not others and kinds[pdfium_c.FPDF_PAGEOBJ_PATH] <= MAX_DECORATIVE_PATHS:
             return 0.0
         with closing(page.render(scale=_INSPECTION_PX / max(page.get_size()), grayscale=True)) as bitmap:
-            levels: list[int] = bitmap.to_pil().histogram()
+            return share_of_ink(bitmap.to_pil())
+
+
+def share_of_ink(picture: Image.Image) -> float:
+    """Return the share of a grey picture that differs from its background."""
+    levels = picture.histogram()
     paper = levels.index(max(levels))
     return sum(count for level, count in enumerate(levels) if abs(level - paper) > _INK_CONTRAST) / sum(levels)

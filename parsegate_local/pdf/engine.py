@@ -1,4 +1,4 @@
-"""The only caller of liteparse, which runs OCR and finds tables that have no rules.
+"""The only caller of liteparse, which finds tables that have no rules, and has a built-in OCR engine.
 
 liteparse has two behaviours that must never be triggered. It downloads language data that is missing, even when it
 was given a folder, so OCR runs only with files that were just seen. And it starts LibreOffice or another converter
@@ -17,16 +17,11 @@ from typing import Any, BinaryIO, Final
 
 from liteparse import LiteParse, ParseError
 from liteparse import ParsedPage as Layout
-from liteparse.types import TextItem
-
-from parsegate_local.pdf.tessdata import OcrLanguages
 
 OCR_DPI: Final = 300
-_MIN_LEGIBLE_CHARACTERS: Final = 10
-_MIN_LEGIBLE_CONFIDENCE: Final = 0.75
-"""Tesseract reports about 0.9 for clean print, and about 0.5 for the same page upside down."""
+POINTS_PER_INCH: Final = 72
 
-__all__ = ["OCR_DPI", "Engine", "Layout", "is_legible", "open_engine"]
+__all__ = ["OCR_DPI", "POINTS_PER_INCH", "Engine", "Layout", "open_engine"]
 
 
 class Engine:
@@ -45,28 +40,18 @@ class Engine:
         """Return a page's blocks and `complexity` signals, without OCR. None if it is damaged."""
         return self._parse([number], ocr_enabled=False, include_complexity=True).get(number)
 
-    def recognize(self, number: int, languages: OcrLanguages) -> Layout | None:
-        """Read a page with OCR, turning it if it was scanned sideways or upside down. None if OCR failed."""
-        files = [languages.folder / f"{name}.traineddata" for name in languages.available]
-        first = None
-        for angle in (0, 180, 90, 270):
-            if not files or not all(file.is_file() for file in files):
-                return None
-            layout = self._parse(
-                [number],
-                ocr_enabled=True,
-                tessdata_path=str(languages.folder),
-                ocr_language="+".join(languages.available),
-                dpi=OCR_DPI,
-                num_workers=1,
-                page_orientation_corrections=[(number, angle)],
-            ).get(number)
-            if layout is None:
-                break
-            if is_legible(layout) or (first is None and not _recognized(layout)):
-                return layout
-            first = first or layout
-        return first
+    def recognize(self, number: int, folder: Path, languages: Sequence[str]) -> Layout | None:
+        """Read a page with OCR, with the language data in `folder`. None if OCR failed."""
+        if not languages or not all((folder / f"{name}.traineddata").is_file() for name in languages):
+            return None
+        return self._parse(
+            [number],
+            ocr_enabled=True,
+            tessdata_path=str(folder),
+            ocr_language="+".join(languages),
+            dpi=OCR_DPI,
+            num_workers=1,
+        ).get(number)
 
     def _parse(self, numbers: Sequence[int], *, ocr_enabled: bool, **options: Any) -> dict[int, Layout]:
         parser = LiteParse(
@@ -111,15 +96,3 @@ def _link_to(content: BinaryIO, stack: ExitStack) -> Path:
     path = Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
     path.symlink_to(target)
     return path
-
-
-def is_legible(layout: Layout) -> bool:
-    """Whether OCR found upright words that it is sure of, and not just shapes that resemble letters."""
-    words = _recognized(layout)
-    upright = (word for word in words if len(word.text) < 3 or word.width > word.height)
-    sure = sum(len(word.text) * (word.confidence or 0.0) for word in upright)
-    return sure >= max(_MIN_LEGIBLE_CHARACTERS, _MIN_LEGIBLE_CONFIDENCE * sum(len(word.text) for word in words))
-
-
-def _recognized(layout: Layout) -> list[TextItem]:
-    return [item for item in layout.text_items if item.confidence is not None]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 from collections.abc import Callable, Sequence
 from typing import BinaryIO, Final
 
@@ -10,14 +9,18 @@ from PIL import Image
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
-from parsegate_local.page_image import IMAGE_ERRORS, IMAGE_FORMATS, image_frame, on_white
+from parsegate_local.page_image import IMAGE_ERRORS, IMAGE_NAMES, in_8_bits, on_white, open_image, upright
 from parsegate_local.pdf.document import check_page_count
-from parsegate_local.pdf.engine import OCR_DPI
+from parsegate_local.pdf.engine import OCR_DPI, POINTS_PER_INCH
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ocr.picture import fitting_scale, scaled
 from parsegate_local.pdf.reader import PageReader, damaged_page
 from parsegate_local.steps import Steps
 
-_MAX_EDGE_PX: Final = 4096
-"""liteparse renders no larger."""
+_MAX_SMALL_EDGE_PX: Final = 2048
+"""An image has no size in points. One up to this size is taken to have half of `OCR_DPI`."""
+_DRAFT_SLACK: Final = 0.8
+"""A JPEG may be decoded this much smaller than it could be read, which halves a photo of 48 megapixels."""
 
 
 def read_image(
@@ -29,22 +32,22 @@ def read_image(
         DocumentRefused: the image is damaged or of an unsupported type, or has too many frames.
     """
     numbers = select_pages(check_page_count(_count_frames(content)))
-    reader, pages = PageReader(languages, steps), {page.page_number: page for page in steps.skipped_pages()}
+    reader = PageReader(languages, steps)
+    pages = {page.page_number: page for page in steps.skipped_pages()}
     for number in numbers:
         if number not in pages:
             steps.begin([number])
             pages[number] = _read_frame(content, number, reader)
+    reader.note([], reader.take_scan_warnings())
     return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
 
 
 def _count_frames(content: BinaryIO) -> int:
-    content.seek(0)
     try:
-        file = Image.open(content, formats=IMAGE_FORMATS)
+        file = open_image(content)
     except IMAGE_ERRORS:
         raise DocumentRefused(
-            "The image is damaged, too large, or of a type that the local parser cannot read. "
-            f"It reads {', '.join(IMAGE_FORMATS)}.",
+            f"The image is damaged, too large, or of a type that the local parser cannot read. It reads {IMAGE_NAMES}.",
             reason="NO_DATA_FOUND_IN_FILE",
         ) from None
     with file:
@@ -61,13 +64,22 @@ def _count_frames(content: BinaryIO) -> int:
 
 
 def _read_frame(content: BinaryIO, number: int, reader: PageReader) -> ParsedPage:
-    content.seek(0)
     try:
-        picture = on_white(image_frame(content, number - 1, (_MAX_EDGE_PX, _MAX_EDGE_PX))).convert("L")
+        picture = _grey_frame(content, number - 1)
     except IMAGE_ERRORS:
         return damaged_page(number)
-    # A small image is enlarged, because Tesseract misreads letters that are only ten pixels high.
-    zoom = 2 if 2 * max(picture.size) <= _MAX_EDGE_PX else 1
-    as_pdf = io.BytesIO()
-    picture.save(as_pdf, "PDF", resolution=OCR_DPI / zoom, quality=95)
-    return reader.read_picture(as_pdf, number)
+    dpi = OCR_DPI / 2 if max(picture.size) <= _MAX_SMALL_EDGE_PX else OCR_DPI
+    page = Box(0, 0, picture.width * POINTS_PER_INCH / dpi, picture.height * POINTS_PER_INCH / dpi)
+    return reader.read_picture(picture, page, number)
+
+
+def _grey_frame(content: BinaryIO, index: int) -> Image.Image:
+    """Decode a frame within OCR's limits. It becomes grey first, because colour takes four times the memory."""
+    with open_image(content) as file:
+        if index:
+            file.seek(index)
+        scale = _DRAFT_SLACK * fitting_scale(*file.size)
+        file.draft("L", (max(round(file.width * scale), 1), max(round(file.height * scale), 1)))
+        picture = in_8_bits(upright(file))
+        picture = (on_white(picture, "L") if picture.has_transparency_data else picture).convert("L")
+    return scaled(picture, min(fitting_scale(*picture.size), 1))

@@ -10,29 +10,35 @@ from itertools import starmap
 from typing import Any, BinaryIO, Final
 
 import pypdfium2 as pdfium
+from PIL import Image
 
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
-from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, has_form, ink_share, open_pdf
+from parsegate_local.pdf.document import (
+    PAGE_ERRORS,
+    check_page_count,
+    count_pdf_pages,
+    has_form,
+    ink_share,
+    open_pdf,
+    share_of_ink,
+)
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
-from parsegate_local.pdf.engine import Engine, Layout, is_legible, open_engine
+from parsegate_local.pdf.engine import Engine, Layout, open_engine
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
 from parsegate_local.pdf.layout.heading_levels import Outline
+from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable, with_pages
+from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
-from parsegate_local.pdf.tessdata import choose_languages
 from parsegate_local.steps import Steps
 
 _MAX_WRONG_SHARE: Final = 0.3
 """With more wrong characters, a page's text layer is of no use."""
-_MAX_BLANK_INK: Final = 0.00005
-"""Less than one short word."""
-_MAX_DUST_INK: Final = 0.001
-"""A page with no more ink than this, in which OCR finds nothing, is a scan of an empty sheet."""
 _MAX_STAMP_CHARACTERS: Final = 200
 """A scan may carry a little real text, such as a page number or the name of the scanning app."""
 _MIN_SCAN_COVERAGE: Final = 0.4
@@ -63,7 +69,7 @@ def read_pdf(
     pages = {page.page_number: page for page in steps.skipped_pages()}
     for result in steps.read(numbers, _Batches(content, reader)):
         pages |= {page.page_number: page for page in starmap(ParsedPage, result["pages"])}
-        reader.note(result["doubts"], result["incomplete"])
+        reader.note(result["doubts"], result["scan_warnings"])
     return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
 
 
@@ -90,10 +96,6 @@ def open_source(content: BinaryIO) -> Iterator[Source]:
             yield Source(document, engine, is_form)
 
 
-class _Unreadable(Exception):
-    """A page has no result. The message completes "Page 3 ..."."""
-
-
 @dataclass
 class PageReader:
     """Decides how to read each page of a document, and collects warnings about them."""
@@ -103,36 +105,44 @@ class PageReader:
     verify: bool = True
     _vocabulary: Vocabulary = field(default_factory=Vocabulary)
     _doubted: defaultdict[Doubt, list[int]] = field(default_factory=lambda: defaultdict(list))
-    incomplete: set[int] = field(default_factory=set)
-    """Pages that needed a language that is not installed."""
+    _scan_warnings: defaultdict[str, list[int]] = field(default_factory=lambda: defaultdict(list))
+    _scans: ScannedPages | None = None
 
-    def note(self, doubts: Sequence[tuple[int, str]], incomplete: Sequence[int]) -> None:
+    @property
+    def scans(self) -> ScannedPages:
+        """Made on first use, because most documents need no OCR."""
+        self._scans = self._scans or ScannedPages(self.language_codes)
+        return self._scans
+
+    def take_scan_warnings(self) -> list[tuple[int, str]]:
+        """End a batch. The next one finds its languages again, so that it does not matter which child reads it."""
+        warnings = self._scans.warnings if self._scans else []
+        self._scans = None
+        return warnings
+
+    def note(self, doubts: Sequence[tuple[int, str]], scan_warnings: Sequence[tuple[int, str]]) -> None:
         """Keep a batch's reasons for warnings. Each doubt is a page's number and the name of a `Doubt`."""
-        self.incomplete.update(incomplete)
+        for number, warning in scan_warnings:
+            self._scan_warnings[warning].append(number)
         for number, name in doubts:
             self._doubted[Doubt[name]].append(number)
 
-    def read_picture(self, content: BinaryIO, number: int) -> ParsedPage:
-        """Read a PDF of one scanned page, and give it `number`."""
-        with open_source(content) as source:
-            try:
-                draft = self._read_scan(source, 1, number)
-            except _Unreadable as error:
-                return _failed(number, str(error))
-        if draft is None:
+    def read_picture(self, picture: Image.Image, page: Box, number: int) -> ParsedPage:
+        """Read a grey picture that fills `page`."""
+        if share_of_ink(picture) <= MAX_BLANK_INK:
             return ParsedPage(number)
+        try:
+            draft = self.scans.read(picture, page, number, "has no text layer")
+        except Unreadable as error:
+            return _failed(number, str(error))
         self._vocabulary.learn(draft.lines)
         return draft.write(number, self._vocabulary)
 
     def warnings(self) -> tuple[str, ...]:
         """Name the pages that may lack text, with what to install, and those that failed verification."""
         warnings = [] if self.verify else [UNVERIFIED_WARNING]
-        if self.incomplete:
-            advice = choose_languages(self.language_codes).advice
-            pages = _listed(self.incomplete)
-            warnings.append(
-                f"Scanned text may be missing on page {pages}, because an OCR language is missing. {advice}"
-            )
+        for warning, numbers in sorted(self._scan_warnings.items(), key=lambda entry: min(entry[1])):
+            warnings.append(with_pages(warning, _listed(numbers)))
         for doubt in Doubt:
             if doubt in self._doubted:
                 warnings.append(f"Page {_listed(self._doubted[doubt])} may be wrong: {doubt.value}.")
@@ -143,55 +153,41 @@ class PageReader:
         evidence = examine_page(source.document, number, fonts if self.verify else None)
         if evidence.wrong_share > _MAX_WRONG_SHARE:
             return self._read_garbled(source, number)
-        if _is_stamped_scan(evidence) and (scanned := self._read_stamped_scan(source, number)):
-            return scanned
         draft = draft_page(evidence)
         is_form = evidence.has_annotations and source.has_form
         if (is_form or draft.may_have_unruled_table) and (layout := source.engine.analyze(number)):
             _consult(layout, draft, evidence.hidden_annotations)
-        if draft.parts or draft.notes:
+        if _is_stamped_scan(evidence):
+            return self._read_stamped_scan(source, number, draft)
+        if draft.parts or draft.notes or ink_share(source.document, number) <= MAX_BLANK_INK:
             return draft
-        return self._read_scan(source, number, number) or draft
+        return self._recognize(source, number, "has no text layer")
 
     def _read_garbled(self, source: Source, number: int) -> Draft:
         """liteparse can recover the letters of some fonts that have no mapping."""
         layout = source.engine.analyze(number)
-        can_recognize = bool(choose_languages(self.language_codes).available)
-        if can_recognize or layout is None or layout.complexity is None or layout.complexity.is_garbled:
-            draft = self._recognize(source, number, number, "has text in a font that cannot be decoded")
+        if self.scans.can_read or layout is None or layout.complexity is None or layout.complexity.is_garbled:
+            draft = self._recognize(source, number, "has text in a font that cannot be decoded")
         else:
             draft = _draft_of(layout)
         draft.doubts.add(Doubt.WRONG_CHARACTERS)
         return draft
 
-    def _read_scan(self, source: Source, position: int, number: int) -> Draft | None:
-        """None if the page is empty."""
-        ink = ink_share(source.document, position)
-        if ink <= _MAX_BLANK_INK:
-            return None
-        draft = self._recognize(source, position, number, "has no text layer")
-        if not draft.parts and ink > _MAX_DUST_INK:
-            raise _Unreadable("has no text layer, and OCR found no text on it.")
+    def _read_stamped_scan(self, source: Source, number: int, stamp: Draft) -> Draft:
+        """Read the picture without the page's own text, which is exact, and put that before or after it."""
+        picture, page = render_page(source.document, number, with_text=False)
+        draft = self.scans.read_if_text(picture, page, number)
+        if draft is None:
+            return stamp
+        above = [part for part in stamp.parts if all(line.middle < page.middle for line in part.lines)]
+        draft.parts = [*above, *draft.parts, *(part for part in stamp.parts if part not in above)]
+        draft.notes += stamp.notes
+        draft.watermark = stamp.watermark
         return draft
 
-    def _read_stamped_scan(self, source: Source, number: int) -> Draft | None:
-        """The picture may also be a mere background, so this is None unless OCR finds real words."""
-        languages = choose_languages(self.language_codes)
-        if languages.missing:
-            self.incomplete.add(number)
-        layout = source.engine.recognize(number, languages)
-        return _draft_of(layout) if layout is not None and is_legible(layout) else None
-
-    def _recognize(self, source: Source, position: int, number: int, problem: str) -> Draft:
-        languages = choose_languages(self.language_codes)
-        if languages.missing:
-            self.incomplete.add(number)
-        if not languages.available:
-            raise _Unreadable(f"{problem}, and OCR is not available. {languages.advice}")
-        layout = source.engine.recognize(position, languages)
-        if layout is None:
-            raise _Unreadable(f"{problem}, and OCR failed. Check the language data in {languages.folder}.")
-        return _draft_of(layout)
+    def _recognize(self, source: Source, number: int, why: str) -> Draft:
+        picture, page = render_page(source.document, number, with_text=True)
+        return self.scans.read(picture, page, number, why)
 
 
 class _Batches:
@@ -215,7 +211,7 @@ class _Batches:
                 try:
                     self._drafts[number] = self._reader.draft(source, number, fonts)
                     words.learn(self._drafts[number].lines)
-                except _Unreadable as error:
+                except Unreadable as error:
                     self._failed.append(_failed(number, str(error)))
                 except PAGE_ERRORS:
                     self._failed.append(damaged_page(number))
@@ -241,8 +237,11 @@ class _Batches:
             doubts += [(number, doubt.name) for doubt in draft.doubts - {Doubt.LINE_END}]  # too slight for a warning
         self._drafts = {}
         self._failed = []
-        incomplete = [page.page_number for page in pages if page.page_number in self._reader.incomplete]
-        return {"pages": list(map(astuple, pages)), "doubts": doubts, "incomplete": incomplete}
+        return {
+            "pages": list(map(astuple, pages)),
+            "doubts": doubts,
+            "scan_warnings": self._reader.take_scan_warnings(),
+        }
 
 
 def _consult(layout: Layout, draft: Draft, hidden_annotations: Collection[int] = ()) -> None:

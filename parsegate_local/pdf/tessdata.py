@@ -1,9 +1,10 @@
-"""Find Tesseract's language data, and translate the provider's language codes into its names."""
+"""Find Tesseract and its language data, and translate the provider's language codes into its names."""
 
 from __future__ import annotations
 
 import os
 import re
+import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -48,8 +49,18 @@ class OcrLanguages:
     @property
     def advice(self) -> str:
         """A sentence that says how to install the missing languages."""
-        packages = " ".join(f"tesseract-ocr-{name.replace('_', '-')}" for name in self.missing)
-        return f"Install Tesseract's language data (Debian and Ubuntu: apt install {packages})."
+        return f"Install Tesseract's language data ({install_command(self.missing)})."
+
+
+def install_command(names: Sequence[str]) -> str:
+    """Say how to install languages, given Tesseract's names of them."""
+    packages = " ".join(f"tesseract-ocr-{name.replace('_', '-')}" for name in names)
+    return f"Debian and Ubuntu: apt install {packages}"
+
+
+def find_program() -> str | None:
+    """Return the path of the `tesseract` program, if it is installed."""
+    return shutil.which("tesseract")
 
 
 def installed_languages() -> OcrLanguages:
@@ -66,10 +77,10 @@ def installed_languages() -> OcrLanguages:
 
 
 def choose_languages(codes: Sequence[str]) -> OcrLanguages:
-    """Look up the provider's language codes. Without any, choose English, or else whatever is installed."""
+    """Look up the provider's language codes. Without any, every installed language is available."""
     installed = installed_languages()
-    if not codes and DEFAULT_LANGUAGE not in installed.available:
+    if not codes:
         return installed
-    wanted = dict.fromkeys(_NAMES.get(code, code) for code in codes or [DEFAULT_LANGUAGE])
+    wanted = dict.fromkeys(_NAMES.get(code, code) for code in codes)
     available = tuple(name for name in wanted if name in installed.available)
     return OcrLanguages(installed.folder, available, tuple(name for name in wanted if name not in available))

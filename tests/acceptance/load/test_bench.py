@@ -47,6 +47,7 @@ EXPECTED_OUTPUT = {
         "- Reached: a shutdown answers every request",
         "- Reached: an inline file is not held in memory",
     ],
+    "scans": ["| Shadow |", "- Reached: no more errors than plain Tesseract"],
     "ranges": ["| text and items |", "| with screenshots |"],
     "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
     "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],

@@ -31,7 +31,12 @@ def test_ocr_languages_are_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: P
         for name in ("deu", "chi_sim", "osd"):
             (tmp_path / f"{name}.traineddata").touch()
         assert run_check("OCR", url, PARSEGATE_DATA_DIR=str(tmp_path)).message == f"chi_sim, deu in {tmp_path}"
+        named = run_check("OCR", url, PARSEGATE_DATA_DIR=str(tmp_path), PARSEGATE_OCR_LANGUAGES="de,ru")
+        monkeypatch.setenv("PATH", str(tmp_path))
+        without_program = run_check("OCR", url, PARSEGATE_DATA_DIR=str(tmp_path))
     assert (without.ok, "tesseract-ocr-eng" in without.message) == (True, True)
+    assert (named.ok, "tesseract-ocr-rus" in named.fix) == (False, True)
+    assert (without_program.ok, "apt install tesseract-ocr" in without_program.message) == (True, True)
 
 
 def test_clock_skew_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

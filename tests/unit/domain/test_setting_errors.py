@@ -23,6 +23,7 @@ FAULTS = [
         for text in ("Mars/Olympus", "../../etc/passwd")
     ],
     *[("PARSEGATE_BUDGET_THRESHOLDS", text, ["50,80,100", repr(text)]) for text in ("50,101", "0", "50;80", "²")],
+    ("PARSEGATE_OCR_LANGUAGES", "de,eng", ["de,en", "ch_sim"]),
     ("PARSEGATE_DOUBT_SECONDS", "0", ["1", "'0'"]),
     ("PARSEGATE_MAX_FILE_MB", "many", ["number", "'many'"]),
     ("PARSEGATE_MAX_FILE_MB", "1.5", ["number", "'1.5'"]),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import time
 from pathlib import Path
 
@@ -16,6 +15,7 @@ from parsegate_local.pdf.tessdata import choose_languages, installed_languages
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.documents import new_pdf
 from tests.support.samples.local_parsing import SENTENCE, composed, one_page, parse, pdf_of, refused, scan, typed
+from tests.support.samples.scans import encoded
 
 
 def bare_pdf(drawing: bytes) -> bytes:
@@ -26,12 +26,6 @@ def bare_pdf(drawing: bytes) -> bytes:
         b"\n4 0 obj<</Length %d>>stream\n%b\nendstream endobj\n"
         b"5 0 obj<</Type/Font/Subtype/Type1/BaseFont/Helvetica>>endobj\ntrailer<</Size 6/Root 1 0 R>>\n"
     ) % (len(drawing), drawing)
-
-
-def encoded(picture: Image.Image, kind: str, **options: object) -> bytes:
-    output = io.BytesIO()
-    picture.save(output, kind, **options)
-    return output.getvalue()
 
 
 def mixed_pdf() -> bytes:

@@ -67,6 +67,14 @@ def test_a_scan_is_read_in_the_language_of_the_job(world: World) -> None:
     assert (job.state, ["tesseract-ocr-mri" in warning for warning in job.warnings]) == (JobState.COMPLETED, [True])
 
 
+def test_a_job_that_names_no_language_gets_those_of_the_setting(world: World) -> None:
+    settings = world.services.settings.model_copy(update={"ocr_languages": ("en", "mi")})
+    world.services = replace(world.services, settings=settings)
+    (scan,) = (sample_path(sample) for sample in SAMPLES if sample.filename == "scanned-receipt.pdf")
+    job = world.run_until(world.submit_file(Path(shutil.copy(scan, world.folder))))
+    assert ["tesseract-ocr-mri" in warning for warning in job.warnings] == [True]
+
+
 def test_a_long_parse_renews_its_lease(world: World) -> None:
     leases = []
 

@@ -1,0 +1,1 @@
+"""Read pictures of pages with OCR. `pages` is the way in."""

@@ -1,0 +1,96 @@
+"""Turn the scanned pages of one document into drafts, and remember what to warn about."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from PIL import Image
+
+from parsegate_local.pdf.document import share_of_ink
+from parsegate_local.pdf.draft import Draft
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ocr.layout import draft_scan
+from parsegate_local.pdf.ocr.reading import OcrFailed
+from parsegate_local.pdf.ocr.scanner import Scan, Scanner
+from parsegate_local.pdf.ocr.verdict import find_problem, is_nonsense, likely_cause
+
+MAX_BLANK_INK: Final = 0.00005
+"""Less than one short word."""
+_MAX_DUST_INK: Final = 0.001
+"""A page with no more ink than this, in which OCR finds nothing, is a scan of an empty sheet."""
+_PAGES: Final = "{pages}"
+
+
+class Unreadable(Exception):
+    """A page has no result. The message completes "Page 3 ..."."""
+
+
+class ScannedPages:
+    """Reads pages with OCR.
+
+    Attributes:
+        warnings: each with a page's number. `with_pages` completes one.
+    """
+
+    def __init__(self, language_codes: Sequence[str]) -> None:
+        self._scanner = Scanner(language_codes)
+        self.warnings: list[tuple[int, str]] = []
+
+    @property
+    def can_read(self) -> bool:
+        return bool(self._scanner.languages.available)
+
+    def read(self, picture: Image.Image, page: Box, number: int, why: str) -> Draft:
+        """Read a grey picture of a page. `why` says why it needs OCR, and completes "Page 3 ...".
+
+        Raises:
+            Unreadable: OCR is not available, failed, or found nothing but nonsense.
+        """
+        scan = self._scan(picture, number, why)
+        if not is_nonsense(scan):
+            return self._draft(scan, page, number)
+        if share_of_ink(picture) <= _MAX_DUST_INK:
+            return Draft(page)
+        if not scan.reading.lines:
+            raise Unreadable(f"{why}, and OCR found no text on it.")
+        raise Unreadable(f"{why}, and OCR could not read it. {likely_cause(scan)}")
+
+    def read_if_text(self, picture: Image.Image, page: Box, number: int) -> Draft | None:
+        """Read a picture that may be a mere background. None unless OCR finds real words."""
+        try:
+            scan = self._scan(picture, number, "it has a picture")
+        except Unreadable as error:
+            if self.can_read:
+                self._warn(number, str(error))
+            return None
+        if scan.reading.is_legible or (scan.is_full_of_lines and not is_nonsense(scan)):
+            return self._draft(scan, page, number)
+        if scan.is_full_of_lines:
+            self._warn(number, f"OCR could not read the text in its picture. {likely_cause(scan)}")
+        return None
+
+    def _scan(self, picture: Image.Image, number: int, why: str) -> Scan:
+        languages = self._scanner.languages
+        if languages.missing:
+            warning = f"Scanned text may be missing on page {_PAGES}, because an OCR language is missing."
+            self.warnings.append((number, f"{warning} {languages.advice}"))
+        if not languages.available:
+            raise Unreadable(f"{why}, and OCR is not available. {languages.advice}")
+        try:
+            return self._scanner.scan(picture)
+        except OcrFailed as error:
+            raise Unreadable(f"{why}, and OCR failed. {error}") from error
+
+    def _draft(self, scan: Scan, page: Box, number: int) -> Draft:
+        if problem := find_problem(scan):
+            self._warn(number, problem)
+        return draft_scan(scan, page)
+
+    def _warn(self, number: int, problem: str) -> None:
+        self.warnings.append((number, f"Page {_PAGES} may be wrong: {problem}"))
+
+
+def with_pages(warning: str, pages: str) -> str:
+    """Put a list of page numbers into a warning of `ScannedPages`."""
+    return warning.replace(_PAGES, pages)

@@ -1,0 +1,115 @@
+"""Run the `tesseract` program on a picture, and parse its answer."""
+
+from __future__ import annotations
+
+import ctypes
+import html
+import io
+import os
+import re
+import resource
+import signal
+import subprocess
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from PIL import Image
+
+from parsegate_local.pdf.ocr.reading import OcrFailed, ReadLine, ReadWord
+
+CPU_LIMIT_S: Final = 45
+"""The sandbox's timer does not count another process, so each run has a limit of the same length."""
+_PR_SET_PDEATHSIG: Final = 1
+_OPTIONS: Final = ("tessedit_create_hocr=1", "tessedit_create_txt=1", "preserve_interword_spaces=1")
+"""hOCR has the lines, boxes and confidences. Only the plain text, which follows it, shows where there are spaces."""
+_END_OF_HOCR: Final = "\n  </div>\n"
+_ELEMENT: Final = re.compile(r"<(?:div|span) class='(\w+)'[^>]*? title=(['\"])(.*?)\2[^>]*>(?:<\w+>)*([^<]*)")
+_LINE_CLASSES: Final = frozenset({"ocr_line", "ocr_header", "ocr_caption", "ocr_textfloat"})
+_FIND_BLOCKS: Final = "3"
+_ONE_BLOCK: Final = "6"
+
+
+def run_program(
+    program: str, picture: Image.Image, folder: Path, languages: Sequence[str], *, as_one_block: bool
+) -> list[ReadLine]:
+    """Read a grey picture. With `as_one_block`, the engine looks for no columns, and takes nothing for a figure.
+
+    Raises:
+        OcrFailed: the program failed, or exceeded a limit.
+    """
+    command = [program, "stdin", "stdout", "--tessdata-dir", str(folder), "-l", "+".join(languages)]
+    command += ["--psm", _ONE_BLOCK if as_one_block else _FIND_BLOCKS]
+    for option in _OPTIONS:
+        command += ["-c", option]
+    pixels = io.BytesIO()
+    picture.save(pixels, "PPM")
+    try:
+        done = subprocess.run(  # noqa: S603 - the languages are the names of installed files
+            command,
+            input=pixels.getvalue(),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            env={**os.environ, "OMP_THREAD_LIMIT": "1"},
+            preexec_fn=partial(_confine, ctypes.CDLL(None)),
+            check=False,
+        )
+    except OSError as error:
+        raise OcrFailed(f"{program} could not be started: {error.strerror}.") from error
+    if done.returncode == -signal.SIGKILL:
+        raise OcrFailed("It exceeded the memory or time limit.")
+    if done.returncode:
+        raise OcrFailed(f"Check the language data in {folder}.")
+    return _parse(done.stdout.decode(errors="replace"))
+
+
+def _confine(libc: ctypes.CDLL) -> None:
+    """Make the new process end with its parent, or at the time limit. It inherits the memory limit."""
+    libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+    resource.setrlimit(resource.RLIMIT_CPU, (CPU_LIMIT_S, CPU_LIMIT_S))
+
+
+def _parse(output: str) -> list[ReadLine]:
+    hocr, _, plain = output.partition(_END_OF_HOCR)
+    lines: list[ReadLine] = []
+    begins_block = True
+    for kind, _, title, content in _ELEMENT.findall(hocr):
+        if kind == "ocr_carea":
+            begins_block = True
+        elif kind in _LINE_CLASSES:
+            lines.append(_line(_properties(title), begins_block=begins_block))
+            begins_block = False
+        elif kind == "ocrx_word" and (text := html.unescape(content).strip()):
+            lines[-1].words.append(_word(_properties(title), text))
+    _mark_attached(lines, plain)
+    return [line for line in lines if line.words]
+
+
+def _properties(title: str) -> dict[str, list[float]]:
+    """Parse a title such as ``bbox 1 2 3 4; x_size 50``."""
+    return {name: list(map(float, values)) for name, *values in map(str.split, title.split(";"))}
+
+
+def _line(properties: dict[str, list[float]], *, begins_block: bool) -> ReadLine:
+    left, top, right, bottom = properties["bbox"]
+    slope, offset = properties.get("baseline", (0.0, 0.0))
+    (size,) = properties.get("x_size", (bottom - top,))
+    baseline = bottom + offset + slope * (right - left) / 2
+    return ReadLine(left, top, right, bottom, [], baseline, size, begins_block, is_sideways="textangle" in properties)
+
+
+def _word(properties: dict[str, list[float]], text: str) -> ReadWord:
+    left, top, right, bottom = properties["bbox"]
+    return ReadWord(left, top, right, bottom, text, properties["x_wconf"][0] / 100)
+
+
+def _mark_attached(lines: list[ReadLine], plain: str) -> None:
+    """Follow the words through the plain text, to see which have no space before them."""
+    position = 0
+    for line in lines:
+        for index, word in enumerate(line.words):
+            start = plain.find(word.text, position)
+            if start >= 0:
+                word.is_attached = index > 0 and start == position
+                position = start + len(word.text)

@@ -1,0 +1,123 @@
+"""A picture of a page as it is given to the engine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from statistics import median
+from typing import Final
+
+from PIL import Image, ImageChops, ImageFilter, ImageStat
+
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ocr import picture as pictures
+from parsegate_local.pdf.ocr.reading import Reading, ReadLine
+
+_TEXT_HEIGHT_PX: Final = 32
+"""Tesseract finds lines of this height most reliably. It drops whole lines of Chinese that are 25 pixels high."""
+_MAX_TEXT_HEIGHT_PX: Final = 100
+"""Tesseract takes much larger letters for figures."""
+_MIN_ZOOM: Final = 1.1
+"""Less is not worth the blur that scaling adds."""
+_MAX_ZOOM: Final = 3.0
+"""Text that needs more has lost its shapes, or is the grain of a photo."""
+_SMOOTHING: Final = ImageFilter.GaussianBlur(1.3)
+"""Removes grain, and leaves strokes at `_TEXT_HEIGHT_PX` whole."""
+_SHARPENING: Final = ImageFilter.UnsharpMask(radius=3, percent=300, threshold=0)
+"""Applied twice, this undoes much of a blur. It removes about half of the errors on a page that is out of focus."""
+_MIN_SHARPNESS: Final = 0.25
+"""The share of its contrast that a blur of two pixels takes from a picture. Sharp print loses 0.35 to 0.75."""
+_MAX_GRAIN: Final = 5
+"""Grey levels by which the usual paper is darker than its brightest specks. Clean paper has 0."""
+_SAMPLE_LINE_HEIGHTS: Final = 30
+"""The length of each line of a sample, as a multiple of its height: about ten words."""
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A picture that is turned one way, and scaled for OCR.
+
+    Args:
+        even: with white paper.
+        uneven: with its own shades, if those matter. Evening out spoils light text on a dark area.
+        pieces: where it seems to have text.
+        text_height: in pixels of the original.
+    """
+
+    even: Image.Image
+    uneven: Image.Image | None
+    pieces: list[Box]
+    text_height: float
+    is_on_its_side: bool
+
+    def upside_down(self) -> View:
+        """Return the view turned by 180 degrees."""
+        width, height = self.even.size
+        pieces = [
+            Box(width - box.right, height - box.bottom, width - box.left, height - box.top) for box in self.pieces
+        ]
+        uneven = self.uneven and pictures.turned(self.uneven, 180)
+        return replace(self, even=pictures.turned(self.even, 180), uneven=uneven, pieces=pieces)
+
+    def unread_share(self, reading: Reading) -> float:
+        """Return the share of the apparent text on which `reading` has no word."""
+        unread = 0
+        for piece in self.pieces:
+            lines = (line for line in reading.lines if line.top <= piece.middle <= line.bottom)
+            unread += not any(piece.shares_column(line) for line in lines)
+        return unread / max(len(self.pieces), 1)
+
+    def is_grainy(self) -> bool:
+        return pictures.WHITE - ImageStat.Stat(self.even).median[0] > _MAX_GRAIN
+
+    def is_blurred(self) -> bool:
+        detail = ImageChops.difference(self.even, self.even.filter(ImageFilter.GaussianBlur(2)))
+        return ImageStat.Stat(detail).rms[0] < _MIN_SHARPNESS * ImageStat.Stat(self.even).stddev[0]
+
+    def retouched(self) -> Image.Image:
+        """Return a version of the picture that may be read better: sharper if it is blurred, or else smoother."""
+        if self.is_blurred():
+            return self.even.filter(_SHARPENING).filter(_SHARPENING).filter(ImageFilter.GaussianBlur(1))
+        return self.even.filter(_SMOOTHING)
+
+    def sample(self, lines: Sequence[ReadLine]) -> Image.Image:
+        """Return a small picture with the beginning of each line, one below the other."""
+        cuttings = []
+        for line in lines:
+            right = min(line.right, line.left + _SAMPLE_LINE_HEIGHTS * line.height)
+            cuttings.append(self.even.crop((line.left, line.top, right, line.bottom)))
+        return pictures.stacked(cuttings, _TEXT_HEIGHT_PX // 2)
+
+
+def views_of(original: Image.Image) -> Iterator[View]:
+    """Yield a grey picture levelled and, unless its lines plainly run across, also on its side."""
+    original = pictures.dark_on_light(original)
+    paper = pictures.paper_map(original)
+    even = pictures.evened(original, paper)
+    uneven = original if pictures.is_uneven(paper) else None
+    tilt, is_plainly_across = pictures.find_tilt(pictures.ink_of(even))
+    yield _view(even, uneven, tilt, is_on_its_side=False)
+    if not is_plainly_across:
+        yield _view(even, uneven, tilt, is_on_its_side=True)
+
+
+def _view(even: Image.Image, uneven: Image.Image | None, tilt: float, *, is_on_its_side: bool) -> View:
+    degrees = tilt + 90 if is_on_its_side else tilt
+    even = pictures.turned(even, degrees)
+    pieces = pictures.text_pieces(pictures.ink_of(even))
+    text_height = median([piece.height for piece in pieces] or [_TEXT_HEIGHT_PX])
+    zoom = _zoom(even, text_height)
+    return View(
+        pictures.scaled(even, zoom),
+        uneven and pictures.scaled(pictures.turned(uneven, degrees), zoom),
+        [Box(box.left * zoom, box.top * zoom, box.right * zoom, box.bottom * zoom) for box in pieces],
+        text_height,
+        is_on_its_side,
+    )
+
+
+def _zoom(picture: Image.Image, text_height: float) -> float:
+    if text_height > _MAX_TEXT_HEIGHT_PX:
+        return max(_MAX_TEXT_HEIGHT_PX / text_height, 1 / _MAX_ZOOM)
+    zoom = min(_TEXT_HEIGHT_PX / text_height, _MAX_ZOOM, pictures.fitting_scale(*picture.size))
+    return zoom if zoom >= _MIN_ZOOM else 1.0

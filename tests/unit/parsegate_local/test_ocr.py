@@ -1,0 +1,232 @@
+"""Photos and scans are read correctly, or the result says that they were not."""
+
+from __future__ import annotations
+
+import io
+import json
+import random
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from pathlib import Path
+
+import pytest
+from PIL import Image, ImageDraw, ImageFilter, ImageFont, ImageOps
+
+from bench.scan_pages import noise, shadow
+from domain.errors import DocumentRefused
+from parsegate_local.page_image import draw_page
+from parsegate_local.pdf.ocr.leaders import restore_leaders
+from parsegate_local.pdf.ocr.picture import cuts
+from parsegate_local.pdf.ocr.reading import ReadLine, ReadWord
+from parsegate_local.pdf.tessdata import installed_languages
+from parsegate_local.pool import ParserPool
+from tests.support.samples.local_parsing import one_page, parse, refused
+from tests.support.samples.scans import HEIC, encoded, photo, scanned_pdf
+from tests.support.waiting import until
+
+ENGLISH = ("The water will be shut off on 14 March from nine", "until noon, so please fill some bottles before that.")
+GERMAN = ("Die Kosten für die Prüfung der Türen trägt", "der Eigentümer, und sie sind nicht hoch.")
+RUSSIAN = ("Ремонт стоит 1280 рублей и оплачивается", "собственником здания до конца года.")
+CHINESE = ("本楼将于三月十四日上午九点停水，维修费", "用共计1280元，由业主承担。")
+SYSTEM_FOLDER = installed_languages().folder
+
+
+@pytest.fixture(autouse=True)
+def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
+    """Only English is installed, until a test adds languages."""
+
+    def link(*names: str) -> None:
+        for name in names:
+            (tmp_path / f"{name}.traineddata").symlink_to(SYSTEM_FOLDER / f"{name}.traineddata")
+
+    monkeypatch.setenv("TESSDATA_PREFIX", str(tmp_path))
+    link("eng")
+    return link
+
+
+def read(picture: Image.Image, *languages: str) -> tuple[str, tuple[str, ...]]:
+    document = parse(encoded(picture), "a.png", languages=languages)
+    return document.text, document.warnings
+
+
+def tilted(picture: Image.Image, degrees: float) -> Image.Image:
+    return picture.rotate(degrees, Image.Resampling.BICUBIC, expand=True, fillcolor=245)
+
+
+def shaded(picture: Image.Image) -> Image.Image:
+    return shadow(picture, 0.8, random.Random(1))
+
+
+@pytest.mark.parametrize(
+    "degrade",
+    [
+        pytest.param(lambda picture: tilted(picture, -25), id="tilted"),
+        pytest.param(lambda picture: tilted(picture, 94), id="tilted on its side"),
+        pytest.param(shaded, id="shaded"),
+        pytest.param(lambda picture: ImageOps.invert(shaded(picture)), id="light on dark"),
+    ],
+)
+def test_a_poor_photo_is_read_in_order(degrade) -> None:
+    assert read(degrade(photo(*ENGLISH))) == ("\n".join(ENGLISH), ())
+
+
+def test_a_scanned_pdf_is_straightened_and_evened_too() -> None:
+    page = one_page(scanned_pdf(shaded(tilted(photo(*ENGLISH), 2))), "a.pdf")
+    assert page.markdown == " ".join(ENGLISH)
+    items = json.loads(page.items_json)
+    (box,) = items["items"][0]["bbox"]
+    assert 0 < box["x"] < box["x"] + box["w"] < items["page_width"]
+
+
+def test_without_the_program_the_built_in_engine_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert read(shaded(tilted(photo(*ENGLISH), 2))) == ("\n".join(ENGLISH), ())
+
+
+def test_a_scanned_table_keeps_its_rows() -> None:
+    rows = [("Cover", "Limit", "Excess"), ("Fire", "250", "10"), ("Theft", "400", "25"), ("Glass", "175", "50")]
+    picture = Image.new("L", (900, 320), 255)
+    for y, row in enumerate(rows):
+        for x, cell in enumerate(row):
+            ImageDraw.Draw(picture).text((50 + 300 * x, 40 + 60 * y), cell, font=ImageFont.load_default(32))
+    assert "| Theft | 400 | 25 |" in one_page(encoded(tilted(picture, 3)), "a.png").markdown
+
+
+@pytest.mark.parametrize(("lines", "degrees"), [(GERMAN, 0), (RUSSIAN, 180)], ids=["German", "Russian upside down"])
+def test_an_installed_language_is_found(install, lines: tuple[str, ...], degrees: int) -> None:
+    install("deu", "rus")
+    assert read(tilted(photo(*lines), degrees)) == ("\n".join(lines), ())
+
+
+@pytest.mark.tier("full")
+def test_each_page_has_its_own_language(install, tmp_path: Path) -> None:
+    install("deu", "rus", "chi_sim")
+    (tmp_path / "jpn.traineddata").write_text("damaged")
+    texts = (RUSSIAN, ENGLISH, CHINESE, GERMAN)
+    document = parse(scanned_pdf(*(photo(*lines) for lines in texts)), "a.pdf")
+    assert ([page.text for page in document.pages], document.warnings) == (list(map("\n".join, texts)), ())
+
+
+def test_chinese_has_no_spaces_or_superscripts(install) -> None:
+    install("chi_sim")
+    assert parse(encoded(photo(*CHINESE)), "a.png", languages=["ch_sim"]).markdown == "".join(CHINESE)
+
+
+def test_a_language_that_is_not_installed_gets_a_warning_with_its_package() -> None:
+    _, (warning,) = read(photo(*GERMAN))
+    assert "tesseract-ocr-deu" in warning
+
+
+def test_a_named_language_is_not_overruled(install) -> None:
+    install("deu")
+    text, (warning,) = read(photo(*GERMAN), "en")
+    assert ("für" in text, "PARSEGATE_OCR_LANGUAGES" in warning) == (False, True)
+
+
+def test_a_page_of_nonsense_fails_and_the_others_are_kept() -> None:
+    first, second = parse(scanned_pdf(photo(*CHINESE), photo(*ENGLISH)), "a.pdf").pages
+    assert (first.success, first.text, second.text) == (False, "", "\n".join(ENGLISH))
+    assert "PARSEGATE_OCR_LANGUAGES" in first.error
+
+
+@pytest.mark.parametrize(
+    ("cause", "make"),
+    [
+        ("blurred", lambda: photo(*ENGLISH).filter(ImageFilter.GaussianBlur(4))),
+        ("small", lambda: photo(*ENGLISH).reduce(5)),
+        (
+            "grainy",
+            lambda: noise(ImageOps.colorize(photo(*ENGLISH), "#999", "#ddd").convert("L"), 0.6, random.Random(1)),
+        ),
+    ],
+)
+def test_a_poor_reading_names_its_cause(cause: str, make) -> None:
+    try:
+        _, (message,) = read(make())
+    except DocumentRefused as refusal:
+        message = str(refusal)
+    assert cause in message
+
+
+@pytest.mark.tier("full")
+def test_a_stamp_does_not_hide_that_its_scan_was_not_read() -> None:
+    document = parse(scanned_pdf(photo(*RUSSIAN, *RUSSIAN), stamp="ABC-000101"), "a.pdf")
+    assert (document.text, len(document.warnings)) == ("ABC-000101", 1)
+
+
+def test_heic_is_read_and_previewed() -> None:
+    assert one_page(HEIC, "a.heic").text == "Due on Friday"
+    assert Image.open(io.BytesIO(draw_page(io.BytesIO(HEIC), 1))).size == (224, 64)
+    assert refused(HEIC[:-200], "a.heic") == "NO_DATA_FOUND_IN_FILE"
+
+
+def test_a_long_picture_is_cut_between_its_lines() -> None:
+    picture = photo(*ENGLISH * 20)
+    rows = cuts(picture, 400)
+    assert (rows[0], rows[-1], len(rows) > 5) == (0, picture.height, True)
+    assert {picture.crop((0, row - 1, picture.width, row + 1)).getextrema() for row in rows[1:-1]} == {(245, 245)}
+
+
+@pytest.mark.tier("full")
+def test_a_screenshot_longer_than_tesseract_allows_is_read() -> None:
+    picture = Image.new("L", (500, 34_000), 245)
+    sentences = [f"Message {number} has arrived on time." for number in range(10, 20)]
+    for index, sentence in enumerate(sentences):
+        picture.paste(photo(sentence, size=15), (0, 3700 * index))
+    assert read(picture) == ("\n".join(sentences), ())
+
+
+@pytest.mark.tier("full")
+def test_one_child_reads_large_photos_one_after_the_other() -> None:
+    with closing(ParserPool(max_children=1)) as pool:
+        for number, kind in enumerate(("JPEG", "JPEG", "PNG", "JPEG")):
+            picture = Image.new("RGB", (6048, 8064), (245, 245, 245))
+            picture.paste(photo(f"This is photo number {number}.", size=150), (500, 500))
+            assert pool.parse(io.BytesIO(encoded(picture, kind)), "a").text == f"This is photo number {number}."
+
+
+@pytest.fixture
+def endless_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Replace `tesseract` with a busy loop. Return the file in which each run notes its process id."""
+    program = tmp_path / "tesseract"
+    program.write_text(f"#!/bin/sh\necho $$ >> {tmp_path}/runs\nwhile :; do :; done\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    return tmp_path / "runs"
+
+
+@pytest.mark.tier("full")
+def test_a_busy_program_is_no_stall_and_ends_with_its_child(endless_program: Path) -> None:
+    with ThreadPoolExecutor() as threads, closing(ParserPool(stall_s=2.0)) as pool:
+        threads.submit(pool.parse, io.BytesIO(encoded(photo(*ENGLISH))), "a.png")
+        until(endless_program.exists, 60)
+        time.sleep(5)
+        (pid,) = endless_program.read_text().split()
+        assert is_running(pid)
+    until(lambda: not is_running(pid), 10)
+
+
+def is_running(pid: str) -> bool:
+    with suppress(OSError):
+        return Path(f"/proc/{pid}/stat").read_text().split()[2] != "Z"
+    return False
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("Genetics.....cscsseee een", "Human Genetics.... 97"),
+        ("0.2.0... cece eee", "Human .... 97"),
+        ("sees no scenes", "Human sees no scenes 97"),
+        ("20.06.2026 ...", "Human 20.06.2026 ... 97"),
+    ],
+)
+def test_only_a_misread_row_of_dots_is_restored(words: str, expected: str) -> None:
+    unsure = [ReadWord(0, 0, 9, 30, text, 0.1) for text in words.split()]
+    line = ReadLine(
+        0, 0, 9, 30, [ReadWord(0, 0, 9, 30, "Human", 0.9), *unsure, ReadWord(0, 0, 9, 30, "97", 0.9)], 30, 40
+    )
+    restore_leaders(line)
+    assert line.text == expected
