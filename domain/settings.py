@@ -224,7 +224,9 @@ class Settings(BaseModel):
     `PARSEGATE_PRIVATE_HOSTS`. Unset: none.
     """
     plan: Annotated[Plan, spelled_as(Plan)] = _setting("PARSEGATE_PLAN", default=Plan.PAY_AS_YOU_GO)
-    """The plan of your LlamaCloud account: `pay_as_you_go` or `pro`. It chooses the list price of a credit."""
+    """The plan of your LlamaCloud account: `pay_as_you_go` or `pro`. It chooses the list price of a credit. A
+    change applies from the next start, and finished jobs keep their dollars.
+    """
     prices: Annotated[tuple[Override, ...], BeforeValidator(parse_prices)] = _setting("PARSEGATE_PRICES", default=())
     """Overrides of the list prices, in credits. Name only what differs. Per page:
     `fast=1,cost_effective=3,agentic=10,agentic_plus=25,high_confidence=5,forms=10`. For spreadsheets: `sheet` and
@@ -320,10 +322,10 @@ class Settings(BaseModel):
         """Whether a daily budget was configured, even as `unlimited`."""
         return "daily_budget_usd" in self.model_fields_set
 
-    def prices_at(self, at: datetime, price_list: PriceList = PROVIDER_LISTS[-1]) -> Prices:
-        """Return the prices for now or a later time. An earlier time may need an older `price_list`."""
+    def prices_at(self, at: datetime, price_list: PriceList = PROVIDER_LISTS[-1], plan: Plan | None = None) -> Prices:
+        """Return the prices for now or a later time. An earlier time may need another `price_list` or `plan`."""
         day = at.astimezone(self.budget_timezone).date()
-        return prices_at(day, (*self.prices, *self.usd_per_credit), price_list.for_plan(self.plan))
+        return prices_at(day, (*self.prices, *self.usd_per_credit), price_list.for_plan(plan or self.plan))
 
     def has_later_prices(self, now: datetime) -> bool:
         """Whether a configured price starts after today."""

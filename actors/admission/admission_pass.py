@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Final
 from uuid import UUID
 
-from domain.money.amounts import Millicredits, format_credits, format_credits_with_unit
+from domain.money.amounts import Millicredits, allowance_credits, format_credits, format_credits_with_unit
 from domain.money.budgets import BudgetKey
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
@@ -34,7 +34,7 @@ class Shortage:
         if refusal.key.is_private:
             left = f"less than the {needed} that this job needs"
         else:
-            free, limit = format_credits(refusal.free), format_credits(refusal.limit)
+            free, limit = (format_credits(allowance_credits(amount)) for amount in (refusal.free, refusal.limit))
             left = f"{free} of {limit} credits left, and this job needs {needed}"
         budget = refusal.key.description
         return cls(f"{budget[:1].upper()}{budget[1:]} has {left}.", refusal.window.ends_at, str(refusal.key))

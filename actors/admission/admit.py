@@ -28,7 +28,7 @@ from domain.errors import RequestRejected
 from domain.job import events
 from domain.job.engines import Engine
 from domain.job.states import JobState, Provenance
-from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import format_allowance, format_cost
 from domain.money.budgets import BudgetKey
 from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
@@ -282,9 +282,8 @@ def may_fall_back(context: Context, job: Job) -> bool:
 def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> RequestRejected:
     """The error for a job whose estimate exceeds a budget's whole limit."""
     price = context.settings.prices_at(context.clock()).usd_per_credit
-    needed, whole = (
-        f"{format_credits_with_unit(amount)} ({format_usd(to_usd(amount, price))})" for amount in (plan.estimate, limit)
-    )
+    needed = format_cost(plan.estimate, price)
+    whole = format_allowance(limit, price)
     cost, smaller = f"up to {needed}", "request fewer pages, set split"
     if plan.floor:
         cost, smaller = f"an estimated {needed} for its sheets and cells", "use a smaller spreadsheet"

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from actors.context import Context, log
-from domain.money.amounts import format_credits, to_credits, to_usd
+from domain.money.amounts import allowance_usd, format_credits, to_credits, to_usd
 from domain.money.budgets import BudgetKey, Period, window_at
 from domain.settings import OnExhausted
 from domain.wire.events import EventType
@@ -80,5 +80,6 @@ def _event_data(
     price = context.settings.prices_at(now).usd_per_credit
     data: dict[str, Any] = {"budget": str(key), "window": window_name}
     for name, amount in amounts.items():
-        data |= {f"{name}_credits": float(to_credits(amount)), f"{name}_usd": float(to_usd(amount, price))}
+        usd = allowance_usd(amount, price) if name in {"limit", "free"} else to_usd(amount, price)
+        data |= {f"{name}_credits": float(to_credits(amount)), f"{name}_usd": float(usd)}
     return data

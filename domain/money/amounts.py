@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Sequence
 from dataclasses import dataclass
-from decimal import ROUND_HALF_UP, Decimal
+from decimal import ROUND_CEILING, ROUND_HALF_UP, Decimal
 from enum import StrEnum
 from typing import Final, NewType
 
@@ -16,6 +17,10 @@ Millicredits = NewType("Millicredits", int)
 
 MILLI = 1000
 CENT = Decimal("0.01")
+SMALLEST_USD: Final = Decimal("1e-9")
+"""A millicredit at the lowest price that can be set. Smaller digits come only from floating point."""
+ROUNDING_LOSS: Final = 2
+"""A limit and its increase each lose less than a millicredit when they are converted from dollars."""
 ZERO = Millicredits(0)
 MAX_USD: Final = Decimal(1_000_000)
 MAX_CREDITS: Final = MAX_USD * 800
@@ -144,9 +149,46 @@ def format_credits_with_unit(amount: int) -> str:
 
 
 def format_usd(amount: Decimal) -> str:
-    """Format dollars with two decimals (``$1,234.50``), or three significant digits below a cent (``$0.00375``)."""
-    size = abs(amount)
-    step = Decimal(1).scaleb(size.adjusted() - 2) if 0 < size < CENT else CENT
-    rounded = size.quantize(step, rounding=ROUND_HALF_UP)
-    digits = f"{rounded.normalize():f}" if step < CENT else f"{rounded:,.2f}"
-    return f"{'-' if amount < 0 else ''}${digits}"
+    """Format dollars exactly, so that amounts add up as shown: ``$1,234.50``, ``$0.015``."""
+    return format_usd_column([amount])[0]
+
+
+def format_usd_column(amounts: Sequence[Decimal]) -> list[str]:
+    """Format dollars exactly and with the same number of decimals, at least two."""
+    exponents = (amount.quantize(SMALLEST_USD).normalize().as_tuple().exponent for amount in amounts)
+    decimals = max([2, *(-int(exponent) for exponent in exponents)])
+    return [f"{'-' if amount < 0 else ''}${abs(amount):,.{decimals}f}" for amount in amounts]
+
+
+def format_usd_estimate(amount: Decimal) -> str:
+    """Format dollars that are only expected, such as a forecast: in cents, or in two digits below a cent."""
+    step = Decimal(1).scaleb(amount.adjusted() - 1) if 0 < amount < CENT else CENT
+    return format_usd(amount.quantize(step, rounding=ROUND_HALF_UP))
+
+
+def allowance_usd(amount: int, usd_per_credit: Decimal) -> Decimal:
+    """Convert a limit, or what is left of one, back to dollars: $5.00, not the $4.9999995 that 3,333.333 credits cost.
+
+    The result is the shortest amount that the limit may have been rounded down from.
+    """
+    exact = to_usd(amount, usd_per_credit)
+    below = to_usd(amount + ROUNDING_LOSS, usd_per_credit)
+    steps = (Decimal(1).scaleb(-decimals) for decimals in range(2, -SMALLEST_USD.adjusted()))
+    candidates = (exact.quantize(step, rounding=ROUND_CEILING) for step in steps)
+    return exact if amount % MILLI == 0 else next((usd for usd in candidates if usd < below), exact)
+
+
+def allowance_credits(amount: int) -> Millicredits:
+    """Drop the thousandths that converting dollars leaves in a limit. Tenths are kept, since someone chose those."""
+    return Millicredits(amount if amount % (MILLI // 10) == 0 else amount - amount % MILLI)
+
+
+def format_allowance(amount: int, usd_per_credit: Decimal) -> str:
+    """Format a limit, or what is left of one, in both units: ``3,333 credits ($5.00)``."""
+    credits = format_credits_with_unit(allowance_credits(amount))
+    return f"{credits} ({format_usd(allowance_usd(amount, usd_per_credit))})"
+
+
+def format_cost(amount: int, usd_per_credit: Decimal) -> str:
+    """Format a cost in both units: ``10 credits ($0.015)``."""
+    return f"{format_credits_with_unit(amount)} ({format_usd(to_usd(amount, usd_per_credit))})"

@@ -13,7 +13,12 @@ from decimal import Decimal
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import (
+    ZERO,
+    Millicredits,
+    format_allowance,
+    format_cost,
+)
 from domain.money.budgets import BudgetKey, window_at
 
 HORIZON: Final = timedelta(days=3653)
@@ -124,16 +129,17 @@ class BudgetProjection:
             return f"it costs {self._format_amount(amount)}, more than remains in {budget.key.description}"
         used = self._used.get((budget.key, self._window_name(budget, self.now)), 0)
         remaining = max(0, budget.limit_at(self.now) - used)
-        cost, left = self._format_amount(amount), self._format_amount(remaining)
+        cost, left = self._format_amount(amount), format_allowance(remaining, self.usd_per_credit)
         return f"it costs {cost}, but {budget.key.description} has {left} remaining"
 
     def _explain_too_large(self, budget: BudgetCapacity, amount: int, moment: datetime) -> str:
-        limit = "" if budget.key.is_private else f", which is {self._format_amount(budget.limit_at(moment))}"
+        whole = format_allowance(budget.limit_at(moment), self.usd_per_credit)
+        limit = "" if budget.key.is_private else f", which is {whole}"
         return f"it costs {self._format_amount(amount)}, more than the whole of {budget.key.description}{limit}"
 
     def _format_amount(self, amount: int) -> str:
-        """Show both units: a budget may be set in either, and two amounts may round to the same cent."""
-        return f"{format_credits_with_unit(amount)} ({format_usd(to_usd(amount, self.usd_per_credit))})"
+        """Show both units: a budget may be set in either."""
+        return format_cost(amount, self.usd_per_credit)
 
 
 def _bound_amount(bound: tuple[int, datetime]) -> int:

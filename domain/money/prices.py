@@ -122,6 +122,10 @@ class RateHistory:
         bounds = [since, *(moment for moment in self.changes if since < moment < until), until]
         return [(start, end, self.at(start)) for start, end in pairwise(bounds)]
 
+    def earlier_periods(self, since: datetime, now: datetime) -> list[tuple[datetime, datetime, Decimal]]:
+        """Return the `periods` up to now in which a credit had another price than it has now."""
+        return [(start, end, rate) for start, end, rate in self.periods(since, now) if rate != self.at(now)]
+
 
 @dataclass(frozen=True)
 class Override:

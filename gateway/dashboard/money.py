@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from decimal import Decimal
+from itertools import pairwise, starmap
 from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
+from domain.money.amounts import allowance_credits, format_credits_with_unit, format_usd, format_usd_estimate, to_usd
 from domain.money.budgets import GLOBAL_DAY, BudgetScope, Period, Window, hour_starts, reached_thresholds, window_at
 from domain.money.forecast import Forecast
 from domain.money.prices import CreditRate
@@ -20,9 +21,11 @@ from gateway.v1.money.budget import can_see_budget
 from models.admin.tokens import Bearer, TokenScope
 from models.money import drifts
 from models.money.budgets import Balance, list_balances
+from models.money.dollar_limits import Dollars, in_dollars
 from models.money.forecasts import forecast_budgets
-from models.money.price_history import past_prices
+from models.money.price_history import budget_rate_history, past_prices
 from models.money.settled_sums import spent_by_hour
+from models.money.usage import Breakdown, Calendar, UsageFilter, UsageRow, spending_breakdown
 from models.tables import Drift, Job
 
 BUDGETS_PATH: Final = "/dashboard/budgets"
@@ -46,6 +49,10 @@ class Amount:
 
     usd: str
     credits: str
+
+    @classmethod
+    def of(cls, usd: Decimal, millicredits: int) -> Amount:
+        return cls(format_usd(usd), format_credits_with_unit(millicredits))
 
 
 @dataclass(frozen=True)
@@ -198,7 +205,14 @@ class Formatter:
         return self.priced_at(job.finished_at or job.updated_at)
 
     def amount(self, millicredits: int) -> Amount:
-        return Amount(format_usd(to_usd(millicredits, self.usd_per_credit)), format_credits_with_unit(millicredits))
+        return Amount.of(to_usd(millicredits, self.usd_per_credit), millicredits)
+
+    def limit(self, balance: Balance) -> Amount | None:
+        """Format a budget's limit, or return None if it is unlimited."""
+        return _format_allowances(balance, self.dollars(balance))[0]
+
+    def dollars(self, balance: Balance) -> Dollars:
+        return in_dollars(balance, budget_rate_history(self.settings), self.now)
 
     def time(self, moment: datetime) -> str:
         """Format a local time, with the date unless it is today."""
@@ -218,8 +232,8 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
     all_balances = list_balances(now, zone)
     visible = [balance for balance in all_balances if viewer.can_see(balance)]
     by_budget = forecast_budgets(visible, now, zone)
-    spent = spent_by_hour(day, tenant=bearer.visible_tenant, user_id=viewer.user_id)
-    tenants, others = tenant_views(spent, formatter)
+    spent = _spent_today(day, viewer, formatter)
+    tenants, others = tenant_views(spent.tenants)
     return MoneyOverview(
         day=f"{now.astimezone(zone):%A} {int(day.name[-2:])} {day.starts_at.astimezone(zone):%B %Y}",
         bounds=describe_day(day, zone),
@@ -229,8 +243,8 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         rate=settings.prices_at(now).rate,
         has_no_daily_budget=all(balance.key != GLOBAL_DAY for balance in all_balances),
         budgets=[budget_view(each, by_budget[each.key], settings.thresholds, formatter) for each in visible],
-        total=formatter.amount(sum(map(sum, spent.values()))),
-        hours=hour_views(day, spent, formatter),
+        total=Amount.of(spent.total.usd, spent.total.billed),
+        hours=hour_views(day, spent.days, formatter),
         tenants=tenants,
         others=others,
         open_drifts=drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id),
@@ -252,7 +266,8 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
     is_full = limit is not None and used >= limit
     near = max((percent for percent in thresholds if percent < 100), default=100)
     spent_percent = _percent_of(balance.spent, limit)
-    base_limit = None if balance.amount is None else _format_limit(balance, balance.amount, formatter)
+    dollars = formatter.dollars(balance)
+    base_limit, allowed, remaining = _format_allowances(balance, dollars)
     return BudgetView(
         key=str(balance.key),
         name=balance.key.description.removeprefix("the ").capitalize()
@@ -260,11 +275,11 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
         else _budget_title(balance),
         is_global=balance.key.scope is BudgetScope.GLOBAL,
         limit=base_limit,
-        allowed=formatter.amount(limit) if limit is not None and balance.extra else base_limit,
-        spent=formatter.amount(balance.spent),
-        reserved=formatter.amount(balance.reserved),
-        remaining=None if balance.remaining is None else formatter.amount(balance.remaining),
-        extra=_format_extra(balance, formatter),
+        allowed=allowed,
+        spent=Amount.of(dollars.spent, balance.spent),
+        reserved=Amount.of(dollars.reserved, balance.reserved),
+        remaining=remaining,
+        extra=_format_extra(balance, dollars, formatter),
         spent_percent=spent_percent,
         reserved_percent=None
         if spent_percent is None
@@ -273,7 +288,7 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
         percent=None if limit is None else f"{used * 100 // limit}%" if limit else "100%",
         level="full" if is_full else "near" if near in crossed else "calm",
         alert=_format_alert(is_full, crossed, balance, formatter),
-        forecast=_format_forecast(forecast, balance, formatter),
+        forecast=_format_forecast(forecast, balance, dollars, formatter),
         ends=formatter.time(balance.window.ends_at),
         resets="midnight" if balance.key.period is Period.DAY else "the end of the month",
     )
@@ -285,16 +300,29 @@ def _budget_title(balance: Balance) -> str:
     return description[:1].upper() + description[1:]
 
 
-def _format_limit(balance: Balance, amount: int, formatter: Formatter) -> Amount:
-    """A limit set in dollars is shown as it was entered."""
-    shown = formatter.amount(amount)
-    return shown if balance.usd is None else Amount(format_usd(balance.usd), shown.credits)
+def _format_allowances(balance: Balance, dollars: Dollars) -> tuple[Amount | None, Amount | None, Amount | None]:
+    """Format the limit, the limit with its increase, and what remains. All are None if the budget is unlimited."""
+    if balance.amount is None or dollars.limit is None or dollars.remaining is None:
+        return None, None, None
+    limit = _shown_credits(balance.amount, balance.usd)
+    allowed = limit + _shown_credits(balance.extra, balance.extra_usd)
+    return (
+        Amount.of(dollars.limit, limit),
+        Amount.of(dollars.limit + dollars.extra, allowed),
+        Amount.of(dollars.remaining, max(0, allowed - balance.spent - balance.reserved)),
+    )
 
 
-def _format_extra(balance: Balance, formatter: Formatter) -> tuple[Amount, str] | None:
+def _shown_credits(amount: int, entered_usd: Decimal | None) -> int:
+    """Return the millicredits to show for a limit or an increase. Dollars are shown as the whole credits they buy."""
+    return amount if entered_usd is None else allowance_credits(amount)
+
+
+def _format_extra(balance: Balance, dollars: Dollars, formatter: Formatter) -> tuple[Amount, str] | None:
     if not balance.extra or balance.extra_until is None:
         return None
-    return formatter.amount(balance.extra), formatter.time(balance.extra_until)
+    extra = Amount.of(dollars.extra, _shown_credits(balance.extra, balance.extra_usd))
+    return extra, formatter.time(balance.extra_until)
 
 
 def _percent_of(amount: int, limit: int | None) -> float | None:
@@ -312,11 +340,12 @@ def _format_alert(is_full: bool, crossed: Sequence[int], balance: Balance, forma
     return f"Reached {max(crossed)}% of the limit." if crossed else None
 
 
-def _format_forecast(forecast: Forecast, balance: Balance, formatter: Formatter) -> str:
+def _format_forecast(forecast: Forecast, balance: Balance, dollars: Dollars, formatter: Formatter) -> str:
     window = "day" if balance.key.period is Period.DAY else "month"
     if not forecast.high:
         return f"No spending so far, and none forecast for the rest of the {window}."
-    low, middle, high = (formatter.amount(amount).usd for amount in (forecast.low, forecast.expected, forecast.high))
+    amounts = forecast.low, forecast.expected, forecast.high
+    low, middle, high = (format_usd_estimate(dollars.total_of(amount)) for amount in amounts)
     message = f"Forecast: about {middle} by the end of the {window} (likely {low} to {high})."
     limit_reached_at = forecast.reaches_limit_at
     if limit_reached_at is not None and limit_reached_at > formatter.now:
@@ -324,33 +353,53 @@ def _format_forecast(forecast: Forecast, balance: Balance, formatter: Formatter)
     return message
 
 
-def hour_views(day: Window, spent: Mapping[str, Sequence[int]], formatter: Formatter) -> list[HourView]:
+def _spent_today(day: Window, viewer: Viewer, formatter: Formatter) -> Breakdown:
+    """Return the day's spending by tenant, with its hours as the `days`."""
+    starts = hour_starts(day)
+    hours = [Window(f"{start}", start, end) for start, end in pairwise([*starts, day.ends_at])]
+    calendar = Calendar.from_settings(formatter.settings)
+    tenant = viewer.bearer.visible_tenant
+    if calendar.rates.earlier_periods(day.starts_at, formatter.now):
+        # The running totals are cheaper, but do not know which side of a price change an amount was on.
+        return spending_breakdown(hours, UsageFilter(day.starts_at, day.ends_at, tenant, viewer.user_id), calendar)
+    rate = calendar.rates.at(formatter.now)
+
+    def row(key: str, amounts: Iterable[int]) -> UsageRow:
+        billed = sum(amounts)
+        return UsageRow(key, billed=billed, usd=to_usd(billed, rate))
+
+    spent = spent_by_hour(day, tenant=tenant, user_id=viewer.user_id)
+    by_hour = [row(hour.name, (amounts[index] for amounts in spent.values())) for index, hour in enumerate(hours)]
+    tenants = sorted(starmap(row, spent.items()), key=lambda tenant: (-tenant.billed, tenant.key))
+    return Breakdown(row(day.name, map(sum, spent.values())), by_hour, tenants, tiers=())
+
+
+def hour_views(day: Window, hours: Sequence[UsageRow], formatter: Formatter) -> list[HourView]:
     """Return every hour of the day, including future ones."""
     begins = hour_starts(day)
     labels = [f"{moment.astimezone(formatter.zone):%H:%M}" for moment in begins]
-    sums = [sum(column) for column in zip(*spent.values(), strict=True)] or [0] * len(begins)
     return [
         HourView(
             label=f"{label} {moment.astimezone(formatter.zone):%Z}" if labels.count(label) > 1 else label,
-            amount=formatter.amount(amount),
-            usd=float(to_usd(amount, formatter.usd_per_credit)),
+            amount=Amount.of(hour.usd, hour.billed),
+            usd=float(hour.usd),
             is_future=moment > formatter.now,
         )
-        for moment, label, amount in zip(begins, labels, sums, strict=True)
+        for moment, label, hour in zip(begins, labels, hours, strict=True)
     ]
 
 
-def tenant_views(
-    spent: Mapping[str, Sequence[int]], formatter: Formatter
-) -> tuple[list[TenantView], tuple[int, Amount] | None]:
+def tenant_views(tenants: Sequence[UsageRow]) -> tuple[list[TenantView], tuple[int, Amount] | None]:
     """Return the top-spending tenants, and the count and total of the rest."""
-    sums = sorted(((sum(hours), name) for name, hours in spent.items()), key=lambda pair: (-pair[0], pair[1]))
-    total = sum(amount for amount, _ in sums) or 1
-    rest = [amount for amount, _ in sums[MAX_TENANTS:]]
+    total = sum(tenant.billed for tenant in tenants) or 1
     shown = [
-        TenantView(name, formatter.amount(amount), round(amount * 100 / total)) for amount, name in sums[:MAX_TENANTS]
+        TenantView(tenant.key, Amount.of(tenant.usd, tenant.billed), round(tenant.billed * 100 / total))
+        for tenant in tenants[:MAX_TENANTS]
     ]
-    return shown, (len(rest), formatter.amount(sum(rest))) if rest else None
+    if not (rest := tenants[MAX_TENANTS:]):
+        return shown, None
+    usd = sum((tenant.usd for tenant in rest), Decimal(0))
+    return shown, (len(rest), Amount.of(usd, sum(tenant.billed for tenant in rest)))
 
 
 def open_drift_views(viewer: Viewer, formatter: Formatter) -> list[DriftView]:

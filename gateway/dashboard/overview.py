@@ -119,7 +119,7 @@ class OverviewPage(Page):
         return _form({**params, "since": str(days.first), "until": str(days.last)}, viewer, formatter) | {
             "period": days.description,
             "total": SpendingView.from_row(total, total),
-            "savings": Savings.from_total(total, formatter),
+            "savings": Savings.from_total(total),
             "jobs": sum(counts.values()),
             "states": {state: counts.get(state, 0) for state in JobState if state in FINAL or state in counts},
             "days": [SpendingView.from_row(row, total) for row in spending.days],

@@ -8,8 +8,7 @@ from typing import Final
 
 from domain.errors import RequestRejected
 from domain.job.submission import NO_USER
-from domain.money.amounts import format_credits_with_unit, format_usd, to_usd
-from gateway.dashboard.money import Amount, Formatter, Viewer
+from gateway.dashboard.money import Amount, Viewer
 from models.money.usage import NO_TAG, NO_TOKEN, GroupBy, UsageRow
 
 GROUPINGS: Final = (GroupBy.TENANT, GroupBy.USER, GroupBy.TOKEN, GroupBy.TAG)
@@ -37,8 +36,8 @@ class SpendingView:
         return cls(
             name=unattributed or row.key,
             is_unattributed=unattributed is not None,
-            spent=Amount(format_usd(row.usd), format_credits_with_unit(row.billed)),
-            saved=Amount(format_usd(row.saved_usd), format_credits_with_unit(row.saved)),
+            spent=Amount.of(row.usd, row.billed),
+            saved=Amount.of(row.saved_usd, row.saved),
             usd=float(row.usd),
             percent=round(row.billed * 100 / (total.billed or 1)),
         )
@@ -69,18 +68,11 @@ class Savings:
     has_any: bool
 
     @classmethod
-    def from_total(cls, total: UsageRow, formatter: Formatter) -> Savings:
-        # Reports give the two parts in credits only. After a price change, today's price would misstate them.
-        has_one_price = to_usd(total.saved, formatter.usd_per_credit) == total.saved_usd
-
-        def part(millicredits: int) -> Amount:
-            amount = formatter.amount(millicredits)
-            return amount if has_one_price else Amount("", amount.credits)
-
+    def from_total(cls, total: UsageRow) -> Savings:
         return cls(
-            total=Amount(format_usd(total.saved_usd), format_credits_with_unit(total.saved)),
-            reused=part(total.saved - total.routing_saved),
-            routed=part(total.routing_saved),
+            total=Amount.of(total.saved_usd, total.saved),
+            reused=Amount.of(total.saved_usd - total.routing_saved_usd, total.saved - total.routing_saved),
+            routed=Amount.of(total.routing_saved_usd, total.routing_saved),
             percent=total.saved * 100 // ((total.saved + total.billed) or 1),
             has_any=total.saved > 0,
         )

@@ -20,6 +20,7 @@ from models.jobs.queue import wake_deferred
 from models.migrations import check_schema
 from models.money.budgets import configure_daily_budget
 from models.money.dollar_limits import apply_current_rate
+from models.money.price_history import record_plan
 from models.trial.open_data import is_aside
 
 _T = TypeVar("_T")
@@ -126,6 +127,7 @@ def configure_budget(settings: Settings, now: datetime) -> None:
     A budget that was never set is zero, so nothing is spent. A process without the setting, such as a scheduler without
     an API key, leaves the budget unchanged. Budgets in dollars are converted at today's price.
     """
+    record_plan(settings, now)
     usd, price, zone = settings.daily_budget_usd, settings.prices_at(now).usd_per_credit, settings.budget_timezone
     if not settings.budget_is_set:
         configure_daily_budget(ZERO, None, now=now, zone=zone)

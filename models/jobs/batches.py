@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from decimal import Decimal
 from typing import Any, Final
 from uuid import UUID
 
@@ -14,7 +15,8 @@ from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import RequestConflict
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission
-from domain.money.amounts import Millicredits, to_credits
+from domain.money.amounts import Millicredits, to_credits, to_usd
+from domain.money.prices import RateHistory
 from domain.money.upper_bounds import has_unknown_options
 from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.compiled_queries import Prepared
@@ -169,6 +171,18 @@ def batch_totals(batch_id: UUID) -> BatchTotals:
             cost=Millicredits(int(cost or 0)),
             settled=not unsettled,
         )
+
+
+def batch_cost_usd(batch: Batch, totals: BatchTotals, rates: RateHistory, now: datetime) -> Decimal:
+    """Return the sum of the dollars that the batch's jobs show, each at the price of its own time."""
+    usd = to_usd(totals.cost, rates.at(now))
+    priced_at = fn.COALESCE(Job.finished_at, Job.updated_at)
+    for starts_at, ends_at, rate in rates.earlier_periods(batch.created_at, now):
+        start, end = (Job.updated_at.to_value(moment) for moment in (starts_at, ends_at))
+        cost = Job.select(fn.SUM(Job.cost)).where(Job.batch_id == batch.batch_id, priced_at >= start, priced_at < end)
+        with reading():
+            usd += to_usd(int(cost.scalar() or 0), rate - rates.at(now))
+    return usd
 
 
 def is_estimate_an_upper_bound(batch_id: UUID, totals: BatchTotals) -> bool:

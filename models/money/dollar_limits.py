@@ -1,7 +1,8 @@
-"""Keeps limits and temporary increases that were set in dollars at those dollars when the price of a credit changes."""
+"""Budgets in dollars. Past spending and limits set in dollars keep their dollars when the price of a credit changes."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
@@ -9,14 +10,59 @@ from zoneinfo import ZoneInfo
 
 from peewee import fn
 
-from domain.money.amounts import Millicredits, from_usd, to_usd
+from domain.money.amounts import ROUNDING_LOSS, Millicredits, from_usd, to_usd
 from domain.money.budgets import Period, Window, parse_budget_key, window_at
 from domain.money.prices import RateHistory
 from domain.settings import Settings
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
-from models.money.price_history import rate_history
+from models.money.budgets import Balance
+from models.money.price_history import budget_rate_history
 from models.tables import Budget, BudgetWindow, LedgerEntry
+
+
+@dataclass(frozen=True)
+class Dollars:
+    """A `Balance` in dollars. Spending has the price of its time, and everything else the current one.
+
+    Args:
+        limit, remaining: None if the budget is unlimited. `limit` is without the increase.
+        overpaid: how much more `spent` is than the same credits would cost now. Negative after a price rise.
+    """
+
+    limit: Decimal | None
+    extra: Decimal
+    spent: Decimal
+    reserved: Decimal
+    remaining: Decimal | None
+    overpaid: Decimal
+    usd_per_credit: Decimal
+
+    def total_of(self, amount: int) -> Decimal:
+        """Convert millicredits that include the window's spending, such as a forecast."""
+        return to_usd(amount, self.usd_per_credit) + self.overpaid
+
+
+def in_dollars(balance: Balance, rates: RateHistory, now: datetime) -> Dollars:
+    """Convert a balance, so that its parts add up to its limit. `rates` is the `budget_rate_history`."""
+    rate = rates.at(now)
+    overpaid = _paid_above_current_rate(str(balance.key), balance.window, rates, now)
+    spent = to_usd(balance.spent, rate) + overpaid
+    reserved = to_usd(balance.reserved, rate)
+    extra = to_usd(balance.extra, rate)
+    if balance.extra_usd is not None and from_usd(balance.extra_usd, rate) == balance.extra:
+        extra = balance.extra_usd
+    if balance.amount is None or balance.remaining is None:
+        return Dollars(None, extra, spent, reserved, None, overpaid, rate)
+    limit = balance.usd
+    if limit is None:
+        limit = max(Decimal(0), to_usd(balance.amount, rate) + overpaid)
+    remaining = limit + extra - spent - reserved
+    usable = to_usd(balance.remaining, rate)
+    # They differ by more than rounding if the budget is overspent, or is about to be converted at a new price.
+    if not usable or abs(remaining - usable) > to_usd(ROUNDING_LOSS, rate):
+        remaining = usable
+    return Dollars(limit, extra, spent, reserved, remaining, overpaid, rate)
 
 
 def apply_current_rate(settings: Settings, now: datetime) -> bool:
@@ -24,11 +70,11 @@ def apply_current_rate(settings: Settings, now: datetime) -> bool:
 
     A process without the budget setting may lack the price settings too, so it never raises what can be spent now.
     """
-    rates, zone = rate_history(settings), settings.budget_timezone
+    rate, zone = settings.prices_at(now).usd_per_credit, settings.budget_timezone
     changes = [
-        reprice(rates.at(now), now=now, zone=zone),
-        _reprice_increases(rates.at(now), now, zone, may_raise=settings.budget_is_set),
-        settings.budget_is_set and _reprice_open_windows(rates, now, zone),
+        reprice(rate, now=now, zone=zone),
+        _reprice_increases(rate, now, zone, may_raise=settings.budget_is_set),
+        settings.budget_is_set and _reprice_open_windows(budget_rate_history(settings), now, zone),
     ]
     return any(changes)
 
@@ -93,7 +139,7 @@ _USD_WINDOWS: Final[Prepared[tuple[str, str, str, int]]] = Prepared(
 
 
 def _reprice_open_windows(rates: RateHistory, now: datetime, zone: ZoneInfo) -> bool:
-    """Give each current window the credits that its dollars buy, less what was paid extra before a price cut."""
+    """Give each current window the credits that it has spent, and those that its remaining dollars buy."""
     windows = {window.name: window for window in (window_at(period, now, zone) for period in Period)}
     with reading():
         rows = _USD_WINDOWS.rows(*windows)
@@ -113,11 +159,9 @@ def _reprice_open_windows(rates: RateHistory, now: datetime, zone: ZoneInfo) -> 
 
 
 def _paid_above_current_rate(budget: str, window: Window, rates: RateHistory, now: datetime) -> Decimal:
-    """Return how many dollars more a window's spending cost than it would at the current rate."""
+    """Return how many dollars more a window's spending cost than it would now. Negative after a price rise."""
     overpaid = Decimal(0)
-    for starts_at, ends_at, rate in rates.periods(window.starts_at, now):
-        if rate <= rates.at(now):
-            continue
+    for starts_at, ends_at, rate in rates.earlier_periods(window.starts_at, now):
         query = LedgerEntry.select(fn.COALESCE(fn.SUM(LedgerEntry.spent_change), 0)).where(
             LedgerEntry.budget == budget,
             LedgerEntry.window_name == window.name,

@@ -73,7 +73,7 @@ class UsageRow:
         usd: at the price at the time of each settlement.
         saved, saved_usd: what the results served from a cache and the pages that routing kept local would have cost, in
             millicredits and dollars.
-        routing_saved: routing's part of `saved`.
+        routing_saved, routing_saved_usd: routing's part of `saved`.
     """
 
     key: str
@@ -84,11 +84,13 @@ class UsageRow:
     saved: int = 0
     saved_usd: Decimal = Decimal(0)
     routing_saved: int = 0
+    routing_saved_usd: Decimal = Decimal(0)
 
     def add_amounts(self, billed: int, cached: int, routed: int, usd_per_credit: Decimal) -> None:
         """Add millicredits that were billed, saved by a cache, and saved by routing."""
         saved = cached + routed
         self.routing_saved += routed
+        self.routing_saved_usd += to_usd(routed, usd_per_credit)
         self.billed += billed
         self.usd += to_usd(billed, usd_per_credit)
         self.saved += saved

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from decimal import Decimal
 
-from domain.money.amounts import format_usd
+from domain.money.amounts import format_usd, format_usd_column
 
 
 def format_dollars(amount: float) -> str:
     """Format a dollar amount from an API response."""
     return format_usd(Decimal(str(amount)))
+
+
+def format_dollar_column(amounts: Iterable[float]) -> list[str]:
+    """Format dollar amounts from an API response so that their points line up."""
+    return format_usd_column([Decimal(str(amount)) for amount in amounts])
 
 
 def pluralize(number: float, noun: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from decimal import Decimal
 from typing import Any, Final
 
 from rich import box
@@ -10,7 +11,8 @@ from rich.cells import cell_len
 from rich.markup import escape
 from rich.table import Table
 
-from parsegate.cli.formatting import format_dollars, pluralize
+from domain.money.amounts import format_usd_estimate
+from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize
 from parsegate.cli.tables import printable
 
 
@@ -22,7 +24,8 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
         {"document": "left", "pages": "right", **paid, "tier": "left", "credits": "right", "dollars": "right"}
     )
     table.add_column("starts")
-    for file in files:
+    *file_dollars, total_dollars = format_dollar_column(entry["usd"] for entry in (*files, quote))
+    for file, dollars in zip(files, file_dollars, strict=True):
         if "error" in file:
             table.add_row(_cell(file["filename"]), "-", *["-"] * len(paid), file["tier"], "-", "-", "not priced")
             continue
@@ -32,7 +35,7 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
             *_paid_cell(quote, file),
             file["tier"],
             _format_number(file["credits"]),
-            format_dollars(file["usd"]),
+            dollars,
             _format_start(quote, file),
         )
     if len(files) > 1:
@@ -43,7 +46,7 @@ def quote_table(quote: Mapping[str, Any]) -> Table:
             *_paid_cell(quote, quote),
             "",
             _format_number(quote["credits"]),
-            format_dollars(quote["usd"]),
+            total_dollars,
             _format_start(quote, quote),
         )
     return table
@@ -146,7 +149,7 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
         if budget["note"]:
             yield f"{printable(budget['budget'])}: {budget['note']}"
         if budget["extra_until"]:
-            extra, until = _format_in_budget_unit(budget, budget["extra_usd"]), _format_time(budget["extra_until"])
+            extra, until = _format_amount(budget, "extra"), _format_time(budget["extra_until"])
             yield f"{printable(budget['budget'])}: Increased by {extra} until {until}."
         exhausted_at = budget["forecast"]["reaches_limit_at"]
         if exhausted_at and not budget["note"]:
@@ -159,8 +162,9 @@ def usage_table(report: Mapping[str, Any]) -> str:
     headings = [report["by"], "documents", "pages", "credits", "dollars"]
     if "routing_saved_credits" in report:
         headings.append("credits saved")
-    rows = [(printable(row["key"]), *_usage_cells(row)) for row in report["rows"]]
-    total = ("total", *_usage_cells(report))
+    *dollars, total_dollars = format_dollar_column(row["usd"] for row in (*report["rows"], report))
+    rows = [(printable(row["key"]), *_usage_cells(row, usd)) for row, usd in zip(report["rows"], dollars, strict=True)]
+    total = ("total", *_usage_cells(report, total_dollars))
     widths = [max(cell_len(row[index]) for row in (headings, *rows, total)) for index in range(len(headings))]
 
     def line(cells: Sequence[str]) -> str:
@@ -172,8 +176,8 @@ def usage_table(report: Mapping[str, Any]) -> str:
     return "\n".join(["", line(headings), rule, *map(line, rows), "", line(total), ""])
 
 
-def _usage_cells(row: Mapping[str, Any]) -> tuple[str, ...]:
-    amounts = _format_number(row["credits"]), format_dollars(row["usd"]), _format_number(row.get("saved_credits", 0))
+def _usage_cells(row: Mapping[str, Any], dollars: str) -> tuple[str, ...]:
+    amounts = _format_number(row["credits"]), dollars, _format_number(row.get("saved_credits", 0))
     return f"{row['documents']:,}", f"{row['pages']:,}", *amounts
 
 
@@ -196,7 +200,7 @@ def _format_number(amount: float) -> str:
 def _format_limit(budget: Mapping[str, Any]) -> str:
     if budget["limit_usd"] == "unlimited":
         return "unlimited"
-    extra = f" + {_format_in_budget_unit(budget, budget['extra_usd'])}" if budget["extra_usd"] else ""
+    extra = f" + {_format_amount(budget, 'extra')}" if budget["extra_usd"] else ""
     return _format_amount(budget, "limit") + extra
 
 
@@ -209,11 +213,11 @@ def _format_amount(budget: Mapping[str, Any], name: str) -> str:
     )
 
 
-def _format_in_budget_unit(budget: Mapping[str, Any], usd: float) -> str:
-    """Format an amount that the API gives only in dollars in the unit of the budget's limit."""
+def _format_expected(budget: Mapping[str, Any], usd: float) -> str:
+    """Format a forecast, which the API gives only in dollars, in the unit of the budget's limit."""
     if budget.get("unit") == "credits" and budget["limit_usd"]:
         return _format_credits(round(usd * budget["limit_credits"] / budget["limit_usd"], 1))
-    return format_dollars(usd)
+    return format_usd_estimate(Decimal(str(usd)))
 
 
 def _format_credits(amount: float) -> str:
@@ -229,7 +233,7 @@ def _format_start(quote: Mapping[str, Any], entry: Mapping[str, Any]) -> str:
 
 def _format_forecast(budget: Mapping[str, Any]) -> str:
     expected, low, high = (
-        _format_in_budget_unit(budget, budget["forecast"][f"{name}_usd"]) for name in ("expected", "low", "high")
+        _format_expected(budget, budget["forecast"][f"{name}_usd"]) for name in ("expected", "low", "high")
     )
     return f"{expected} ({low} to {high})"
 

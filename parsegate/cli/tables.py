@@ -33,7 +33,7 @@ def print_job_list(jobs: Sequence[Job]) -> None:
             "state": job["state"],
             "reason": job["reason"] or "-",
             "provenance": _provenance(job),
-            "credits": f"{job['credits']:g}",
+            "credits": f"{job['credits']:.15g}",
             "submitted": format_time(job["created_at"]),
             "file": job["filename"],
         }
@@ -195,7 +195,7 @@ _COLUMNS: Final[Mapping[str, Callable[[Job], Text]]] = {
     "document": lambda job: Text(printable(job["filename"])),
     "pages": _pages_cell,
     "tier": lambda job: Text(printable(job["tier"])),
-    "credits": lambda job: Text(f"{job['credits']:g}"),
+    "credits": lambda job: Text(f"{job['credits']:.15g}"),
     "dollars": lambda job: Text(format_dollars(job["usd"])),
     "state": _state_cell,
     "provenance": lambda job: Text(_provenance(job)),

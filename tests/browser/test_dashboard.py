@@ -306,7 +306,7 @@ def test_everything_but_live_updates_works_without_javascript(visit: Visit) -> N
     page = visit.log_in()
     assert total(page) == "4,305 credits"
     page.locator("#hours-details summary").click()
-    expect(page.get_by_role("row", name="11:00")).to_contain_text("$1.01")
+    expect(page.get_by_role("row", name="11:00")).to_contain_text("$1.0125")
     page.get_by_role("link", name="Review charges").click()
     page.get_by_role("link", name="Explain discrepancy 1").click()
     page.get_by_role("textbox", name="Explanation").fill("Without a script")
@@ -324,7 +324,7 @@ def test_the_chart_shows_what_the_table_says(visit: Visit) -> None:
     assert area is not None
     hour = 11
     page.mouse.move(area["x"] + area["width"] * (hour + 0.6) / 24.2, area["y"] + area["height"] / 2)
-    expect(page.locator("#chart .readout")).to_have_text(re.compile(r"11:00\s+\$1\.01$"))
+    expect(page.locator("#chart .readout")).to_have_text(re.compile(r"11:00\s+\$1\.0125$"))
 
 
 def test_html_in_tenant_name_is_escaped(visit: Visit) -> None:

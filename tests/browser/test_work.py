@@ -39,7 +39,7 @@ def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     user = visit.driver(page)
     user.press(page.get_by_role("link", name="Upload", exact=True))
     page.get_by_label("Files").set_input_files(LETTER)
-    user.choose(page.get_by_label("Tier"), "Agentic, $0.01 a page")
+    user.choose(page.get_by_label("Tier"), "Agentic, $0.0125 a page")
     user.press(page.get_by_role("button", name="Upload and parse"))
     expect(page.get_by_role("status").first).to_have_text(NOTICES["ordered"])
     expect(page.get_by_role("heading", level=1)).to_have_text(LETTER.name)

@@ -210,10 +210,7 @@ def _token_loader(token_id: UUID, fields: Mapping[str, str]) -> PageLoader:
             "scopes": {
                 scope: text for scope, text in SCOPES.items() if scope in IMPLIED_SCOPES[TokenScope(token.scope)]
             },
-            "budgets": [
-                (balance.key, None if balance.amount is None else formatter.amount(balance.amount))
-                for balance in balances
-            ],
+            "budgets": [(balance.key, formatter.limit(balance)) for balance in balances],
             "zone": formatter.zone.key,
         }
 

@@ -93,7 +93,7 @@ class HomePage(HomeFigures):
             "as_of": formatter.time(formatter.now),
             "query": {"since": today.replace(day=1), "until": today},
             "spent": SpendingView.from_row(total, total).spent,
-            "savings": Savings.from_total(total, formatter),
+            "savings": Savings.from_total(total),
             "grouped": Grouped.from_rows(by, rows, total, TOP_SPENDERS),
             "groupings": groupings_for(viewer),
         }

@@ -44,6 +44,7 @@ from models.admin.tokens import Bearer, TokenScope
 from models.jobs.batches import (
     BatchSubmission,
     BatchTotals,
+    batch_cost_usd,
     batch_totals,
     cancel_batch,
     create_batch,
@@ -52,7 +53,7 @@ from models.jobs.batches import (
     is_estimate_an_upper_bound,
     list_batch_jobs,
 )
-from models.money.price_history import past_prices
+from models.money.price_history import past_prices, rate_history
 from models.tables import Batch, Job
 
 MAX_JSON: Final = 2 * 1024 * 1024
@@ -313,7 +314,7 @@ class _BatchSerializer(Service):
             states=totals.states,
             quote=self._quote(batch, totals, now),
             credits=to_credits(totals.cost),
-            usd=to_usd(totals.cost, past_prices(self._settings, batch.finished_at or now).usd_per_credit),
+            usd=batch_cost_usd(batch, totals, rate_history(self._settings), now),
             settled=totals.settled and totals.ended >= batch.total,
             tenant=batch.tenant,
             correlation_id=batch.correlation_id,

@@ -25,7 +25,9 @@ from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
 from models.money.budgets import Balance, get_balance, grant_extra, is_known_subject, list_balances, set_budget
+from models.money.dollar_limits import in_dollars
 from models.money.forecasts import forecast_budgets
+from models.money.price_history import budget_rate_history
 
 MAX_BODY: Final = 64 * 1024
 _EXPIRE_IMMEDIATELY: Final = timedelta(seconds=1)
@@ -75,8 +77,10 @@ class BudgetResource(Resource):
             entry for entry in list_balances(now, self._settings.budget_timezone) if can_see_budget(bearer, entry)
         ]
         expected = forecast_budgets(visible, now, self._settings.budget_timezone)
-        usd_per_credit = self._settings.prices_at(now).usd_per_credit
-        budgets = [BudgetResponse.from_balance(entry, expected[entry.key], usd_per_credit) for entry in visible]
+        rates = budget_rate_history(self._settings)
+        budgets = [
+            BudgetResponse.from_balance(entry, expected[entry.key], in_dollars(entry, rates, now)) for entry in visible
+        ]
         if changed is not None and not is_known_subject(changed):
             _warn_unknown_subject(changed, budgets)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, self._settings.budget_timezone))

@@ -7,7 +7,7 @@ from typing import Literal, Self
 
 from pydantic import Field
 
-from domain.money.amounts import format_credits_with_unit, format_usd, from_usd, to_credits, to_usd
+from domain.money.amounts import format_credits_with_unit, format_usd, to_credits
 from domain.money.budgets import GLOBAL_DAY, Window
 from domain.money.forecast import Forecast
 from gateway.http.responses import (
@@ -16,6 +16,7 @@ from gateway.http.responses import (
     Time,
 )
 from models.money.budgets import Balance
+from models.money.dollar_limits import Dollars
 
 Limit = Literal["unlimited"] | Number
 
@@ -40,11 +41,11 @@ class ForecastResponse(ResponseModel):
     )
 
     @classmethod
-    def from_forecast(cls, forecast: Forecast, usd_per_credit: Decimal) -> Self:
+    def from_forecast(cls, forecast: Forecast, dollars: Dollars) -> Self:
         return cls(
-            expected_usd=to_usd(forecast.expected, usd_per_credit),
-            low_usd=to_usd(forecast.low, usd_per_credit),
-            high_usd=to_usd(forecast.high, usd_per_credit),
+            expected_usd=dollars.total_of(forecast.expected),
+            low_usd=dollars.total_of(forecast.low),
+            high_usd=dollars.total_of(forecast.high),
             past_days=forecast.past_days,
             reaches_limit_at=forecast.reaches_limit_at,
         )
@@ -73,6 +74,7 @@ class BudgetResponse(BudgetSummary):
     limit_usd: Limit = Field(description="The limit in dollars, without a temporary increase.")
     limit_credits: Limit = Field(description="The limit in credits, without a temporary increase.")
     extra_usd: Number = Field(description="The temporary increase, in dollars.")
+    extra_credits: Number = Field(description="The temporary increase, in credits.")
     extra_until: Time | None = Field(description="When the temporary increase ends.")
     spent_credits: Number = Field(description="Credits spent in this window.")
     reserved_credits: Number = Field(description="Credits reserved for running jobs.")
@@ -81,24 +83,25 @@ class BudgetResponse(BudgetSummary):
     changed_at: Time = Field(description="When the budget was last changed.")
 
     @classmethod
-    def from_balance(cls, balance: Balance, forecast: Forecast, usd_per_credit: Decimal) -> Self:
+    def from_balance(cls, balance: Balance, forecast: Forecast, dollars: Dollars) -> Self:
         return cls(
             budget=str(balance.key),
             name=balance.key.description,
             unit="credits" if balance.in_credits else "usd",
-            limit_usd=_limit_usd(balance, usd_per_credit),
+            limit_usd="unlimited" if dollars.limit is None else dollars.limit,
             limit_credits="unlimited" if balance.amount is None else to_credits(balance.amount),
-            extra_usd=_unrounded_usd(balance.extra, balance.extra_usd, usd_per_credit),
+            extra_usd=dollars.extra,
+            extra_credits=to_credits(balance.extra),
             extra_until=balance.extra_until if balance.extra else None,
-            spent_usd=to_usd(balance.spent, usd_per_credit),
+            spent_usd=dollars.spent,
             spent_credits=to_credits(balance.spent),
-            reserved_usd=to_usd(balance.reserved, usd_per_credit),
+            reserved_usd=dollars.reserved,
             reserved_credits=to_credits(balance.reserved),
-            free_usd=_free_usd(balance, usd_per_credit),
+            free_usd=dollars.remaining,
             free_credits=None if balance.remaining is None else to_credits(balance.remaining),
             window=WindowResponse.model_validate(balance.window),
-            note=_exhaustion_note(balance, usd_per_credit),
-            forecast=ForecastResponse.from_forecast(forecast, usd_per_credit),
+            note=_exhaustion_note(balance, dollars),
+            forecast=ForecastResponse.from_forecast(forecast, dollars),
             changed_by=balance.changed_by,
             changed_at=balance.changed_at,
         )
@@ -128,46 +131,21 @@ class BudgetsResponse(BudgetSummary):
         )
 
 
-def _exhaustion_note(balance: Balance, usd_per_credit: Decimal) -> str | None:
+def _exhaustion_note(balance: Balance, dollars: Dollars) -> str | None:
     committed = balance.spent + balance.reserved
-    if balance.limit is None or committed < balance.limit:
+    if balance.limit is None or dollars.limit is None or committed < balance.limit:
         return None
 
-    def in_its_unit(amount: int) -> str:
-        if balance.in_credits:
-            return format_credits_with_unit(amount)
-        return format_usd(to_usd(amount, usd_per_credit))
+    def in_its_unit(amount: int, usd: Decimal) -> str:
+        return format_credits_with_unit(amount) if balance.in_credits else format_usd(usd)
 
-    status = f"The limit is {in_its_unit(balance.limit)}."
+    limit = in_its_unit(balance.limit, dollars.limit + dollars.extra)
+    status = f"The limit is {limit}."
     if committed:
-        status = f"{in_its_unit(committed)} is spent or reserved, and the limit is {in_its_unit(balance.limit)}."
+        used = in_its_unit(committed, dollars.spent + dollars.reserved)
+        status = f"{used} is spent or reserved, and the limit is {limit}."
     if not balance.amount:
         # With a limit of zero, the next window admits nothing either.
         return f"{status} No new paid work starts until the limit is raised."
     ends = f"{balance.window.ends_at:%Y-%m-%d %H:%M} UTC"
     return f"{status} No new paid work starts before {ends} unless the limit is raised."
-
-
-def _limit_usd(balance: Balance, usd_per_credit: Decimal) -> Limit:
-    if balance.amount is None:
-        return "unlimited"
-    if balance.usd is not None:
-        return balance.usd
-    return to_usd(balance.amount, usd_per_credit)
-
-
-def _free_usd(balance: Balance, usd_per_credit: Decimal) -> Decimal | None:
-    if balance.amount is None:
-        return None
-    if not balance.remaining:
-        return Decimal(0)
-    limit = _unrounded_usd(balance.amount, balance.usd, usd_per_credit)
-    extra = _unrounded_usd(balance.extra, balance.extra_usd, usd_per_credit)
-    return limit + extra - to_usd(balance.spent + balance.reserved, usd_per_credit)
-
-
-def _unrounded_usd(amount: int, entered: Decimal | None, usd_per_credit: Decimal) -> Decimal:
-    """Convert a limit back to dollars, without the loss from rounding it down to millicredits."""
-    if entered is not None and from_usd(entered, usd_per_credit) == amount:
-        return entered
-    return to_usd(amount, usd_per_credit)

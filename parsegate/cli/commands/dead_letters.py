@@ -133,7 +133,7 @@ def _print_dead_letters(response: Mapping[str, Any]) -> None:
             "actor": letter["actor"] or "-",
             "time": "-" if letter["at"] is None else format_time(letter["at"]),
             "job or document": letter["job_id"] or letter["document_id"] or "-",
-            "credits": "unpriced" if letter["cost"]["credits"] is None else f"{letter['cost']['credits']:g}",
+            "credits": "unpriced" if letter["cost"]["credits"] is None else f"{letter['cost']['credits']:.15g}",
         }
         for letter in response["items"]
     ]
@@ -152,4 +152,4 @@ def _format_cost(letter: Mapping[str, Any]) -> str:
     if not cost["credits"]:
         return f"no cost: {cost['words']}"
     bound = "at most" if cost["is_upper_bound"] else "about"
-    return f"costs {bound} {cost['credits']:g} credits ({format_dollars(cost['usd'])}): {cost['words']}"
+    return f"costs {bound} {cost['credits']:.15g} credits ({format_dollars(cost['usd'])}): {cost['words']}"

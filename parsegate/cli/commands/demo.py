@@ -101,7 +101,7 @@ def _describe_routing(client: Client, jobs: Sequence[Mapping[str, Any]]) -> Iter
     for job in jobs:
         if job["local_pages"] and job["state"] == JobState.COMPLETED:
             cost, saved = job["credits"], job["saved_credits"]
-            yield f"\n{job['filename']} with routing=auto cost {cost:g} credits and saved {saved:g}:"
+            yield f"\n{job['filename']} with routing=auto cost {cost:.15g} credits and saved {saved:.15g}:"
             for page in client.result(job["job_id"]).pages:
                 parser = "local" if page.provenance == "local" else "provider"
                 yield f"  page {page.page_number}  {parser:8}  {page.reason}"

@@ -70,8 +70,8 @@ def _print_drifts(items: list[Mapping[str, Any]]) -> None:
             *text_cells(
                 drift["drift_id"],
                 drift["kind"].replace("_", " "),
-                f"{drift['priced_credits']:g}",
-                "-" if drift["billed_credits"] is None else f"{drift['billed_credits']:g}",
+                f"{drift['priced_credits']:.15g}",
+                "-" if drift["billed_credits"] is None else f"{drift['billed_credits']:.15g}",
                 _format_settled(drift),
                 drift["at"][:10],
             )
@@ -96,4 +96,4 @@ def _format_notes(drift: Mapping[str, Any]) -> str:
 def _format_settled(drift: Mapping[str, Any]) -> str:
     if drift["settled_credits"] is None:
         return "-"
-    return f"{drift['settled_credits']:g}{' (assumed)' if drift['assumed'] else ''}"
+    return f"{drift['settled_credits']:.15g}{' (assumed)' if drift['assumed'] else ''}"

@@ -282,6 +282,8 @@ def _print_usage(response: Mapping[str, Any]) -> None:
     from parsegate.cli.money_tables import usage_table
 
     click.echo(usage_table(response))
+    if response["by"] == "tag" and response["rows"]:
+        click.echo("A job with several tags counts in the row of each, and once in the total.")
     if response.get("saved_credits"):
         click.echo(_describe_savings(response))
     if response["rows_left_off"]:

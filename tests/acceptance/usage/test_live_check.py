@@ -80,7 +80,7 @@ def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
     before = httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"]
     done = check(settings, said="n\n")
     assert (done.returncode, done.stdout) == (130, "")
-    assert re.search(r"12 credits \(\$0\.02\).*\[y/N\]", done.stderr)
+    assert re.search(r"12 credits \(\$0\.018\).*\[y/N\]", done.stderr)
     assert httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"] == before
 
 

@@ -42,9 +42,9 @@ def run(start_program: Start, tmp_path: Path) -> Start:
 
 def test_quote_and_dry_run_agree_and_submit_nothing(run: Start) -> None:
     quote = output_of(run("quote", "7.pdf", "[red]notes.txt", "--tier", "agentic"))
-    assert re.search(r"7\.pdf +7 +agentic +70 +\$0\.09 +now", quote)
-    assert re.search(r"\[red\]notes\.txt +~1, <= 5 +agentic +50 +\$0\.06 +now", quote)
-    assert re.search(r"2 documents +12 +120 +\$0\.15 +now", quote)
+    assert re.search(r"7\.pdf +7 +agentic +70 +\$0\.0875 +now", quote)
+    assert re.search(r"\[red\]notes\.txt +~1, <= 5 +agentic +50 +\$0\.0625 +now", quote)
+    assert re.search(r"2 documents +12 +120 +\$0\.1500 +now", quote)
     assert output_of(run("submit", "7.pdf", "[red]notes.txt", "--tier", "agentic", "--dry-run")) == quote
     as_json = said(run("quote", "7.pdf", "--json"))
     assert (as_json["credits"], as_json["fits"]) == (21, True)
@@ -58,8 +58,8 @@ def test_quote_and_dry_run_agree_and_submit_nothing(run: Start) -> None:
 def test_quote_reports_files_that_exceed_the_budget(run: Start) -> None:
     output_of(run("budget", "set", "22credits"))
     quote = output_of(run("quote", "7.pdf", "7.pdf", "7.pdf"))
-    assert len(re.findall(r"\$0\.03 +\d{4}-\d\d-\d\d 00:00 UTC", quote)) == 2
-    assert re.search(r"^7\.pdf: .*(\$0\.03.*\$0\.00125|21 credits.* 1 credit)", quote, re.M)
+    assert len(re.findall(r"\$0\.02625 +\d{4}-\d\d-\d\d 00:00 UTC", quote)) == 2
+    assert re.search(r"^7\.pdf: .*(\$0\.02625.*\$0\.00125|21 credits.* 1 credit)", quote, re.M)
     assert "wait" in quote
     output_of(run("budget", "set", "0"))
     assert "never" in output_of(run("quote", "1.pdf"))

@@ -58,7 +58,7 @@ def gateway(world, tmp_path):
 def test_finished_work_keeps_its_dollars_and_new_work_has_the_new_price(shown_before, world, gateway):
     http, old_id = gateway.client(TokenScope.ADMIN), shown_before["finished"]["job_id"]
     assert http.get(f"/v1/documents/{old_id}").json()["usd"] == shown_before["finished"]["usd"] == 0.0125
-    assert set(re.findall(r"\$0\.0\d+", dashboard_page(gateway, f"jobs/{old_id}"))) == {"$0.01"}
+    assert set(re.findall(r"\$0\.0\d+", dashboard_page(gateway, f"jobs/{old_id}"))) == {"$0.0125"}
     assert http.get("/v1/usage").json()["usd"] == 58 * 125 / 100_000
 
     http.put("/v1/budget", json={"daily_limit_usd": 1}).raise_for_status()
@@ -70,7 +70,7 @@ def test_finished_work_keeps_its_dollars_and_new_work_has_the_new_price(shown_be
     for by in ("day", "month", "tenant"):
         usage = http.get(f"/v1/usage?by={by}").json()
         assert usage["usd"] == pytest.approx(58 * 0.00125 + (42 + 25) * 0.0015)
-    assert "$0.17" in dashboard_page(gateway, "overview")
+    assert "$0.173" in dashboard_page(gateway, "overview")
 
 
 def test_dollar_limits_keep_their_dollars_and_the_split_job_finishes_within_them(shown_before, world, gateway):

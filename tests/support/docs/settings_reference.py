@@ -26,8 +26,10 @@ AFTER: Final = """
 `PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` accept a start date for each price, in the budget's time zone:
 `agentic=10; 2026-12-01: agentic=12` and `0.00125; 2026-12-01: 0.0015`. Earlier jobs keep their prices, and
 `parsegate usage` converts each day at that day's rate. Always give a new price a date: one without a date applies to
-the past too, and changes the dollar amounts in old reports. So does a change of `PARSEGATE_PLAN`: when you move to
-another plan, keep that setting and give the new rate with its date, as in `2027-01-10: 0.00125`.
+the past too, and changes the dollar amounts in old reports.
+
+A change of `PARSEGATE_PLAN` applies from the moment when a process starts with it, and earlier work keeps its dollars.
+Give every process the same plan. If the plan was wrong all along, set `PARSEGATE_USD_PER_CREDIT` without a date.
 """
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""

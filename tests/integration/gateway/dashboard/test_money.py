@@ -108,9 +108,9 @@ def test_a_budget_is_what_the_books_say() -> None:
         type(found.spent)("$10.00", "8,000 credits"),
         type(found.spent)("$1.25", "1,000 credits"),
     )
-    assert (found.reserved.credits, found.reserved.usd) == ("500.5 credits", "$0.63")
+    assert (found.reserved.credits, found.reserved.usd) == ("500.5 credits", "$0.625625")
     assert found.remaining is not None
-    assert (found.remaining.credits, found.remaining.usd) == ("6,499.5 credits", "$8.12")
+    assert (found.remaining.credits, found.remaining.usd) == ("6,499.5 credits", "$8.124375")
     assert (found.percent, found.spent_percent, found.reserved_percent) == ("18%", 12.5, 6.26)
     assert (found.level, found.alert, found.thresholds) == ("calm", None, [50, 80])
     assert (found.forecast.count("$"), "day" in found.forecast) == (3, True), "the expected amount and its range"

@@ -50,7 +50,7 @@ def dollars(fit: Fit) -> list[str]:
 def test_document_over_remaining_budget_starts_tomorrow() -> None:
     [fit] = fits([4001], day(10_000, 6000))
     assert (fit.fits, fit.starts_at) == (False, TOMORROW)
-    assert dollars(fit) == ["$0.005", "$0.005"]
+    assert dollars(fit) == ["$0.00500125", "$0.005"]
     assert "daily" in fit.reason
 
 
@@ -64,7 +64,7 @@ def test_earlier_documents_use_up_budget_first() -> None:
 def test_document_over_the_whole_limit_never_starts() -> None:
     [fit] = fits([10_001], day(10_000))
     assert (fit.fits, fit.starts_at) == (False, None)
-    assert dollars(fit) == ["$0.01", "$0.01"]
+    assert dollars(fit) == ["$0.01250125", "$0.0125"]
     assert dollars(fits([80_000], day(40_000))[0]) == ["$0.10", "$0.05"]
     assert fits([1], day(0))[0].starts_at is None, "a limit of zero means nothing"
     assert fits([0], day(0))[0].fits
@@ -109,7 +109,7 @@ def test_budget_lowered_below_spending_blocks_new_documents() -> None:
 
 def test_token_budget_reason_hides_its_amounts() -> None:
     later, never = fits([4000, 10_001], BudgetCapacity(UPLOADS, Millicredits(10_000), Millicredits(9000)))
-    assert (dollars(later), dollars(never)) == (["$0.005"], ["$0.01"]), "only the document's own cost"
+    assert (dollars(later), dollars(never)) == (["$0.005"], ["$0.01250125"]), "only the document's own cost"
     for fit in (later, never):
         assert "uploads" in fit.reason
         assert fit.reason.count("credit") <= 1
