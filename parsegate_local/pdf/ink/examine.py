@@ -194,7 +194,10 @@ def _main_angle(glyphs: list[Glyph]) -> int:
 
 def _is_seen(mark: Mark, picture: PagePicture) -> bool:
     """A mark may be white on white, clipped away or in a hidden layer."""
-    return contrast(picture.crop(picture.backdrop, mark.grown(1))) > MAX_UNSEEN_CONTRAST
+    surroundings = mark.grown(1)
+    # One row through the middle settles most marks, and a panel may have a million pixels.
+    row = Box(surroundings.left, mark.middle, surroundings.right, mark.middle)
+    return any(contrast(picture.crop(picture.backdrop, box)) > MAX_UNSEEN_CONTRAST for box in (row, surroundings))
 
 
 def _is_detailed(mark: Mark, picture: PagePicture) -> bool:

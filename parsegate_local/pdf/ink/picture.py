@@ -103,6 +103,12 @@ class PagePicture:
         find = columns.to_bytes(right).find
         return [box for box in boxes if find(255, int(box.left * across) + 1, int(box.right * across)) < 0]
 
+    def is_inked(self, ink: Image.Image, box: Box) -> bool:
+        """Whether a box has ink, apart from its left and right edges."""
+        left, top, _, bottom = self.pixels(box)
+        right = int(box.right * self._across)
+        return left + 1 < right and levels(ink.crop((left + 1, top, right, bottom)))[1] >= MIN_CONTRAST
+
     def is_plain(self, box: Box) -> bool:
         """Whether nothing but text is plainly visible in a box."""
         return not self._has_graphics or contrast(self.crop(self.backdrop, box)) < MIN_CONTRAST

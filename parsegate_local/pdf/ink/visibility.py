@@ -32,6 +32,8 @@ _MIN_VISIBLE_PT: Final = 1.0
 _MAX_HAIRLINE_PX: Final = 2.0
 """PDFium moves a glyph to the nearest pixel, so all the ink of a thinner one may lie beside its box."""
 _BLEED_EM: Final = 0.1
+_MAX_SINGLE_SIGNS: Final = 8
+"""More signs in a line, as in a row of dots, are quicker to look at together."""
 _TYPED_STROKES: Final = frozenset("-–—=/")
 _MAX_COMPARED_RUNS: Final = 200
 _LAST_LATIN: Final = "\u00ff"
@@ -195,7 +197,9 @@ def _without_ink(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> li
     if not signs:
         return suspects
     letters = [glyph for glyph in suspects if glyph.text.isalnum()]
-    return letters + picture.not_inked(ink, around(signs), signs)
+    if len(signs) > _MAX_SINGLE_SIGNS:
+        return letters + picture.not_inked(ink, around(signs), signs)
+    return letters + [sign for sign in signs if not picture.is_inked(ink, sign)]
 
 
 def _core(glyph: Glyph, left: float, right: float) -> Box:
