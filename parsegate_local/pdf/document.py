@@ -20,6 +20,7 @@ PAGE_ERRORS: Final = (pdfium.PdfiumError, ValueError, ArithmeticError, LookupErr
 MAX_DECORATIVE_PATHS: Final = 50
 """On a page without text, more drawn paths than this are assumed to be letters drawn as outlines."""
 _INSPECTION_PX: Final = 1000
+"""The longer side of the picture. One short word still has a hundred pixels of ink."""
 _INK_CONTRAST: Final = 40
 """How many of 256 grey levels a pixel must differ from the paper to count as ink."""
 

@@ -42,6 +42,7 @@ _MAX_WRONG_SHARE: Final = 0.3
 _MAX_STAMP_CHARACTERS: Final = 200
 """A scan may carry a little real text, such as a page number or the name of the scanning app."""
 _MIN_SCAN_COVERAGE: Final = 0.4
+"""Of the page's area. A scanned receipt or half sheet fills less than the page."""
 _MAX_LISTED_PAGES: Final = 10
 
 

@@ -24,10 +24,30 @@ _LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", _SOFT_HYPHEN: "-"}
 """PDFium's marks for a hyphen at the end of a line. A soft hyphen that is not printed has no ink, and is dropped."""
 _INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
 _MIN_INK_EM: Final = 0.15
+"""A space with a larger box prints something, so its font has mapped another glyph to it."""
 _MAX_OVERHANG_EM: Final = 0.22
+"""An italic f reaches about this far beyond its room."""
 _MIN_SLANT: Final = 0.1
+"""As a tangent: about 6 degrees. Imitated italics lean by 10 or more."""
 _MAX_SKEW_DEGREES: Final = 2
+"""The text layer of a scan follows its slightly crooked lines."""
+_MIN_RAISE_EM: Final = 0.22
+"""A superscript digit floats higher than this, and no ordinary letter or digit does."""
+_ROUNDING_PT: Final = 0.01
+"""PDFium computes in single precision, so edges that are the same differ by less than this."""
+_MIN_SIZE_PT: Final = 0.01
+"""Other code divides by a size."""
+_FLUSH_PT: Final = 0.001
+"""Room that ends this close to the ink may have been widened to it."""
+_MIN_ADVANCE_SHARE: Final = 0.4
+"""Of the widened room. A narrower advance belongs to another glyph."""
+_TALL_QUANTILE: Final = 0.9
+"""In a text, at least a tenth of the glyphs are capitals or tall letters."""
+_MIN_SIZE_RATIO: Final = 0.4
+_MAX_SIZE_RATIO: Final = 1.6
+"""Measured size by nominal size. Between these, the letters are only small or large for their font."""
 _CAP_HEIGHT_EM: Final = 0.7
+"""The height of capitals and tall letters in most typefaces."""
 
 
 @dataclass(slots=True, eq=False)
@@ -55,7 +75,7 @@ class Glyph(Box):
     @property
     def is_raised(self) -> bool:
         """Whether its ink floats well above its baseline."""
-        return self.baseline - self.bottom > 0.22 * self.style.size
+        return self.baseline - self.bottom > _MIN_RAISE_EM * self.style.size
 
 
 def to_viewport(page: pdfium.PdfPage) -> pdfium.PdfMatrix:
@@ -127,7 +147,7 @@ def _character(code: int) -> str:
 
 def _is_same_shape(glyph: Glyph, left: float, baseline: float) -> bool:
     """PDFium gives each letter of a ligature the same origin, and either the whole box or the next slice of it."""
-    return glyph.baseline == baseline and (left == glyph.left or abs(left - glyph.right) < 0.01)
+    return glyph.baseline == baseline and (left == glyph.left or abs(left - glyph.right) < _ROUNDING_PT)
 
 
 def _tidy_long_texts(glyphs: list[Glyph]) -> None:
@@ -210,7 +230,7 @@ def _style(font: Font, nominal_size: float, mode: int, matrix: pdfium.PdfMatrix)
     angle = round(degrees(atan2(b, a)))
     return Style(
         font,
-        round(size, 2) or 0.01,
+        round(size, 2) or _MIN_SIZE_PT,
         is_bold=font.is_bold or mode == pdfium_c.FPDF_TEXTRENDERMODE_FILL_STROKE,
         is_italic=font.is_italic or abs(a * c + b * d) > _MIN_SLANT * size * length,
         angle=angle % 360 if abs(angle) > _MAX_SKEW_DEGREES else 0,
@@ -222,11 +242,11 @@ def _correct_overhangs(glyphs: list[Glyph]) -> None:
     """PDFium widens a glyph's room to its ink, which hides the space after an "f". Ask the font for the true room."""
     advances: dict[tuple[Style, str], float] = {}
     for glyph in glyphs:
-        if glyph.right >= glyph.end - 0.001 and len(glyph.text) == 1 and not glyph.style.angle:
+        if glyph.right >= glyph.end - _FLUSH_PT and len(glyph.text) == 1 and not glyph.style.angle:
             key = glyph.style, glyph.text
             if key not in advances:
                 advances[key] = _advance(glyph)
-            if 0.4 * (glyph.end - glyph.start) < advances[key] < glyph.end - glyph.start:
+            if _MIN_ADVANCE_SHARE * (glyph.end - glyph.start) < advances[key] < glyph.end - glyph.start:
                 glyph.end = glyph.start + advances[key]
 
 
@@ -244,10 +264,14 @@ def _measure_unnamed_fonts(glyphs: list[Glyph]) -> None:
     for glyph in glyphs:
         if not glyph.style.font.name:
             heights[glyph.style].append(glyph.baseline - glyph.top)
-    measured = {style: sorted(found)[len(found) * 9 // 10] / _CAP_HEIGHT_EM for style, found in heights.items()}
+    measured = {
+        style: sorted(found)[int(_TALL_QUANTILE * len(found))] / _CAP_HEIGHT_EM for style, found in heights.items()
+    }
     # A font may hold nothing but a full stop. Its size is right if another font bears the same size out.
-    confirmed = {style.size for style, size in measured.items() if 0.4 < size / style.size < 1.6}
+    confirmed = {
+        style.size for style, size in measured.items() if _MIN_SIZE_RATIO < size / style.size < _MAX_SIZE_RATIO
+    }
     confirmed |= {glyph.style.size for glyph in glyphs if glyph.style.font.name}
     for style, size in measured.items():
-        if not style.angle and size > 0 and (style.size not in confirmed or size / style.size >= 1.6):
-            style.size = round(size, 2) or 0.01
+        if not style.angle and size > 0 and (style.size not in confirmed or size / style.size >= _MAX_SIZE_RATIO):
+            style.size = round(size, 2) or _MIN_SIZE_PT

@@ -21,18 +21,37 @@ from parsegate_local.pdf.ink.shapes import LATIN, LIGATURES, Shape, known_shapes
 from parsegate_local.pdf.style import Font, Style
 
 _MATCH: Final = 0.1
-"""Shapes this close are the same character. The other thresholds are multiples of it."""
+"""Shapes this close are the same character. This and the next five are values of `Shape.distance`."""
+_ROUGH_MATCH: Final = 0.2
+"""The same for a shape that its neighbours touch, or that is compared with letters set side by side."""
+_OTHER_TYPEFACE: Final = 0.3
+"""A character in another typeface is mostly closer than this."""
+_SCRIPT_MATCH: Final = 0.4
+"""A superscript has fewer pixels, so it is further from its known shapes."""
+_LIGATURE_LEAD: Final = 0.15
+"""A ligature must fit better than the claimed character by this much."""
 _MAX_DISTANCE: Final = 0.8
+"""No typeface draws a character further from its known shapes."""
 _MIN_MATCHES_OF_TEXT_FONT: Final = 4
+"""A font of symbols does not match this many different letters by chance."""
 _MAX_SAMPLES: Final = 3
+"""One print of a glyph may be spoilt by its neighbours or by rounding, but seldom three."""
 _STEPS_PER_EM: Final = 100.0
 """Glyphs of one font and character count as the same if their sizes agree to a hundredth of an em."""
 _STEP_OFFSET: Final = 0.37
 """Fonts measure in thousandths of an em. With this offset, none of those lies on the edge between two steps."""
 _MAX_OVERLAP_EM: Final = 0.03
+"""A neighbour that reaches further into a glyph's box changes its shape."""
 _MIN_ASCENDER_EM: Final = 0.62
 """Every ligature begins with an "f", which is taller than this. A bold "m" resembles "ffi", but is shorter."""
 _MAX_WORD_LETTERS: Final = 20
+"""Bounds the search for a word's ends in text without spaces."""
+_MAX_CONTEXTS: Final = 10
+"""Words enough to choose a ligature."""
+_BULLET_ASPECTS: Final = (0.6, 1.6)
+"""Width by height. A bullet is about round, and a bar or a dash is not."""
+_MIN_BULLET_TOP_EM: Final = 0.3
+"""A lower spot is a full stop."""
 _LOOK_ALIKES: Final = (
     *("1Ili|!ìíj][Jt", "0Oo", "2z", "uvU", "×xX", "µμ", "aα", "ßβB"),
     *("-–−_", "—–−_", "'’‘`´", '"”“', ",‚", "·•●■.", "~˜", "^ˆ", "°º"),
@@ -134,7 +153,7 @@ def _unmatched_shapes(glyphs: list[Glyph], indexes: list[int], picture: PagePict
         baseline_px = glyph.baseline * picture.scale - picture.pixels(glyph)[1]
         em_px = glyph.style.size * picture.scale
         if shape := shape_of(picture.crop(picture.text_ink, glyph), em_px=em_px, baseline_px=baseline_px):
-            if _is_within(_MATCH if clear else 2 * _MATCH, shape, text):
+            if _is_within(_MATCH if clear else _ROUGH_MATCH, shape, text):
                 return None
             if clear:
                 shapes.append(shape)
@@ -174,21 +193,22 @@ def _is_bullet(text: str, shapes: list[Shape], *, is_text_font: bool) -> bool:
     """Whether it is a solid spot of about a letter's size, and unlike what it claims to be."""
     if text in _PRIVATE_BULLETS:
         return True
-    if not shapes or (is_text_font and text.isalnum()) or _distance(shapes, text) < 3 * _MATCH:
+    if not shapes or (is_text_font and text.isalnum()) or _distance(shapes, text) < _OTHER_TYPEFACE:
         return False
-    return shapes[0].is_solid and 0.6 < shapes[0].aspect < 1.6 and shapes[0].top > 0.3
+    narrowest, widest = _BULLET_ASPECTS
+    return shapes[0].is_solid and narrowest < shapes[0].aspect < widest and shapes[0].top > _MIN_BULLET_TOP_EM
 
 
 def _is_ligature(text: str, shapes: list[Shape]) -> bool:
     if all(shape.top < _MIN_ASCENDER_EM for shape in shapes):
         return False
     nearest = min(_distance(shapes, ligature) for ligature in LIGATURES)
-    return not text.isdigit() and nearest < 2 * _MATCH and _distance(shapes, text) - nearest > 1.5 * _MATCH
+    return not text.isdigit() and nearest < _ROUGH_MATCH and _distance(shapes, text) - nearest > _LIGATURE_LEAD
 
 
 def _likeliest_ligature(glyphs: list[Glyph], indexes: list[int], shapes: list[Shape]) -> str:
     """They look much alike, so take the one that makes the most English words, or else keep the claim."""
-    contexts = [_letters_around(glyphs, index) for index in indexes[:10]]
+    contexts = [_letters_around(glyphs, index) for index in indexes[:_MAX_CONTEXTS]]
 
     def rank(ligature: str) -> tuple[int, float]:
         words = sum(is_word(before + ligature + after, "en") for before, after in contexts)
@@ -219,8 +239,8 @@ def _is_plausible(glyph: Glyph, shapes: list[Shape], *, is_text_font: bool) -> b
     if is_text_font and (text.isalnum() or text in "®©") and glyph.is_raised:
         # The font itself may set it as a superscript.
         as_script = min((shape.unlikeness(known) for shape in shapes for known in shapes_of(text)), default=claimed)
-        return as_script < min(4 * _MATCH, _distance(shapes, "°") + _MATCH / 2)
-    if is_text_font and claimed < 3 * _MATCH:
+        return as_script < min(_SCRIPT_MATCH, _distance(shapes, "°") + _MATCH / 2)
+    if is_text_font and claimed < _OTHER_TYPEFACE:
         return text not in "eEC" or claimed < _distance(shapes, "€") + _MATCH
     alike = [_distance(shapes, other) for group in _LOOK_ALIKES if text in group for other in group]
     if claimed > _MAX_DISTANCE and min(alike, default=claimed) > _MATCH:
@@ -228,7 +248,7 @@ def _is_plausible(glyph: Glyph, shapes: list[Shape], *, is_text_font: bool) -> b
     rival = min(shapes[-1].distance(known) for known in known_shapes())
     lead = min([claimed, *alike]) - rival
     if is_text_font:
-        return lead < 3 * _MATCH or rival > _MATCH
+        return lead < _OTHER_TYPEFACE or rival > _MATCH
     return lead < _MATCH
 
 

@@ -20,13 +20,27 @@ from parsegate_local.pdf.ink.glyphs import to_viewport
 MAX_MARKS: Final = 3000
 """No page of text and tables has this many, so the rest are not listed."""
 _MAX_RULE_PT: Final = 4.0
+"""A thicker line may be a bar of a chart."""
+_MIN_THICK_RULE_ASPECT: Final = 60
+"""Length by thickness. A line this long may be up to twice as thick."""
+_MIN_BAR_ASPECT: Final = 4
+"""Length by thickness. A shorter shape may be a tick or an arrowhead."""
+_CORNER_INSET_SHARE: Final = 0.25
+"""Of its radius. The points of a rounded corner lie about this far inside the box."""
+_ROUNDING_PT: Final = 0.5
+"""A line that is off level by less was meant to be level."""
 _MAX_SPECK_PT: Final = 2.5
+"""A shape this small is a dot of a dotted line, or the corner of a frame."""
 _MAX_BAR_POINTS: Final = 9
+"""A line with slanted or pointed ends has no more corners."""
 _MAX_DEPTH: Final = 15
+"""Bounds the recursion into forms. A deeper one counts as an image."""
 _MAX_CORNER_PT: Final = 16.0
 """The radius of a frame's rounded corner."""
 _MAX_SEGMENTS: Final = 2000
+"""Bounds the work. A longer path counts as one shape."""
 _MIN_PAPER_LEVEL: Final = 250
+"""Of 256. A rectangle this light is white, and word processors put one behind many lines."""
 _PATTERN_COLOUR: Final = (191, 191, 191)
 """What PDFium reports for a fill with a pattern, which may hold an image."""
 _NO_PAINT: Final = (255, 255, 255, 0)
@@ -68,7 +82,7 @@ class Mark(Box):
         thickness, length = sorted((self.width, self.height))
         if self.kind is Kind.SHAPE:
             return length <= _MAX_SPECK_PT
-        return thickness <= max(_MAX_RULE_PT, min(length / 60, 2 * _MAX_RULE_PT))
+        return thickness <= max(_MAX_RULE_PT, min(length / _MIN_THICK_RULE_ASPECT, 2 * _MAX_RULE_PT))
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,13 +215,13 @@ def _is_bar(points: list[_Point]) -> bool:
     """Whether the points outline a thin line, whatever the shape of its ends. Browsers slant those of a border."""
     xs, ys = zip(*points, strict=True)
     thickness, length = sorted((max(xs) - min(xs), max(ys) - min(ys)))
-    return len(points) <= _MAX_BAR_POINTS and thickness <= _MAX_RULE_PT and length >= 4 * thickness
+    return len(points) <= _MAX_BAR_POINTS and thickness <= _MAX_RULE_PT and length >= _MIN_BAR_ASPECT * thickness
 
 
 def _is_rectangle(points: list[_Point]) -> bool:
     """Whether the points follow the edges of their bounding box, apart from small rounded corners."""
     xs, ys = zip(*points, strict=True)
-    corner = max(min(_MAX_CORNER_PT, max(xs) - min(xs), max(ys) - min(ys)) / 4, 0.5)
+    corner = max(min(_MAX_CORNER_PT, max(xs) - min(xs), max(ys) - min(ys)) * _CORNER_INSET_SHARE, _ROUNDING_PT)
     slants = (min(abs(x1 - x0), abs(y1 - y0)) for (x0, y0), (x1, y1) in pairwise(points))
     left, top, right, bottom = min(xs), min(ys), max(xs), max(ys)
     insets = (min(x - left, y - top, right - x, bottom - y) for x, y in points)

@@ -13,9 +13,13 @@ from parsegate_local.pdf.ink.glyphs import Glyph
 from parsegate_local.pdf.ink.shapes import Shape, shape_of
 
 _EM_PX: Final = 64
+"""Four times the bits of a `Shape`, since the outline is drawn without smoothing."""
 _MAX_MISMATCH_EM: Final = 0.03
+"""If the outline's size differs more from the printed glyph's, the font has two glyphs for the character."""
 _MAX_SIDE_EM: Final = 3
+"""Bounds the picture for a damaged font."""
 _MAX_SEGMENTS: Final = 1000
+"""Bounds the work. A letter has fewer than a hundred."""
 
 _Point = tuple[float, float]
 

@@ -10,6 +10,8 @@ from typing import Final
 from parsegate_local.pdf.ink import bulk
 from parsegate_local.pdf.ink.glyphs import Glyph
 
+_MAX_MISMATCH_SHARE: Final = 0.02
+"""Of an object's width. A copy differs from its original only by rounding."""
 _MIN_SHIFT_EM: Final = 0.15
 """A copy that is nearer is a shadow, or imitates bold type."""
 
@@ -48,7 +50,7 @@ def _shift(original: int, skipped: int) -> float:
         return 0.0
     first_left, first_bottom, first_right, _ = bulk.object_bounds(original)
     mismatch = abs(first_right - first_left - right + left) + abs(first_bottom - bottom)
-    return (left - first_left) / (right - left) if mismatch < 0.02 * (right - left) else 0.0
+    return (left - first_left) / (right - left) if mismatch < _MAX_MISMATCH_SHARE * (right - left) else 0.0
 
 
 def _moved(glyph: Glyph, shift: float, source: int) -> Glyph:

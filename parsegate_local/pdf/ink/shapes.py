@@ -19,6 +19,7 @@ KNOWN_SHAPES_FILE: Final = Path(__file__).with_name("known_shapes.tsv")
 LIGATURES: Final = ("fi", "fl", "ff", "ffi", "ffl")
 LATIN: Final = frozenset(bytes(range(0x21, 0x100)).decode("cp1252", "ignore")) - set("\x7f\xa0\xad")
 _SIDE: Final = 16
+"""In bits. Enough to tell letters apart, and too few to tell typefaces apart."""
 _MIN_SIDE_EM: Final = 0.3
 """A narrower shape is not stretched to the whole square, where every stroke and dot would look alike."""
 _ALL: Final = (1 << _SIDE * _SIDE) - 1
@@ -26,9 +27,18 @@ _FIRST_COLUMN: Final = sum(1 << row * _SIDE for row in range(_SIDE))
 _LAST_COLUMN: Final = _FIRST_COLUMN << _SIDE - 1
 _CENTRE: Final = 1 << (_SIDE + 1) * _SIDE // 2
 _FREE_SHIFT_EM: Final = 0.15
+"""Typefaces differ this much in the heights of their letters."""
 _FREE_STRETCH: Final = 1.35
+"""Typefaces differ by this factor in the proportions of their letters."""
+_MIN_INNER_SHARE: Final = 0.25
+"""Of a shape's ink. So much of a spot lies two bits from its edge, and less of a bold letter."""
+_EDGE_SHARE: Final = 1 / 3
+"""Of the strongest ink. Fainter pixels are the blur around a glyph, and do not widen its box."""
+_INK_SHARE: Final = 0.4
+"""Of the strongest ink. It is below half, so that a hairline survives the scaling."""
 _MAX_CACHED_INKS: Final = 2048
 _MAX_CACHED_PIXELS: Final = 2048
+"""Together these bound the cache at about 4 MB."""
 
 
 @dataclass(slots=True)
@@ -53,7 +63,7 @@ class Shape:
     def is_solid(self) -> bool:
         """Whether it is one thick spot without a hole, like a disc, a square or a triangle."""
         inner = ~_spread(_spread(~self.ink & _ALL)) & self.ink
-        return inner.bit_count() > 0.25 * self.count and bool(inner & _CENTRE)
+        return inner.bit_count() > _MIN_INNER_SHARE * self.count and bool(inner & _CENTRE)
 
     def unlikeness(self, other: Shape) -> float:
         """Return how much of each one's ink the other lacks, whatever their sizes and places."""
@@ -94,7 +104,7 @@ def _measure(size: tuple[int, int], pixels: bytes, min_side_px: int) -> Shape | 
     """Return a shape whose `top` and `bottom` are rows of the grey picture."""
     ink = Image.frombytes("L", size, pixels)
     strongest = levels(ink)[1]
-    found = above(ink, max(strongest // 3, 1)).getbbox()
+    found = above(ink, max(int(_EDGE_SHARE * strongest), 1)).getbbox()
     if found is None:
         return None
     left, top, right, bottom = found
@@ -105,7 +115,7 @@ def _measure(size: tuple[int, int], pixels: bytes, min_side_px: int) -> Shape | 
         padded = Image.new("L", (width, height))
         padded.paste(cropped, ((width - right + left) // 2, (height - bottom + top) // 2))
     square = padded.resize((_SIDE, _SIDE), Image.Resampling.BILINEAR)
-    level = max(levels(square)[1] * 2 // 5, 1)
+    level = max(int(_INK_SHARE * levels(square)[1]), 1)
     bits = int(square.tobytes().translate(b"0" * level + b"1" * (256 - level)), 2)
     return _shape(bits, top, bottom, width / height) if bits else None
 

@@ -22,21 +22,50 @@ from parsegate_local.pdf.ink.picture import MIN_CONTRAST, PagePicture, above, co
 COVERED: Final = "\u2588"
 """Stands for text under a dark box, so that a redacted sentence does not read as a whole one."""
 _MAX_HIDDEN_CONTRAST: Final = 8
+"""In grey levels. Text that changes the picture no more than this cannot be read."""
 _MAX_COVER_LEVEL: Final = 70
+"""Of 256 grey levels. A box this dark is a redaction, and a lighter one merely hides the text."""
 _MAX_HIDDEN_SHARE: Final = 0.3
 """If more of the text is hidden, the picture itself may be wrong."""
 _MAX_RUN_GAP_EM: Final = 0.7
+"""Wider than a word space, so that most lines are one run, and narrower than a gutter."""
 _MAX_STRIKE_EM: Final = 0.3
+"""A thicker stroke through a word is a bar that hides it."""
 _MIN_LEGIBLE_PT: Final = 3.0
+"""Smaller type cannot be read in print, so it may be meant to be hidden."""
 _MIN_VISIBLE_PT: Final = 1.0
+"""Smaller type is only a speck."""
 _MAX_HAIRLINE_PX: Final = 2.0
 """PDFium moves a glyph to the nearest pixel, so all the ink of a thinner one may lie beside its box."""
 _BLEED_EM: Final = 0.1
+"""A glyph this close to its neighbour may take its ink from that one."""
+_BASELINE_TOLERANCE_EM: Final = 0.05
+"""Programs round the places of glyphs on one baseline by less than this."""
+_STRIP_TOP_EM: Final = 0.38
+_STRIP_BOTTOM_EM: Final = 0.15
+"""Above the baseline. Every letter and digit has ink between these heights."""
+_CORE_TOP_EM: Final = 0.6
+_CORE_BOTTOM_EM: Final = 0.08
+"""Above the baseline. An underline lies lower, and the rule of a table's cell higher."""
+_MIN_HEIGHT_PX: Final = 0.1
+"""A flatter box belongs to a character without ink."""
+_MAX_INSET_SHARE: Final = 0.125
+"""Of a glyph's width. Leaving out more of each edge could leave out the stem of a narrow letter."""
+_MIN_FILLED_SHARE: Final = 0.6
+"""Of a box's rows and of its columns. The ink of a neighbour reaches fewer."""
+_MIN_OVERLAP_DOWN: Final = 0.6
+_MIN_OVERLAP_ACROSS: Final = 0.7
+"""As shares of the smaller text's height. Tight lines and kerned neighbours overlap less."""
+_INK_MARGIN_PX: Final = 2
+_INK_MARGIN_SHARE: Final = 0.2
+"""Ink reaches beyond a run's box by rounding, and by a share of its height if the font is replaced or outlined."""
 _MAX_SINGLE_SIGNS: Final = 8
 """More signs in a line, as in a row of dots, are quicker to look at together."""
 _TYPED_STROKES: Final = frozenset("-–—=/")
 _MAX_COMPARED_RUNS: Final = 200
+"""Bounds the work on a page where everything overlaps."""
 _LAST_LATIN: Final = "\u00ff"
+"""PDFium's own fonts can stand in for the characters up to this one."""
 
 
 class _Sight(Enum):
@@ -102,8 +131,7 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: 
 
 
 def _is_on_artwork(box: Box, size: float, artwork: list[Box]) -> bool:
-    near = Box(box.left - size, box.top - size, box.right + size, box.bottom + size)
-    return any(near.shares_column(other) and other.top < near.bottom and near.top < other.bottom for other in artwork)
+    return any(map(box.grown(size).overlaps, artwork))
 
 
 def _has_half_hidden_word(runs: list[list[Glyph]], sights: dict[Glyph, _Sight]) -> bool:
@@ -151,7 +179,9 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
     start = 0
     for index, (last, glyph) in enumerate(pairwise(glyphs), 1):
         style = glyph.style
-        is_level = glyph.baseline == last.baseline or abs(glyph.baseline - last.baseline) < 0.05 * style.size
+        is_level = (
+            glyph.baseline == last.baseline or abs(glyph.baseline - last.baseline) < _BASELINE_TOLERANCE_EM * style.size
+        )
         is_next = last.start <= glyph.start < last.end + _MAX_RUN_GAP_EM * style.size
         if not (is_level and is_next and style is last.style):
             yield glyphs[start:index]
@@ -191,7 +221,7 @@ def _without_ink(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> li
     """Look through the middle of the letters, and then through the whole line for punctuation above or below it."""
     baseline = run[0].baseline
     size = run[0].style.size
-    middle = Box(run[0].left, baseline - 0.38 * size, run[-1].right, baseline - 0.15 * size)
+    middle = Box(run[0].left, baseline - _STRIP_TOP_EM * size, run[-1].right, baseline - _STRIP_BOTTOM_EM * size)
     suspects = picture.not_inked(ink, middle, run)
     signs = [glyph for glyph in suspects if not glyph.text.isalnum()]
     if not signs:
@@ -205,14 +235,14 @@ def _without_ink(run: list[Glyph], picture: PagePicture, ink: Image.Image) -> li
 def _core(glyph: Glyph, left: float, right: float) -> Box:
     """The part of a line that neither an underline nor a rule above it reaches."""
     size = glyph.style.size
-    return Box(left, glyph.baseline - 0.6 * size, right, glyph.baseline - 0.08 * size)
+    return Box(left, glyph.baseline - _CORE_TOP_EM * size, right, glyph.baseline - _CORE_BOTTOM_EM * size)
 
 
 def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sight:
     """Also sets `is_struck`."""
-    if glyph.width <= 0 or glyph.height * picture.scale < 0.1:
+    if glyph.width <= 0 or glyph.height * picture.scale < _MIN_HEIGHT_PX:
         return _Sight.HIDDEN if _can_be_drawn(glyph) else _Sight.UNDRAWABLE
-    inset = min(glyph.width / 8, 1 / picture.scale)  # a neighbour's ink may reach the edge
+    inset = min(_MAX_INSET_SHARE * glyph.width, 1 / picture.scale)  # a neighbour's ink may reach the edge
     if glyph.width * picture.scale < _MAX_HAIRLINE_PX:
         inset = -1 / picture.scale
     inner = Box(glyph.left + inset, glyph.top, glyph.right - inset, glyph.bottom)
@@ -241,7 +271,7 @@ def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sig
 def _fills_its_box(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> bool:
     pixels = above(picture.crop(ink, glyph), MIN_CONTRAST)
     columns, rows = pixels.getprojection()
-    return min(sum(columns) / len(columns), sum(rows) / len(rows)) > 0.6
+    return min(sum(columns) / len(columns), sum(rows) / len(rows)) > _MIN_FILLED_SHARE
 
 
 def _explain_absence(glyph: Glyph, picture: PagePicture, backdrop: Image.Image) -> _Sight:
@@ -319,7 +349,7 @@ def _overlap(first: Box, second: Box) -> bool:
     across = min(first.right, second.right) - max(first.left, second.left)
     down = min(first.bottom, second.bottom) - max(first.top, second.top)
     height = min(first.height, second.height)
-    return down > 0.6 * height and across > 0.7 * min(height, first.width, second.width)
+    return down > _MIN_OVERLAP_DOWN * height and across > _MIN_OVERLAP_ACROSS * min(height, first.width, second.width)
 
 
 def _has_other_text_ink(boxes: list[Box], picture: PagePicture) -> bool:
@@ -327,7 +357,7 @@ def _has_other_text_ink(boxes: list[Box], picture: PagePicture) -> bool:
     remaining = picture.text_ink.copy()
     for box in boxes:
         left, top, right, bottom = picture.pixels(box)
-        margin = 2 + min(right - left, bottom - top) // 5
+        margin = _INK_MARGIN_PX + int(_INK_MARGIN_SHARE * min(right - left, bottom - top))
         remaining.paste(0, (left - margin, top - margin, right + margin, bottom + margin))
     found = remaining.getbbox()
     return found is not None and levels(remaining.crop(found))[1] >= 2 * MIN_CONTRAST

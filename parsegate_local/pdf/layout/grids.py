@@ -15,7 +15,15 @@ from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, 
 from parsegate_local.pdf.layout.words import Word
 
 _TOLERANCE_PT: Final = 3.0
+"""The rules of a table miss each other by up to this, and the two strokes of a double rule are closer."""
+_MAX_CROSSINGS: Final = 60_000
+"""Pairs of a level and an upright line. It bounds the work on a page of hatching."""
+_MIN_LINES: Final = 3
+"""In each direction, which makes two rows and two columns. Fewer are a frame."""
+_MIN_FILLED_CELLS: Final = 3
+"""With fewer, no text has a neighbour in both its row and its column."""
 _MAX_CELLS: Final = 3000
+"""Bounds the work. A finer grid is graph paper."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +102,7 @@ def _joined(edges: list[_Edge]) -> list[_Edge]:
 
 def _connected(level: list[_Edge], upright: list[_Edge]) -> Iterator[tuple[list[_Edge], list[_Edge]]]:
     """Yield each set of lines that cross each other."""
-    if len(level) * len(upright) > 20 * _MAX_CELLS:
+    if len(level) * len(upright) > _MAX_CROSSINGS:
         return
     groups: list[tuple[set[_Edge], set[_Edge]]] = []
     for edge in upright:
@@ -111,7 +119,7 @@ def _connected(level: list[_Edge], upright: list[_Edge]) -> Iterator[tuple[list[
 def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> Grid | None:
     xs = _places(upright, level)
     ys = _places(level, upright)
-    if len(xs) < 3 or len(ys) < 3 or len(xs) * len(ys) > _MAX_CELLS:
+    if min(len(xs), len(ys)) < _MIN_LINES or len(xs) * len(ys) > _MAX_CELLS:
         return None
     box = Box(xs[0], ys[0], xs[-1], ys[-1])
     inside = [word for word in words if box.holds(word)]
@@ -135,7 +143,7 @@ def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> G
     )
     has_gaps = any(line.parts and not _is_one_text(line) for row in rows for cell in row for line in cell)
     is_framed = len(xs) * len(ys) == len({edge.place for edge in upright}) * len({edge.place for edge in level})
-    if sum(bool(cell) for row in rows for cell in row) < 3 or not (is_closed or is_framed):
+    if sum(bool(cell) for row in rows for cell in row) < _MIN_FILLED_CELLS or not (is_closed or is_framed):
         return None
     divided = divide_rows(rows)
     table = Table(box.left, box.top, box.right, box.bottom, divided)

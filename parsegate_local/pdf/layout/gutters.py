@@ -11,7 +11,9 @@ from parsegate_local.pdf.geometry import around
 from parsegate_local.pdf.layout.lines import Line
 
 _MIN_WIDTH_EM: Final = 0.45
+"""Wider than an ordinary space between words."""
 _MAX_GUTTERS: Final = 200
+"""Bounds the work on a page of scattered words."""
 
 _Span = tuple[float, float]
 

@@ -50,6 +50,9 @@ _ADDRESS: Final = re.compile(
 """A telephone number, a web site, a post box or a postcode. Authors give an email address too, so that is no sign."""
 _PAGE_NUMBER: Final = re.compile(r"(?:page|seite|página|стр\.) ?\d+(?: ?\S{1,3} ?\d+)?", re.I)
 _MAX_LIST_DEPTH: Final = 3
+"""Deeper indents are more often a table's columns than levels of a list."""
+_MIN_LIST_INDENT_EM: Final = 0.8
+"""Numbers that are aligned on the right shift an item by less."""
 _CAPTION: Final = re.compile(r"(?:fig(?:ure|\.)?|table|chart|diagram|graph|abb\.|tabelle) ?[A-Z]?[\d:]|source:", re.I)
 _SECTION_NUMBER: Final = re.compile(r"(?:\d{1,2}|[A-Z])(?:\.\d{1,2})+\.? +[A-Z]")
 
@@ -170,7 +173,7 @@ def mark_list_depths(blocks: list[Block]) -> None:
         if line.top < top:
             indents.clear()  # a new column
         top = block.lines[-1].top
-        while indents and line.left < indents[-1] + 0.8 * line.size:
+        while indents and line.left < indents[-1] + _MIN_LIST_INDENT_EM * line.size:
             indents.pop()
         block.level = min(len(indents), _MAX_LIST_DEPTH)
         indents.append(line.left)

@@ -32,7 +32,9 @@ _PITCH_TOLERANCE: Final = 1.15
 """The gaps between the lines of one text vary by less than this factor."""
 
 _MIN_LINE_NUMBERS: Final = 3
+"""Fewer numbers show no step that repeats."""
 _MAX_NUMBER_DIGITS: Final = 4
+"""A manuscript may count its lines into the thousands."""
 _MAX_STACKS: Final = 6
 """Bounds the work on a page of figures. Line numbers are among the leftmost stacks, or the only one."""
 _LINE_NUMBER_STEPS: Final = frozenset({1, 5, 10})
