@@ -9,11 +9,12 @@ from fnmatch import fnmatchcase
 from hashlib import sha256
 from typing import Any, Final
 
+from domain.job.provider_options import to_provider_options
 from domain.job.submission import extension
 from domain.settings import Settings
 
-_DEFAULT_OPTIONS: Final = (("version", None), ("version", "latest"), ("disable_cache", None), ("disable_cache", False))
-"""Values that mean the same as omitting the option. The official SDK always sends a version."""
+_DEFAULT_VERSIONS: Final = (None, "latest")
+"""They mean the same as omitting the option. The official SDK always sends a version."""
 _USUAL_SPELLINGS: Final = {"jpeg": "jpg", "tif": "tiff", "heif": "heic", "htm": "html"}
 """Extensions that name the same type."""
 _GLOB_CONDITIONS: Final = ("filename_match_glob", "filename_match_glob_list")
@@ -21,9 +22,19 @@ _SIMPLE_GLOB: Final = re.compile(r"[\w .*?-]+")
 """Without brackets, braces, slashes or escapes, on which dialects differ."""
 
 
+def disables_cache(options: Mapping[str, Any]) -> bool:
+    """True if the options ask for a new parse. For the provider, "false" is false."""
+    return bool(options.get("disable_cache") and to_provider_options(options).get("disable_cache"))
+
+
 def effective_options(options: Mapping[str, Any]) -> dict[str, Any]:
     """The options without those that only spell out a default."""
-    return {name: value for name, value in options.items() if (name, value) not in _DEFAULT_OPTIONS}
+    effective = dict(options)
+    if effective.get("version") in _DEFAULT_VERSIONS:
+        effective.pop("version", None)
+    if not disables_cache(options):
+        effective.pop("disable_cache", None)
+    return effective
 
 
 def work_options(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -66,7 +77,7 @@ def work_key(
         base_url: the provider's address, so that a simulator's results are never reused for the real provider.
         tenant: None if tenants share results.
     """
-    if options.get("disable_cache"):
+    if disables_cache(options):
         return None
     file_type = _USUAL_SPELLINGS.get(extension(filename), extension(filename))
     work = (content_sha256, file_type, tier, work_options(options), base_url, tenant)

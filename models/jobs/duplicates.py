@@ -12,7 +12,7 @@ from uuid import UUID
 from peewee import JOIN, OP, SQL, Expression, Select, fn
 
 from domain.job.coverage import needed_pages, offer_of
-from domain.job.duplicates import submission_tag, work_key_for
+from domain.job.duplicates import disables_cache, submission_tag, work_key_for
 from domain.job.events import SharingEnded
 from domain.job.offers import Parse
 from domain.job.plan import KnownPages
@@ -67,7 +67,7 @@ def work_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
 def retired_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
     """The work key whose results a job with `disable_cache` retires; None for any other job."""
     sha256 = job.document.raw_sha256
-    if sha256 is None or not job.options.get("disable_cache"):
+    if sha256 is None or not disables_cache(job.options):
         return None
     options = {**job.options, "disable_cache": False}
     return work_key_for(settings, sha256, upload_name, job.tier, options, job.tenant)

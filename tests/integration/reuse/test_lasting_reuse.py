@@ -171,6 +171,13 @@ def test_disable_cache_retires_the_result_of_a_cancelled_job(site, asked):
     assert asked == [2, 2, 2]
 
 
+def test_disable_cache_as_the_text_false_is_an_ordinary_request(site, asked):
+    content = pdf(2)
+    for options in ({}, {"disable_cache": "false"}, {}):
+        run(site, submit(site, content, options=options))
+    assert asked == [2]
+
+
 def test_a_local_parse_with_disable_cache_retires_nothing(site, asked):
     content = pdf(2)
     run(site, submit(site, content))
