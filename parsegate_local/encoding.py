@@ -12,15 +12,13 @@ from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.encoding_guess import count_non_ascii, guess_encoding
+from parsegate_local.encoding_guess import MAX_DAMAGE_IN_LEGACY, count_non_ascii, guess_encoding
 from parsegate_local.file_kind import detect_bomless_utf16, has_few_controls
 
 MIN_UTF8_CHARACTERS: Final = 5
 """With fewer distinct non-ASCII characters, legacy text can be valid UTF-8 by chance, as 茅台 is in GBK."""
 MAX_DAMAGE_IN_UTF8: Final = 0.25
 """The share of invalid characters among the non-ASCII ones. Legacy text that is read as UTF-8 has more."""
-MAX_DAMAGE_IN_LEGACY: Final = 0.02
-"""The same for a stated legacy encoding. It is lower, because those accept most bytes of any other encoding."""
 
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),

@@ -21,8 +21,12 @@ MIN_EVIDENCE_CHARACTERS: Final = 8
 """The non-ASCII ones in the distinct words that a certain guess needs. A few can resemble a language by chance."""
 WESTERN_WEIGHT: Final = 3.0
 """For Windows-1252 if its reading has no odd spelling. It is by far the most common, and lists of names score low."""
-MIN_BYTES_PER_ODDITY: Final = 10
-"""A Western text may have one odd spelling, such as a Czech name, in this many non-ASCII bytes."""
+MIN_CHARACTERS_PER_ODDITY: Final = 10
+"""A Western text may have one odd spelling, such as a Czech name, in this many non-ASCII characters."""
+MIN_SCORE: Final = 0.1
+"""A lower score resembles no language, as when the true encoding is not among the candidates."""
+MAX_DAMAGE_IN_LEGACY: Final = 0.02
+"""The share of invalid characters among the non-ASCII ones. A wrong legacy encoding accepts most bytes too."""
 RARE_WEIGHT: Final = 0.99
 """Decides a near tie against an encoding that Windows does not use by default."""
 SAMPLE_BYTES: Final = 16 * 1024
@@ -100,7 +104,8 @@ def guess_encoding(raw: bytes) -> Guess | None:
     lead = MIN_WESTERN_LEAD if looks_western and best == "cp1252" else MIN_LEAD
     close = (encoding for encoding, score in scores.items() if lead * score >= scores[best])
     rivals = (encoding for encoding in close if readings[encoding] != readings[best])
-    return Guess(best, _has_evidence(words, best) and all(_beats(best, rival, words) for rival in rivals))
+    is_supported = weighted[best] >= MIN_SCORE and _has_evidence(words, best)
+    return Guess(best, is_supported and all(_beats(best, rival, words) for rival in rivals))
 
 
 def count_non_ascii(text: str) -> int:
@@ -120,7 +125,7 @@ def _has_evidence(words: list[bytes], encoding: str) -> bool:
 
 
 def _looks_western(text: str) -> bool:
-    return MIN_BYTES_PER_ODDITY * len(_ODD_IN_WESTERN.findall(text.lower())) <= count_non_ascii(text)
+    return MIN_CHARACTERS_PER_ODDITY * len(_ODD_IN_WESTERN.findall(text.lower())) <= count_non_ascii(text)
 
 
 def _sample_lines(raw: bytes) -> bytes:
@@ -148,9 +153,9 @@ def _has_only_western_punctuation(lines: bytes) -> bool:
 
 
 def _plausible_reading(lines: bytes, encoding: str) -> str | None:
-    try:
-        text = codecs.getincrementaldecoder(encoding)().decode(lines)  # the sample may end within a character
-    except UnicodeError:
+    # The sample may end within a character.
+    text = codecs.getincrementaldecoder(encoding)(errors="replace").decode(lines)
+    if text.count("\ufffd") > MAX_DAMAGE_IN_LEGACY * count_non_ascii(text):
         return None
     has_stray_letters = _OTHER_ALPHABET.search(text) and not _WORD_OF_OTHER_ALPHABET.search(text)
     return None if has_stray_letters or _IMPOSSIBLE.search(text) else text

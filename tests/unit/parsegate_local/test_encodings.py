@@ -112,3 +112,14 @@ def test_invalid_bytes_get_a_warning():
     parsed = parse(RUSSIAN.encode() + b"\xff")
     assert parsed.text == f"{RUSSIAN}\ufffd"
     assert len(parsed.warnings) == 1
+
+
+def test_one_damaged_character_does_not_change_the_guess():
+    raw = f"{JAPANESE}\n来週の会議は火曜日の午後三時から始まります。資料は前日までに共有してください。".encode("cp932")
+    parsed = parse(raw + b"\n\x81\n")
+    assert parsed.text.startswith(JAPANESE)
+    assert len(parsed.warnings) == 1
+
+
+def test_encoding_that_is_no_candidate_gets_a_warning():
+    assert len(parse("Καλημέρα σας, το αρχείο δεν βρέθηκε στον φάκελο".encode("cp737")).warnings) == 1
