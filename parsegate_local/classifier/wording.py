@@ -24,12 +24,16 @@ It covers Latin, Greek, Cyrillic, Chinese, Japanese and Korean. Right-to-left te
 """
 _BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
 _MIN_LETTERS_TO_JUDGE: Final = 100
+"""In a shorter text, the share of vowels varies too much."""
 _VOWEL_SHARES: Final = (0.27, 0.65)
 """Languages in Latin script lie between about 0.35 and 0.55."""
 _LOWER_CASE_WORD: Final = re.compile(r"(?<!\S)[a-z]{4,}(?!\S)")
 _MAX_VOWELLESS_SHARE: Final = 0.1
 _MAX_VOWELLESS_WORDS: Final = 2
+"""Prose has a few words without vowels, like "html". Wrongly decoded text has many."""
 _MAX_SYMBOLS_PER_LETTER: Final = 0.5
+"""Even source code has fewer."""
+_MIN_SYMBOLS_TO_JUDGE: Final = 10
 
 _URL: Final = re.compile(r"(?<!\S)\S*[/?&]\w+=\S*")
 _OPERATOR: Final = re.compile(r"[=±\u2200-\u22ff\u27c0-\u27ef\u2980-\u2aff]")
@@ -39,8 +43,11 @@ _GREEK_WORD: Final = re.compile(r"[\u0370-\u03ff]+")
 _LARGE_SYMBOL_FONT: Final = re.compile(r"CMEX|MathExtension|MTEX|MT-?Extra|txex", re.I)
 _WORD: Final = re.compile(r"[^\W\d_]{4,}")
 _MAX_MATH_SYMBOLS: Final = 4
+"""Prose may have a few, as in "p = 0.05"."""
 _MAX_EQUATION_WORDS: Final = 1
+"""A line with an operator and more words is a sentence."""
 _MAX_WORDED_EQUATION_TERMS: Final = 9
+"""The length of a line such as "Net income = revenue - costs - taxes"."""
 
 _BLANK: Final = re.compile(r"_{4,}|(?<=:) ?[.…]{6,}")
 _CHECKBOX: Final = re.compile(r"[☐☑☒□❏❑]|\[[ xX]\]")
@@ -61,7 +68,7 @@ def is_garbled(text: str) -> bool:
         if sum(map(set("aeiouy").isdisjoint, words)) > max(_MAX_VOWELLESS_SHARE * len(words), _MAX_VOWELLESS_WORDS):
             return True
     symbols = sum(count for character, count in counts.items() if _is_symbol(character))
-    return symbols >= max(_MAX_SYMBOLS_PER_LETTER * letters, _MIN_LETTERS_TO_JUDGE / 10)
+    return symbols >= max(_MAX_SYMBOLS_PER_LETTER * letters, _MIN_SYMBOLS_TO_JUDGE)
 
 
 def has_formula(parts: Sequence[Block | Table]) -> bool:

@@ -20,7 +20,12 @@ from parsegate_local.pdf.layout.rough_words import words_from_boxes
 from parsegate_local.pdf.layout.words import Word
 
 _MAX_LABEL_WORDS: Final = 6
+"""More words beside a row are a line of prose."""
+_MIN_LABELLED_SHARE: Final = 0.7
+"""Of a table's rows. The header and the totals often have no label."""
 _MIN_TITLE_RATIO: Final = 1.6
+"""A table's own header is less than this many times the size of its cells."""
+_MAX_SHORT_VALUE_CHARACTERS: Final = 5
 _PASSWORD_FIELD: Final = 1 << 13
 
 
@@ -75,7 +80,11 @@ def _add_missed_labels(cells: list[list[list[Word]]], rows: dict[int, Box], area
     beside = [word for word in words if word.centre < area.left and area.top <= word.middle <= area.bottom]
     labels = {y: [word for word in beside if box.top <= word.middle <= box.bottom] for y, box in rows.items()}
     counts = [len(label) for label in labels.values() if label]
-    if len(counts) >= 0.7 * len(rows) and sum(counts) == len(beside) and max(counts) <= _MAX_LABEL_WORDS:
+    if (
+        len(counts) >= _MIN_LABELLED_SHARE * len(rows)
+        and sum(counts) == len(beside)
+        and max(counts) <= _MAX_LABEL_WORDS
+    ):
         for y, row in enumerate(cells):
             row.insert(0, labels.get(y, []))
 
@@ -125,6 +134,6 @@ def _letters(text: str) -> str:
 def _is_drawn(value: str, text: str, drawn: str) -> bool:
     """A long value may be wrapped or spread over boxes. A short one could be part of any word or number."""
     own = _letters(value)
-    if len(own) > 5:
+    if len(own) > _MAX_SHORT_VALUE_CHARACTERS:
         return own in drawn
     return re.search(rf"(?<!\w){re.escape(value.strip())}(?!\w)", text) is not None

@@ -19,7 +19,16 @@ _TITLE: Final = re.compile(
     re.I,
 )
 _MAX_HEADING_ROWS: Final = 4
+"""The word "Contents" may stand below the document's title."""
 _MIN_ENTRIES: Final = 4
+"""Fewer rows may end in ascending numbers by chance."""
+_MIN_ENTRY_SHARE: Final = 1 / 3
+"""Of the rows. The others are wrapped titles and the names of parts."""
+_MAX_WRAP_PITCH_EM: Final = 1.35
+"""The lines of one title are single-spaced."""
+_MIN_WRAP_SHARE: Final = 0.7
+"""A title that wraps fills this much of its row, apart from the page number."""
+_END_CHARACTERS: Final = 40
 _MIN_LONG_ENTRIES: Final = 8
 """Without a heading or lines of dots, it takes this many titles of three or more words."""
 
@@ -27,7 +36,7 @@ _MIN_LONG_ENTRIES: Final = 8
 def is_contents(rows: list[Line], header: list[Line]) -> bool:
     """Whether the rows are one column of titles, each with a page number at its end, in ascending order."""
     entries = {row: number for row in rows if (number := page_number(row))}
-    if len(entries) < max(_MIN_ENTRIES, len(rows) / 3):
+    if len(entries) < max(_MIN_ENTRIES, _MIN_ENTRY_SHARE * len(rows)):
         return False
     numbers = [int(number) for number in entries.values() if number.isdecimal()]
     at_top = [*header, *rows[:_MAX_HEADING_ROWS]]
@@ -58,8 +67,8 @@ def contents_blocks(rows: list[Line]) -> list[Block]:
 
 def _wraps(block: Block, row: Line) -> bool:
     last = block.lines[-1]
-    is_close = row.baseline - last.baseline < 1.35 * row.size and last.is_bold == row.is_bold
-    is_unfinished = page_number(last) is None and last.right > row.left + 0.7 * (row.width - 2 * row.size)
+    is_close = row.baseline - last.baseline < _MAX_WRAP_PITCH_EM * row.size and last.is_bold == row.is_bold
+    is_unfinished = page_number(last) is None and last.right > row.left + _MIN_WRAP_SHARE * (row.width - 2 * row.size)
     return block.kind is Kind.PARAGRAPH and is_close and is_unfinished and not row.marker
 
 
@@ -67,7 +76,7 @@ def page_number(row: Line) -> str | None:
     """Return the number that ends a row after a gap or a line of dots."""
     if row.parts and _PAGE_NUMBER.fullmatch(row.parts[-1].text):
         return row.parts[-1].text
-    led = _LED_PAGE_NUMBER.search(row.text[-40:])
+    led = _LED_PAGE_NUMBER.search(row.text[-_END_CHARACTERS:])
     return led[1] if led else None
 
 
@@ -79,5 +88,5 @@ def _has_inner_page_number(row: Line) -> bool:
     """Then the entries stand in two columns."""
     inner = row.parts[:-1]
     return any(part.text.isdecimal() for part in inner[1:]) or any(
-        _LED_PAGE_NUMBER.search(part.text[-40:]) for part in inner
+        _LED_PAGE_NUMBER.search(part.text[-_END_CHARACTERS:]) for part in inner
     )

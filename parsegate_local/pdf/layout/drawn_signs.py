@@ -11,12 +11,31 @@ from parsegate_local.pdf.layout.spaces import MIN_SPACE_EM
 from parsegate_local.pdf.layout.words import Word
 
 _DOT_SIDES_PT: Final = (1.5, 7.0)
-_MAX_INDENT_EM: Final = 2.5
+"""A smaller mark is a speck, and a larger one a box to tick."""
 _MAX_DOT_EM: Final = 0.55
+"""A bullet is no taller than a small letter."""
+_INDENT_EM: Final = (0.15, 2.5)
+"""From a bullet to its text."""
+_TOLERANCE_PT: Final = 1.0
+"""Browsers round the edges of what they draw to pixels of 0.75 points."""
+_DASH_WIDTHS_PT: Final = (1.5, 25.0)
+"""A longer stroke is a rule."""
+_MAX_JOINT_PT: Final = 0.3
+"""Between the pieces of one rule."""
 _UNDERSCORE_WIDTHS_EM: Final = (0.2, 0.7)
-_MAX_DASH_PT: Final = 25.0
+"""TeX draws an underscore as a rule, 0.3 em wide in most fonts."""
+_MAX_OFF_BASELINE_EM: Final = 0.08
+"""It lies on the baseline."""
+_MAX_OVERLAP_EM: Final = 0.1
+"""A stroke that reaches further into a word strikes it out."""
+_UNDERLINE_DEPTHS_EM: Final = (-0.05, 0.5)
+"""Below the baseline. A deeper stroke belongs to the next line."""
 _MIN_BLANK_PT: Final = 12.0
+"""Room to write one digit."""
+_MAX_BLANK_DEPTH_EM: Final = 0.3
+"""Below the baseline. A deeper rule is that of a table."""
 _MAX_SIGNS: Final = 200
+"""More are a drawing, and each is compared with every word."""
 
 
 def with_drawn_signs(words: list[Word], marks: list[Mark]) -> tuple[list[Word], bool]:
@@ -30,7 +49,7 @@ def with_drawn_signs(words: list[Word], marks: list[Mark]) -> tuple[list[Word], 
 
 def _with_bullets(words: list[Word], marks: list[Mark]) -> list[Word]:
     low, high = _DOT_SIDES_PT
-    dots = [mark for mark in marks if low <= mark.width <= high and abs(mark.width - mark.height) < 1]
+    dots = [mark for mark in marks if low <= mark.width <= high and abs(mark.width - mark.height) < _TOLERANCE_PT]
     if not 0 < len(dots) <= _MAX_SIGNS or not words:
         return words
     starts = {word for last, word in pairwise(words) if abs(word.baseline - last.baseline) > word.size / 2}
@@ -47,7 +66,8 @@ def _with_bullets(words: list[Word], marks: list[Mark]) -> list[Word]:
 def _is_bullet_of(dot: Mark, word: Word) -> bool:
     is_small = dot.width <= _MAX_DOT_EM * word.size
     is_level = word.top < dot.middle < word.baseline
-    return is_small and is_level and 0.15 * word.size < word.left - dot.right < _MAX_INDENT_EM * word.size
+    low, high = _INDENT_EM
+    return is_small and is_level and low * word.size < word.left - dot.right < high * word.size
 
 
 def _with_underscores(words: list[Word], marks: list[Mark]) -> tuple[list[Word], bool]:
@@ -56,12 +76,13 @@ def _with_underscores(words: list[Word], marks: list[Mark]) -> tuple[list[Word],
     for stroke in _lone_strokes(marks):
         if any(_is_underlined(word, stroke) for word in words):
             continue
-        level = [word for word in words if word.top < stroke.middle < word.baseline + 0.06 * word.size]
+        level = [word for word in words if word.top < stroke.middle < word.baseline + _MAX_OFF_BASELINE_EM * word.size]
         nearest = min(level, key=lambda word: _distance(word, stroke), default=None)
-        if nearest is None or not -0.1 * nearest.size < _distance(nearest, stroke) < nearest.size:
+        if nearest is None or not -_MAX_OVERLAP_EM * nearest.size < _distance(nearest, stroke) < nearest.size:
             continue  # it is far from any word, or strikes one out
         low, high = _UNDERSCORE_WIDTHS_EM
-        if abs(stroke.middle - nearest.baseline) < 0.08 * nearest.size and low < stroke.width / nearest.size < high:
+        is_on_baseline = abs(stroke.middle - nearest.baseline) < _MAX_OFF_BASELINE_EM * nearest.size
+        if is_on_baseline and low < stroke.width / nearest.size < high:
             _insert_underscore(words, stroke, nearest)
         else:
             has_stray_stroke = True
@@ -84,25 +105,28 @@ def _with_blanks(words: list[Word], marks: list[Mark]) -> list[Word]:
 
 
 def _is_blank_between(rule: Mark, last: Word, word: Word) -> bool:
-    is_level = abs(last.baseline - word.baseline) < 1 and 0 <= rule.middle - last.baseline < 0.3 * last.size
+    is_level = abs(last.baseline - word.baseline) < _TOLERANCE_PT
+    is_below = 0 <= rule.middle - last.baseline < _MAX_BLANK_DEPTH_EM * last.size
     fills_gap = abs(rule.left - last.right) < last.size and abs(rule.right - word.left) < last.size
-    return is_level and fills_gap
+    return is_level and is_below and fills_gap
 
 
 def _lone_strokes(marks: list[Mark]) -> list[Mark]:
     """Short level strokes. Those that touch another are pieces of an underline or of a table's rule."""
     level = [mark for mark in marks if mark.is_rule and mark.width > 2 * mark.height]
-    short = [mark for mark in level if 1.5 < mark.width < _MAX_DASH_PT][:_MAX_SIGNS]
+    low, high = _DASH_WIDTHS_PT
+    short = [mark for mark in level if low < mark.width < high][:_MAX_SIGNS]
     return [stroke for stroke in short if not any(_touch(stroke, other) for other in level if other is not stroke)]
 
 
 def _touch(first: Mark, second: Mark) -> bool:
-    return first.left - 0.3 < second.right and second.left < first.right + 0.3 and abs(first.top - second.top) < 1
+    return first.grown(_MAX_JOINT_PT).shares_column(second) and abs(first.top - second.top) < _TOLERANCE_PT
 
 
 def _is_underlined(word: Word, stroke: Mark) -> bool:
-    is_below = word.baseline - 0.05 * word.size < stroke.middle < word.baseline + 0.5 * word.size
-    return is_below and word.left - 1 < stroke.centre < word.right + 1
+    low, high = _UNDERLINE_DEPTHS_EM
+    is_below = low * word.size < stroke.middle - word.baseline < high * word.size
+    return is_below and word.left - _TOLERANCE_PT < stroke.centre < word.right + _TOLERANCE_PT
 
 
 def _distance(word: Word, stroke: Mark) -> float:

@@ -9,13 +9,23 @@ from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.layout.lines import Line, line_of
 
 _MIN_SIZE_RATIO: Final = 1.8
+"""An initial is at least two lines tall."""
+_MAX_INITIAL_CHARACTERS: Final = 3
+"""The letter, and quotation marks."""
+_MAX_INITIALS: Final = 20
+"""On one page. Each is compared with every line."""
+_MAX_RISE_EM: Final = 0.2
+"""The first line may begin this far above the initial, in the initial's ems."""
+_MAX_GAP_EM: Final = 2.0
+"""Between the initial and its lines, in their ems."""
 _ONE_LETTER_WORDS: Final = frozenset("AIO")
 
 
 def attach_drop_caps(lines: list[Line]) -> list[Line]:
     """Return the lines, each initial joined to the first line beside it."""
     lines = list(lines)
-    for cap in [line for line in lines if len(line.text) <= 3 and _is_one_capital(line.text)][:20]:
+    caps = [line for line in lines if len(line.text) <= _MAX_INITIAL_CHARACTERS and _is_one_capital(line.text)]
+    for cap in caps[:_MAX_INITIALS]:
         beside = sorted((line for line in lines if _is_beside(cap, line)), key=lambda line: line.baseline)
         if len(beside) < 2 or cap not in lines:
             continue
@@ -32,8 +42,8 @@ def _is_one_capital(text: str) -> bool:
 
 
 def _is_beside(cap: Line, line: Line) -> bool:
-    is_level = cap.top - 0.2 * cap.size < line.top and line.baseline < cap.baseline + 0.5 * line.size
-    is_close = -line.size < line.left - cap.right < 2 * line.size
+    is_level = cap.top - _MAX_RISE_EM * cap.size < line.top and line.baseline < cap.baseline + line.size / 2
+    is_close = -line.size < line.left - cap.right < _MAX_GAP_EM * line.size
     return cap.size >= _MIN_SIZE_RATIO * line.size and is_level and is_close
 
 

@@ -14,13 +14,37 @@ from parsegate_local.pdf.layout.spaces import MIN_SPACE_EM
 from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 
 _MIN_WIDE_GAP_EM: Final = 0.75
+"""Wider than a usual space, and narrower than the gutter between columns."""
 _MIN_WIDE_MONOSPACED_GAP_EM: Final = 1.5
+"""Two typed spaces are 1.2 em."""
 _MAX_JUSTIFIED_GAP_EM: Final = 3.0
+"""The spaces of a justified line stretch this far in a narrow column."""
+_MAX_UNEVEN_SPACE: Final = 0.04
+"""As a share of a space. Justification makes all those of a line equal, up to rounding."""
 _MAX_UNORDERED_GAP_EM: Final = 0.45
+"""Long texts that were drawn at different times are one line only across a plain space."""
+_MAX_INSERT_CHARACTERS: Final = 14
+"""A shorter text, like a bold word or a footnote's mark, may be drawn later into a wider gap."""
+_MAX_OVERLAP_EM: Final = 0.5
+"""A word that begins further back does not follow the one before it."""
+_MIN_MAIN_SHARE: Final = 0.2
+"""Of a line's letters. A larger size with fewer is an initial or a symbol."""
 _MAX_MARKER_GAP_EM: Final = 9.0
-_MAX_SCRIPT_CHARACTERS: Final = 12
+"""Contracts indent a clause this far from its number."""
+_MAX_MARKER_CHARACTERS: Final = 20
 _MAX_MARKER_RATIO: Final = 1.7
+"""A bullet from a symbol font may be larger than its text by this much."""
+_MAX_SCRIPT_CHARACTERS: Final = 12
+"""The length of a list of references, such as "12,15-18"."""
 _MAX_SCRIPT_RATIO: Final = 0.88
+"""Superscripts and subscripts are at most this large, as a share of their line's size."""
+_MAX_RAISE_EM: Final = (0.7, 1.2)
+_MAX_DROP_EM: Final = (0.35, 0.6)
+"""How far they stand off the baseline: in ems of their line, and in their own. Beyond that is the next line."""
+_MAX_LEVEL_SHIFT_EM: Final = 0.45
+"""Less than half the distance between lines."""
+_MAX_COMPARED_LINES: Final = 50
+"""Only the nearest lines are compared, so that a page of scattered letters takes linear time."""
 
 
 @dataclass(slots=True, eq=False)
@@ -93,7 +117,7 @@ def _main_word(words: list[Word]) -> Word:
     letters: Counter[float] = Counter()
     for word in words:
         letters[word.style.size] += len(word.text) if word.text[0].isalnum() or len(word.text) > 1 else 0
-    enough = min(letters.total() / 5, max(letters.values()))
+    enough = min(_MIN_MAIN_SHARE * letters.total(), max(letters.values()))
     size = max(size for size, count in letters.items() if count >= enough)
     return max((word for word in words if word.style.size == size), key=lambda word: len(word.text))
 
@@ -101,7 +125,7 @@ def _main_word(words: list[Word]) -> Word:
 def is_spaced(last: Word, word: Word) -> bool:
     """Whether there is a space between two neighbours in a line."""
     gap = (word.left - last.right) / max(last.style.size, word.style.size)
-    if word.order == last.order + 1 and gap > -0.5:
+    if word.order == last.order + 1 and gap > -_MAX_OVERLAP_EM:
         return not word.is_attached
     return gap > MIN_SPACE_EM
 
@@ -111,8 +135,10 @@ def are_level(first: Line | Word, second: Line | Word) -> bool:
     small, large = (first, second) if first.size < second.size else (second, first)
     raised = large.baseline - small.baseline
     if small.size <= _MAX_SCRIPT_RATIO * large.size and len(small.text) <= _MAX_SCRIPT_CHARACTERS:
-        return -min(0.35 * large.size, 0.6 * small.size) <= raised <= min(0.7 * large.size, 1.2 * small.size)
-    return abs(raised) <= 0.45 * small.size
+        lowest = min(_MAX_DROP_EM[0] * large.size, _MAX_DROP_EM[1] * small.size)
+        highest = min(_MAX_RAISE_EM[0] * large.size, _MAX_RAISE_EM[1] * small.size)
+        return -lowest <= raised <= highest
+    return abs(raised) <= _MAX_LEVEL_SHIFT_EM * small.size
 
 
 def build_lines(words: list[Word]) -> list[Line]:
@@ -130,7 +156,7 @@ def _continues(words: list[Word], index: int) -> bool:
     last, word = words[index - 1], words[index]
     size = max(last.style.size, word.style.size)
     gap = word.left - last.right
-    if gap <= -0.5 * size or not (last.baseline == word.baseline or are_level(last, word)):
+    if gap <= -_MAX_OVERLAP_EM * size or not (last.baseline == word.baseline or are_level(last, word)):
         return False
     return gap < _wide_gap(last, word) or (gap < _MAX_JUSTIFIED_GAP_EM * size and _is_justified(words, index))
 
@@ -142,7 +168,7 @@ def _is_justified(words: list[Word], index: int) -> bool:
         three = words[max(start, 0) : start + 3]
         if len(three) == 3 and three[0].baseline == three[2].baseline and all(map(_is_worded, three)):
             spaces = [second.left - first.right for first, second in pairwise(three)]
-            if abs(spaces[0] - spaces[1]) < 0.04 * gap and len({len(word.text) for word in three}) > 1:
+            if abs(spaces[0] - spaces[1]) < _MAX_UNEVEN_SPACE * gap and len({len(word.text) for word in three}) > 1:
                 return True
     return False
 
@@ -163,7 +189,7 @@ def join_scattered(lines: list[Line]) -> list[Line]:
     for band in bands(lines):
         groups: list[list[Line]] = []
         for line in sorted(band, key=lambda line: line.left):
-            group = next((group for group in reversed(groups[-50:]) if _is_next_to(group, line)), None)
+            group = next((group for group in reversed(groups[-_MAX_COMPARED_LINES:]) if _is_next_to(group, line)), None)
             if group is None:
                 groups.append([line])
             else:
@@ -174,9 +200,9 @@ def join_scattered(lines: list[Line]) -> list[Line]:
 
 
 def _is_next_to(group: list[Line], line: Line) -> bool:
-    last = max(group[-3:], key=lambda member: member.right)
+    last = max(group[-_MAX_COMPARED_LINES:], key=lambda member: member.right)
     size = max(last.size, line.size)
-    is_short = min(len(last.text), len(line.text)) < 15
+    is_short = min(len(last.text), len(line.text)) <= _MAX_INSERT_CHARACTERS
     reach = _MIN_WIDE_GAP_EM if is_short else _MAX_UNORDERED_GAP_EM
     return line.left - last.right < reach * size and are_level(last, line)
 
@@ -199,7 +225,8 @@ def level_groups(lines: Iterable[Line]) -> list[list[Line]]:
     """Group lines by their baseline, from top to bottom, and each group from left to right."""
     groups: list[list[Line]] = []
     for line in sorted(lines, key=lambda line: line.baseline):
-        if groups and are_level(groups[-1][-1], line) and not any(_overlap(line, other) for other in groups[-1][-20:]):
+        nearest = groups[-1][-_MAX_COMPARED_LINES:] if groups else []
+        if nearest and are_level(nearest[-1], line) and not any(_overlap(line, other) for other in nearest):
             groups[-1].append(line)
         else:
             groups.append([line])
@@ -243,7 +270,8 @@ def attach_markers(lines: list[Line]) -> list[Line]:
 
 
 def _is_marker_of(marker: Line, line: Line, before: Line | None) -> bool:
-    if len(marker.text) > 20 or not may_stand_apart(marker.text) or sum(map(str.isalpha, line.text)) < 2:
+    is_marker = len(marker.text) <= _MAX_MARKER_CHARACTERS and may_stand_apart(marker.text)
+    if not is_marker or sum(map(str.isalpha, line.text)) < 2:
         return False
     if line.left - marker.right > _MAX_MARKER_GAP_EM * line.size or marker.size > _MAX_MARKER_RATIO * line.size:
         return False

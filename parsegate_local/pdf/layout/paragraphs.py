@@ -20,6 +20,7 @@ _CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$")
 _FIRST_WORD: Final = re.compile(rf"[{UNSPACED}].?|[^ {UNSPACED}]+")
 """What has to fit on a line. Chinese and Japanese break anywhere, except before punctuation."""
 _DASHES: Final = frozenset("-–−")
+_SUPERSCRIPT_DIGITS: Final = "¹²³⁴⁵⁶⁷⁸⁹"
 _SOLID_BULLETS: Final = "•●■▪◦"
 _MAX_CODE_CHARACTERS: Final = 200
 _MIN_CODE_SHARE: Final = 0.3
@@ -303,6 +304,7 @@ def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
     last = block.lines[-1]
     first = line.words[0]
     is_note = line.baseline - first.baseline > _MIN_NOTE_RAISE_EM * line.size and len(line.words) > 1
+    is_note |= line.text[0] in _SUPERSCRIPT_DIGITS
     marker = list_marker(line)
     if line.marker or (marker and marker[0] in _SOLID_BULLETS):
         return True

@@ -16,7 +16,11 @@ _DESCENDERS: Final = frozenset("gjpqy(),;")
 _SHORT: Final = frozenset("acemnorsuvwxzgpqy.,-:")
 _X_HEIGHT_EM: Final = 0.5
 _DEPTH_EM: Final = 0.2
+"""The height of a small letter, and the depth of a descender, in a usual font."""
 _MAX_SIZE_NOISE: Final = 0.25
+"""As a share of the size. Estimates from the boxes of one text vary this much."""
+_MAX_LINE_SHIFT_EM: Final = 0.6
+"""A word whose baseline is further off begins another line."""
 
 
 def words_from_boxes(texts: Iterable[tuple[str, Box]]) -> list[Word]:
@@ -47,7 +51,7 @@ def steady_words(words: list[Word]) -> list[Word]:
         if (
             last is not None
             and word.left > last.left
-            and abs(word.baseline - last.baseline) < 0.6 * max(word.size, last.size)
+            and abs(word.baseline - last.baseline) < _MAX_LINE_SHIFT_EM * max(word.size, last.size)
         ):
             lines[-1].append(word)
         else:

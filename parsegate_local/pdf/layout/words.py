@@ -19,9 +19,21 @@ from parsegate_local.pdf.writing_systems import without_radicals
 
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15
+"""A word's box reaches this far above and below its baseline, so that the boxes of tight lines do not touch."""
 HYPHENS: Final = ("-", "\u2010")
 PLAIN_HYPHEN: Final = "plain"
 _RAISE_EM: Final = 0.35
+"""The usual height of a superscript, given to a digit that its font raises."""
+_MAX_RUN_SHIFT_EM: Final = 0.7
+"""A superscript or subscript is closer to the baseline of its run, and the next line is further away."""
+_MAX_BACKSTEP_EM: Final = 0.1
+"""An accent or a kerned sign may begin this far before the glyph that is drawn before it."""
+_MAX_BASELINE_NOISE_EM: Final = 0.05
+_MAX_ACCENT_SHIFT_EM: Final = 0.4
+"""TeX raises the accent of a capital by a quarter of an em."""
+_MIN_MONOSPACED_WIDTH_EM: Final = 0.45
+_MAX_MONOSPACED_NOISE_EM: Final = 0.02
+"""The letters of a monospaced font are 0.5 to 0.6 em wide, and equal up to rounding."""
 _MIN_SLANT_EXCESS_EM: Final = 0.08
 """If most glyphs overlap the next by more than this, that is their slant. Kerning affects only a few."""
 _ACCENTS: Final = {
@@ -42,6 +54,7 @@ _ACCENTS: Final = {
 _NARROW: Final = frozenset("il.,")
 _WIDE: Final = frozenset("nuomNO")
 _ACCENT_REACH: Final = 120
+"""In glyphs: the length of a long line."""
 _DOTTED: Final = str.maketrans("ıȷ", "ij")
 
 
@@ -115,8 +128,8 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
     start = 0
     for index, (last, glyph) in enumerate(pairwise(glyphs), 1):
         size = last.style.size
-        is_level = -0.7 * size < glyph.baseline - last.baseline < 0.7 * size
-        if not (is_level and last.start - 0.1 * size <= glyph.start < last.end + size):
+        is_level = abs(glyph.baseline - last.baseline) < _MAX_RUN_SHIFT_EM * size
+        if not (is_level and last.start - _MAX_BACKSTEP_EM * size <= glyph.start < last.end + size):
             yield glyphs[start:index]
             start = index
     if glyphs:
@@ -126,7 +139,8 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
 def _look_alike(first: Glyph, second: Glyph) -> bool:
     if first.style is not second.style or first.is_struck != second.is_struck:
         return False
-    if first.baseline != second.baseline and abs(first.baseline - second.baseline) > 0.05 * first.style.size:
+    shift = first.baseline - second.baseline
+    if shift and abs(shift) > _MAX_BASELINE_NOISE_EM * first.style.size:
         return False
     return not (first.text.isdecimal() or second.text.isdecimal()) or _is_superior(first) == _is_superior(second)
 
@@ -189,7 +203,7 @@ def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
 
 
 def _carries(letter: Glyph, accent: Glyph) -> bool:
-    is_near = abs(letter.baseline - accent.baseline) < 0.4 * letter.style.size
+    is_near = abs(letter.baseline - accent.baseline) < _MAX_ACCENT_SHIFT_EM * letter.style.size
     return (
         is_near and letter.start < accent.centre < letter.end and letter.text.isalpha() and letter.text not in _ACCENTS
     )
@@ -206,4 +220,5 @@ def _find_monospaced_fonts(glyphs: list[Glyph]) -> None:
             wide[glyph.style.font] = (glyph.end - glyph.start) / glyph.style.size
     for font, width in narrow.items():
         if font in wide:
-            font.is_monospaced = width > 0.45 and abs(width - wide[font]) < 0.02
+            is_even = abs(width - wide[font]) < _MAX_MONOSPACED_NOISE_EM
+            font.is_monospaced = is_even and width > _MIN_MONOSPACED_WIDTH_EM

@@ -20,10 +20,15 @@ _CLOSE_WRAP: Final = "\v"
 _SPECIAL: Final = re.compile(r"[*`]|\\(?=\W|$)|(?<![^\W_])_|_(?![^\W_])|<(?=[A-Za-z/!?])|~(?=~)|&(?=#?\w+;)|\](?=\()")
 _SEPARATORS: Final = {Joint.SPACE: _WRAP, Joint.UNSPACED: _CLOSE_WRAP, Joint.NOTHING: "", Joint.SPLIT_WORD: ""}
 _MAX_FULL_SLACK: Final = 0.15
+"""As a share of a line's width. A line that is cut inside a word leaves less room."""
 _MAX_WORD_PIECES: Final = 30
 _NEVER_SCRIPT: Final = re.compile(r"[®™©°²³¹'’\"”′″.•●■▪█_]+")
 _MIN_SHIFT_EM: Final = 0.2
 _MIN_SMALL_SHIFT_EM: Final = 0.08
+"""Text off the baseline by this much is raised or lowered. Text of full size needs more, as fonts differ a little."""
+_MAX_SMALL_RATIO: Final = 0.9
+_MAX_MARK_CHARACTERS: Final = 3
+"""A part of a row this short may be a superscript itself, and so is measured against the whole row."""
 
 
 @dataclass(slots=True)
@@ -91,7 +96,7 @@ def _unwrapped(text: str) -> str:
 def _pieces_of(line: Line) -> list[_Piece]:
     pieces = []
     last = None
-    part_of = {word: part for part in line.parts if len(part.text) > 3 for word in part.words}
+    part_of = {word: part for part in line.parts if len(part.text) > _MAX_MARK_CHARACTERS for word in part.words}
     for word in line.words:
         separator = " " if last is not None and is_spaced(last, word) else ""
         if last is not None and last.text.endswith(("http:", "https:")) and word.text.startswith("//"):
@@ -104,7 +109,7 @@ def _pieces_of(line: Line) -> list[_Piece]:
 
 def _script(word: Word, line: Line) -> Script:
     raised = (line.baseline - word.baseline) / line.size
-    is_small = word.size < 0.9 * line.size
+    is_small = word.size < _MAX_SMALL_RATIO * line.size
     if abs(raised) < (_MIN_SMALL_SHIFT_EM if is_small else _MIN_SHIFT_EM) or _NEVER_SCRIPT.fullmatch(word.text):
         return ""
     if word.left < line.text_left and not (is_small and raised > 0):

@@ -108,6 +108,8 @@ class Joiner:
         return Joint.UNSPACED
 
     def _judge_address(self, end: LineEnd) -> Joint:
+        if end.before.endswith(("/-", ".-")):
+            return self._guess(Joint.SPLIT_WORD)
         if end.before.endswith(HYPHENS):
             # Some programs hyphenate the words in an address too.
             self.has_guessed |= self.vocabulary.knows_joined(end.before[:-1], end.after)

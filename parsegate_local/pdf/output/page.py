@@ -25,6 +25,11 @@ _MARKDOWN_NUMBER: Final = re.compile(r"[0-9]{1,3}[.)]")
 _NUMBER_AT_START: Final = re.compile(r"^([0-9]{1,9})([.)])(?= )", re.M)
 """What Markdown takes for the beginning of a list's entry."""
 _MAX_CODE_COLUMNS: Final = 200
+"""This bounds the spaces that one gap becomes, however small the font."""
+_MIN_EMPTY_LINE_RATIO: Final = 1.6
+"""An empty line of code doubles the distance between its neighbours."""
+_MIN_PARAGRAPH_PITCH_EM: Final = 1.6
+"""The lines of one paragraph in a cell are closer together."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +163,7 @@ def _code(block: Block) -> _Written:
     pitches = [lower.baseline - upper.baseline for upper, lower in pairwise(block.lines)]
     code = _code_line(block.lines[0], left, column_width)
     for line, pitch in zip(block.lines[1:], pitches, strict=True):
-        code += "\n\n" if pitch > 1.6 * min(pitches) else "\n"
+        code += "\n\n" if pitch > _MIN_EMPTY_LINE_RATIO * min(pitches) else "\n"
         code += _code_line(line, left, column_width)
     fence = "~~~" if "```" in code else "```"
     item = {"type": "code", "md": f"{fence}\n{code}\n{fence}", "language": None, "value": code}
@@ -169,7 +174,7 @@ def _code_line(line: Line, left: float, column_width: float) -> str:
     text = ""
     for word in line.words:
         spaces = min(round((word.left - left) / column_width), _MAX_CODE_COLUMNS)
-        if text and not word.is_attached and word.left - left > 0.25 * column_width:
+        if text and not word.is_attached and word.left - left > column_width / 4:
             spaces = max(spaces, 1)
         text += " " * spaces + word.text
         left = word.right
@@ -194,7 +199,7 @@ def _cell_breaks(lines: list[Line]) -> set[Line]:
 
 
 def _is_new_paragraph(upper: Line, lower: Line) -> bool:
-    return ends_sentence(upper) and lower.baseline - upper.baseline > 1.6 * upper.size
+    return ends_sentence(upper) and lower.baseline - upper.baseline > _MIN_PARAGRAPH_PITCH_EM * upper.size
 
 
 def _boxes(lines: Sequence[Box]) -> list[dict[str, float]]:

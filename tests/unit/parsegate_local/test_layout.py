@@ -111,10 +111,21 @@ def test_a_hyphen_or_dash_at_the_end_of_a_line(first, second, expected):
         ["Die Gruppe ist das Ergebnis der deutsch-", "französischen Arbeit."],
         ["Klub ogrodniczy i grupa polsko-", "niemiecka pracuja razem."],
         ["The tree must come indoors before it is -", "3 degrees outside."],
+        ["The rules are at https://example.org/-", "2026/rules and may be changed."],
         ["The rules are at https://ex-", "ample.org/rules and may be changed."],
         ["The rules are at https://example.org/rules/", "current and may be changed."],
     ],
-    ids=["compound", "two words or one", "French", "German", "no word list", "minus", "split address", "address"],
+    ids=[
+        "compound",
+        "two words or one",
+        "French",
+        "German",
+        "no word list",
+        "minus",
+        "added hyphen",
+        "split address",
+        "address",
+    ],
 )
 def test_a_line_end_that_could_be_joined_in_two_ways_is_paid_for(texts):
     assert reasons(pdf(lines(60, 200, texts))) == ["layout"]
