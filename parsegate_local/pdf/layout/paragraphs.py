@@ -274,7 +274,7 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
         return False
     if line.text.isdecimal() and line.left - last.left > _MIN_PAGE_NUMBER_INDENT_EM * line.size:
         return True  # a page number
-    if is_number(last.text) and len(block.lines) == 1 and not list_marker(line):
+    if is_number(last.text) and len(block.lines) == 1:
         return False  # a number on a line of its own
     if _is_dash_in_sentence(block, line, following):
         return False
@@ -286,7 +286,7 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
         return False
     if _is_centred(last, line):
         return has_ended and is_short
-    return (has_ended and is_short) or _is_indented_anew(block, line, following, is_short=is_short)
+    return (has_ended and is_short) or _has_first_line_indent(block, line, is_short=is_short)
 
 
 def _is_dash_in_sentence(block: Block, line: Line, following: Line | None) -> bool:
@@ -310,20 +310,14 @@ def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
         return True
     if not marker and not is_note:
         return False
-    if _INITIAL.fullmatch(marker) and not is_short and not ends_sentence(last) and last.text[-1] != ";":
-        return _INITIAL.fullmatch(list_marker(block.lines[0])) is not None and len(block.lines) == 1
-    if is_short or ends_clause(last):
-        return (
-            is_short
-            or block.kind is Kind.LIST_ITEM
-            or is_note
-            or last.text.endswith((":", "—"))
-            or line.left != last.left
-        )
+    if _INITIAL.fullmatch(marker) and not is_short and not ends_clause(last):
+        return False
+    is_in_list = block.kind is Kind.LIST_ITEM
+    if is_short or is_note or (ends_clause(last) and (is_in_list or last.text.endswith(":"))):
+        return True
     is_level = abs(line.left - block.lines[0].left) < line.size
     hangs_out = len(block.lines) == 1 or line.left < last.left - _MAX_MISALIGNMENT_EM * line.size
-    is_bulleted = is_bullet(marker) and marker == list_marker(block.lines[0])
-    return is_note or is_bulleted or (block.kind is Kind.LIST_ITEM and is_level and hangs_out)
+    return is_in_list and is_level and hangs_out
 
 
 def _is_title_and_text(block: Block, line: Line, *, is_short: bool) -> bool:
@@ -341,7 +335,7 @@ def _is_centred(upper: Line, lower: Line) -> bool:
     return is_uneven and abs(upper.centre - lower.centre) < _MAX_MISALIGNMENT_EM * upper.size
 
 
-def _is_indented_anew(block: Block, line: Line, following: Line | None, *, is_short: bool) -> bool:
+def _has_first_line_indent(block: Block, line: Line, *, is_short: bool) -> bool:
     """Whether the line's indent marks a first line: deeper than its paragraph, or hanging out of it."""
     last = block.lines[-1]
     shift = (line.left - last.left) / line.size
@@ -353,9 +347,8 @@ def _is_indented_anew(block: Block, line: Line, following: Line | None, *, is_sh
     if shift < 0:
         # The second line of an indented paragraph, or the text after a short list item.
         return is_short
-    goes_back = following is not None and following.left < line.left - _MIN_INDENT_EM * line.size
     is_hanging = block.kind is Kind.LIST_ITEM or abs(line.left - last.text_left) < _MAX_MISALIGNMENT_EM * line.size
-    return not is_hanging and (is_short or (goes_back and ends_sentence(last) and line.right > last.right - line.size))
+    return is_short and not is_hanging
 
 
 def continues(block: Block, following: Block) -> bool:

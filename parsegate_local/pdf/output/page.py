@@ -174,7 +174,7 @@ def _code_line(line: Line, left: float, column_width: float) -> str:
     text = ""
     for word in line.words:
         spaces = min(round((word.left - left) / column_width), _MAX_CODE_COLUMNS)
-        if text and not word.is_attached and word.left - left > column_width / 4:
+        if text and not word.is_attached:
             spaces = max(spaces, 1)
         text += " " * spaces + word.text
         left = word.right
