@@ -40,7 +40,7 @@ def compare(page: Page, markdown: str) -> Comparison:
     headings = [(int(tag.name[1]), tag.get_text()) for tag in rendered.select("h1, h2, h3, h4, h5, h6")]
     true_headings = [(block.level, block.text) for block in page.blocks if not isinstance(block, Grid) and block.level]
     found = _rendered_blocks(rendered)
-    differences = _differences(expected, " ".join(found), has_spaces=page.language.code not in {"zh", "ja"})
+    differences = _differences(expected, found, has_spaces=page.language.code not in {"zh", "ja"})
     return Comparison(
         differences,
         has_wrong_breaks=not differences and found != expected,
@@ -80,18 +80,29 @@ def _rendered_blocks(rendered: BeautifulSoup) -> list[str]:
     return [" ".join(block.split()) for block in blocks if block.strip()]
 
 
-def _differences(blocks: list[str], found: str, *, has_spaces: bool) -> list[str]:
-    """In a language without spaces, a lost break between blocks changes no word, and so is no difference."""
-    expected = " ".join(blocks)
+def _differences(true_blocks: list[str], blocks: list[str], *, has_spaces: bool) -> list[str]:
+    """A break between blocks counts as a space.
+
+    In a language without spaces, a lost break, or one that was added after a sentence, is only a wrong break, as it is
+    in the others. One that was added within a sentence is a difference.
+    """
+    expected = " ".join(true_blocks)
+    found = " ".join(blocks)
     if expected == found:
         return []
-    breaks = {end - 1 for end in accumulate(len(block) + 1 for block in blocks)}
     differences = []
     for kind, start, end, found_start, found_end in SequenceMatcher(None, expected, found, False).get_opcodes():
-        is_lost_break = kind == "delete" and end == start + 1 and start in breaks
-        if kind != "equal" and (has_spaces or not is_lost_break):
+        is_lost_break = kind == "delete" and (start, end) in _breaks(true_blocks)
+        is_added_break = kind == "insert" and (found_start, found_end) in _breaks(blocks)
+        is_only_break = is_lost_break or (is_added_break and found[found_start - 1] in "。？")
+        if kind != "equal" and (has_spaces or not is_only_break):
             differences.append(f"{_excerpt(expected, start, end)!r} became {_excerpt(found, found_start, found_end)!r}")
     return differences
+
+
+def _breaks(blocks: list[str]) -> set[tuple[int, int]]:
+    """Return the spans of the spaces that join the blocks."""
+    return {(end - 1, end) for end in accumulate(len(block) + 1 for block in blocks)}
 
 
 def _excerpt(text: str, start: int, end: int) -> str:

@@ -35,6 +35,8 @@ _MAX_RIGHT_TO_LEFT_SHARE: Final = 0.02
 _KANA: Final = re.compile(f"[{KANA}]+")
 _MAX_RUBY_RATIO: Final = 0.65
 """A reading is half the size of its word."""
+_TURNED_LINE_WIDTH_EM: Final = 3.0
+"""Sideways text that is further apart is at another edge of the page."""
 _MAX_EDGE_NOTES: Final = 3
 """A stamp along the edge has no more changes of style."""
 _LAYOUT_DOUBTS: Final = frozenset({Doubt.TABLE, Doubt.READING_ORDER})
@@ -162,10 +164,15 @@ def _has_ruby(words: list[Word]) -> bool:
     )
 
 
+def _turned_line(glyph: Glyph) -> tuple[int, int]:
+    """Return a key that the glyphs of one sideways line share."""
+    return glyph.style.angle, round(glyph.start / (_TURNED_LINE_WIDTH_EM * glyph.style.size))
+
+
 def _add_turned_text(draft: Draft, glyphs: list[Glyph]) -> None:
     """A line along the edge, like a library's stamp, has no place in the order. Any other turned text may have one."""
     body = around(draft.words or [draft.page])
-    for _, group in groupby(glyphs, key=lambda glyph: (glyph.style.angle, round(glyph.start / 3 / glyph.style.size))):
+    for _, group in groupby(glyphs, key=_turned_line):
         line = list(group)
         box = around(line)
         if line[0].style.angle not in {90, 270} or box.shares_column(body):

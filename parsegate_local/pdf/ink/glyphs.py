@@ -23,8 +23,8 @@ _SOFT_HYPHEN: Final = 0xAD
 _LINE_END_HYPHEN: Final = {2: "-", 0xFFFE: "-", _SOFT_HYPHEN: "-"}
 """PDFium's marks for a hyphen at the end of a line. A soft hyphen that is not printed has no ink, and is dropped."""
 _INVISIBLE_MODES: Final = {pdfium_c.FPDF_TEXTRENDERMODE_INVISIBLE, pdfium_c.FPDF_TEXTRENDERMODE_CLIP}
-_MIN_INK_EM: Final = 0.15
-"""A space with a larger box prints something, so its font has mapped another glyph to it."""
+_MIN_INK_EM: Final = 0.02
+"""A space has no outline. One that is as thick as a hairline is a sign that its font names wrongly."""
 _MAX_OVERHANG_EM: Final = 0.22
 """An italic f reaches about this far beyond its room."""
 _MIN_SLANT: Final = 0.1

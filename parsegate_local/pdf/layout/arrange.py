@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from typing import Final
 
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box
@@ -23,6 +24,9 @@ from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, 
 from parsegate_local.pdf.layout.margins import margin_columns, split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
 from parsegate_local.pdf.layout.words import Word
+
+_MAX_FOOTNOTE_RATIO: Final = 0.93
+"""Footnotes are at least a point smaller than their text."""
 
 
 @dataclass(slots=True)
@@ -144,6 +148,6 @@ def _last_before_footnotes(parts: list[Block | Table], following: Block) -> Bloc
     for part in reversed(parts):
         if not isinstance(part, Block):
             return None
-        if part.lines[-1].size > 0.93 * following.lines[0].size:
+        if part.lines[-1].size > _MAX_FOOTNOTE_RATIO * following.lines[0].size:
             return part
     return None

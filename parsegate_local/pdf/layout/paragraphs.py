@@ -58,8 +58,8 @@ _MIN_BREAK_SLACK: Final = 0.3
 """As a share of a line's width. Ragged text leaves less room, so a line that leaves more was ended on purpose."""
 _MIN_ROW_GAP_EM: Final = 2.0
 """Wider than the space of any justified line."""
-_MIN_PAGE_NUMBER_INDENT_EM: Final = 4.0
-"""Deeper than the indent of a paragraph."""
+_MAX_INDENT_EM: Final = 4.0
+"""That of a paragraph's first line: half an inch at 10 points is 3.6 em."""
 _MIN_NOTE_RAISE_EM: Final = 0.2
 """A footnote begins with a raised number."""
 
@@ -143,11 +143,17 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
         if (
             (is_spaced and not is_numbered_by_upper)
             or not _have_one_size(upper, lower)
-            or not upper.shares_column(lower)
+            or not _is_beneath(upper, lower)
         ):
             groups.append([])
         groups[-1].append(lower)
     return groups
+
+
+def _is_beneath(upper: Line, lower: Line) -> bool:
+    """Whether two lines are in one column. A paragraph's last word may be shorter than the indent above it."""
+    is_under_indent = upper.width > _MIN_FULL_WIDTH_EM * upper.size and lower.left < upper.left
+    return upper.shares_column(lower) or (is_under_indent and upper.left - lower.left < _MAX_INDENT_EM * upper.size)
 
 
 def _is_split_word(upper: Line, lower: Line) -> bool:
@@ -177,7 +183,7 @@ def _wraps(upper: Line, lower: Line, right: float) -> bool:
     """Whether a sentence plainly runs from one line into the next."""
     if _pitch_em(upper, lower) > _MAX_WRAP_PITCH_EM or not _have_one_size(upper, lower) or list_marker(lower):
         return False
-    if ends_sentence(upper) or not upper.shares_column(lower):
+    if ends_sentence(upper) or not _is_beneath(upper, lower):
         return False
     if _is_east_asian_wrap(upper, lower, right):
         return True
@@ -272,7 +278,7 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
     has_ended = ends_sentence(last)
     if _is_split_word(last, line):
         return False
-    if line.text.isdecimal() and line.left - last.left > _MIN_PAGE_NUMBER_INDENT_EM * line.size:
+    if line.text.isdecimal() and line.left - last.left > _MAX_INDENT_EM * line.size:
         return True  # a page number
     if is_number(last.text) and len(block.lines) == 1:
         return False  # a number on a line of its own
@@ -377,4 +383,4 @@ def continues(block: Block, following: Block) -> bool:
 def runs_into(upper: Line, lower: Line, right: float) -> bool:
     """Whether East Asian text runs on into the next line. It is spaced so widely that it may look like a header."""
     is_close = 0 < _pitch_em(upper, lower) <= _MAX_EAST_ASIAN_PITCH_EM and _have_one_size(upper, lower)
-    return is_close and upper.shares_column(lower) and _is_east_asian_wrap(upper, lower, right)
+    return is_close and _is_beneath(upper, lower) and _is_east_asian_wrap(upper, lower, right)

@@ -30,6 +30,9 @@ _MIN_SHARE_OF_SPACE: Final = 0.6
 """The spaces of one line are about equally wide, so a gap below this share of them is something else."""
 _MIN_UNSPACED_GAP_EM: Final = 0.45
 """Word processors put a quarter of an em between East Asian and Latin letters, which is no space."""
+_HALF_BLANK_SIGNS: Final = frozenset("、。，．・：；「」『』（）【】《》")
+_BLANK_HALF_EM: Final = 0.5
+"""These signs fill half of their square. Some programs draw only that half, and leave a gap for the other."""
 _MIN_BARE_GAPS: Final = 8
 """LibreOffice leaves out the space characters of some justified lines, so a few gaps say nothing of the page."""
 _TRACKING_EM: Final = (0.05, 0.6)
@@ -160,15 +163,20 @@ def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *,
     """Judge the gaps beside East Asian characters. Justification widens all of them, so the file's spaces decide."""
     pairs = (pair for pair in pairwise(run) if _has_east_asian(*pair) and not pair[0].precedes_space)
     tracking = _usual_gap([_gap_em(*pair) for pair in pairs])
+    has_gaps_for_spaces = not any(glyph.precedes_space for glyph in run[:-1]) and any(
+        run[index].follows_space and is_hangul(run[index - 1].text) and is_hangul(run[index].text) for index in indexes
+    )
     for index in indexes:
         last, glyph = run[index - 1], run[index]
         gap = _gap_em(last, glyph) - tracking
         if last.precedes_space:
             is_space = not is_unspaced(last.text, glyph.text) or _has_room(last, glyph, gap, 0)
         elif is_unspaced(last.text, glyph.text) or (not has_only_gaps and _may_be_padded(last.text, glyph.text)):
-            is_space = gap >= _MIN_UNSPACED_GAP_EM
-            # A loose line of Korean stretches its padding as much as its spaces.
-            spacing.is_unsure |= is_space and is_hangul(glyph.text) and bool(spacing.spaces)
+            blank_em = _BLANK_HALF_EM * sum(side.text in _HALF_BLANK_SIGNS for side in (last, glyph))
+            is_space = gap - blank_em >= _MIN_UNSPACED_GAP_EM
+            # Padding in Korean cannot be told from a space if it is stretched, or if the line has no space characters.
+            if gap > MIN_SPACE_EM and (is_hangul(last.text) or is_hangul(glyph.text)):
+                spacing.is_unsure |= has_gaps_for_spaces or (is_space and bool(spacing.spaces))
         else:
             is_space = gap > MIN_SPACE_EM
             spacing.is_unsure |= is_space != glyph.follows_space and is_hangul(last.text) and is_hangul(glyph.text)

@@ -15,13 +15,14 @@ from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
 from parsegate_local.pdf.layout.spaces import find_spaces, omits_space_characters
 from parsegate_local.pdf.style import Font, Style
-from parsegate_local.pdf.writing_systems import without_radicals
+from parsegate_local.pdf.writing_systems import is_unspaced, without_radicals
 
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15
 """A word's box reaches this far above and below its baseline, so that the boxes of tight lines do not touch."""
 HYPHENS: Final = ("-", "\u2010")
 PLAIN_HYPHEN: Final = "plain"
+SCATTERED_HYPHEN: Final = "scattered"
 _RAISE_EM: Final = 0.35
 """The usual height of a superscript, given to a digit that its font raises."""
 _MAX_RUN_SHIFT_EM: Final = 0.7
@@ -36,6 +37,10 @@ _MAX_MONOSPACED_NOISE_EM: Final = 0.02
 """The letters of a monospaced font are 0.5 to 0.6 em wide, and equal up to rounding."""
 _MIN_SLANT_EXCESS_EM: Final = 0.08
 """If most glyphs overlap the next by more than this, that is their slant. Kerning affects only a few."""
+_MAX_SPREAD_EM: Final = 3.0
+"""Letters that are further apart are the cells of a table."""
+_MAX_PADDING_EM: Final = 0.3
+"""The extra room before a Latin word."""
 _ACCENTS: Final = {
     "`": "\u0300",
     "´": "\u0301",
@@ -105,9 +110,21 @@ def build_words(glyphs: list[Glyph]) -> list[Word]:
                 is_attached = not is_space
         words.append(_word(run[start:], len(words), is_attached=is_attached))
         words[first_word].is_unsure = spacing.is_unsure
+    _join_spread_letters(words)
     for word, text in zip(words, without_radicals([word.text for word in words]), strict=True):
         word.text = text
     return [word for word in words if word.text]
+
+
+def _join_spread_letters(words: list[Word]) -> None:
+    """Join Chinese or Japanese letters that are spread evenly over a title or a loose line."""
+    for first, second, third in zip(words, words[1:], words[2:], strict=False):
+        if len(first.text) == len(second.text) == 1 and is_unspaced(first.text, second.text):
+            gap = (second.left - first.right) / first.size
+            next_gap = (third.left - second.right) / first.size
+            if 0 < gap < _MAX_SPREAD_EM and abs(next_gap - gap) < _MAX_PADDING_EM:
+                second.is_attached |= not first.precedes_space
+                third.is_attached |= not second.precedes_space
 
 
 def _remove_slant(glyphs: list[Glyph]) -> None:
@@ -180,7 +197,10 @@ def _hyphen_form(glyphs: list[Glyph]) -> str:
     if hyphen.text == HYPHENS[1]:
         return "U+2010"
     neighbours = glyphs[index - 1 : index] if index else glyphs[1:2]
-    return PLAIN_HYPHEN if any(glyph.source == hyphen.source for glyph in neighbours) else "apart"
+    if any(glyph.source == hyphen.source for glyph in neighbours):
+        return PLAIN_HYPHEN
+    # A hyphen of its own says nothing in a word that is drawn in several pieces anyway.
+    return "apart" if len({glyph.source for glyph in glyphs[:index]}) <= 1 else SCATTERED_HYPHEN
 
 
 def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:

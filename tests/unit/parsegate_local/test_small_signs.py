@@ -22,3 +22,10 @@ def test_a_decimal_point_that_is_thinner_than_a_pixel_is_kept():
 def test_a_number_whose_point_is_covered_is_paid_for():
     drawing = paragraph(60, 100, LEASE) + text(60, 200, "2.75 metres") + box(66, 197, 3.2, 4, grey=1)
     assert reasons(pdf(drawing)) == ["layout"]
+
+
+def test_a_dash_that_its_font_calls_a_space_is_paid_for():
+    font = b"/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding/ToUnicode 3 0 R"
+    mapping = stream(b"", b"1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfchar <2d> <0020> endbfchar")
+    drawing = paragraph(60, 100, LEASE) + text(60, 200, "The ages are 10-25 years.", font="X")
+    assert reasons(pdf(drawing, font=font, objects=[mapping])) == ["garbled"]

@@ -67,6 +67,15 @@ def test_a_widely_spaced_chinese_paragraph_stays_whole(top):
     assert read(*lines, top=top) == ("".join(lines), set())
 
 
+def test_letters_that_are_spread_over_a_line_stay_together():
+    assert read("通~~~知~~~书")[0] == "通知书"
+
+
+def test_a_last_line_that_is_shorter_than_the_indent_stays_in_its_paragraph():
+    first = glyphs_of("どちらの当事者も責任を負うことはありませ", left=80)
+    assert written(first + glyphs_of("ん。", baseline=315))[0].endswith("ありません。")
+
+
 def test_radicals_become_the_ideographs_that_they_look_like():
     assert read("\u2f2f作\u2f08员把\u2f42件交给部\u2ed4和客\u2f3e。")[0] == "工作人员把文件交给部门和客户。"
 
