@@ -199,7 +199,7 @@ class Settings(BaseModel):
     """What happens to a job that does not fit the remaining budget: `defer`, `reject` or `mock`."""
     routing: Annotated[Routing, spelled_as(Routing)] = _setting("PARSEGATE_ROUTING", default=Routing.PROVIDER)
     """The `routing` of submissions that set none, such as the SDK's: `provider` pays for every page, and `auto` parses
-    the easy pages of a PDF locally.
+    easy pages and files locally.
     """
     verify_pages: Annotated[bool, BeforeValidator(parse_switch)] = _setting("PARSEGATE_VERIFY_PAGES", default=True)
     """Whether the local parser checks each page of a PDF against a picture of it. Without that it is faster, but its

@@ -129,7 +129,7 @@ class Job(Base):
     `StoredPart`s of an unfinished result that is in several sets of files; `parsed_path` is then that of the newest.
 
     With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `routing_saved` is their
-    price in millicredits. `unrouted_reason` is an `Unrouted` if the document was not divided, and `routing_note`
+    price in millicredits. `unrouted_reason` says why the document was not divided, and `routing_note`
     says the same in words. `local_version` is the version of the local parser that made the local and fallback pages.
 
     `offer` is the `Offer` that other jobs may copy from; `offer_key` and `newest_parse_at` index it. A job with

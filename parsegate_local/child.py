@@ -127,7 +127,8 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
     if task["do"] == "classify":
         classified = _classify(task, content, steps)
         _send_pages(parent, classified.pages)
-        return {"classes": [astuple(page) for page in classified.classes], "file_reason": classified.file_reason}
+        classes = [astuple(page) for page in classified.classes]
+        return {"classes": classes, "file_reason": classified.file_reason, "warnings": classified.warnings}
     from parsegate_local.parser import parse_locally  # noqa: PLC0415
 
     parsed = parse_locally(content, task["filename"], steps=steps, **task["options"])
@@ -142,7 +143,7 @@ def _classify(task: dict[str, Any], content: BinaryIO, steps: Steps) -> Classifi
         return classify_pdf(content, steps=steps, **task["options"])
     from parsegate_local.classifier.files.verdict import classify_file  # noqa: PLC0415
 
-    return classify_file(content, task["filename"], with_text=task["options"]["with_text"])
+    return classify_file(content, task["filename"], with_text=task["options"]["with_text"], charset=task["charset"])
 
 
 def _send_pages(parent: socket.socket, pages: Sequence[ParsedPage]) -> None:

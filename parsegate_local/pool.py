@@ -139,6 +139,7 @@ class ParserPool:
         *,
         pages: Sequence[int] | None = None,
         with_text: bool = True,
+        charset: str | None = None,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ClassifiedPages:
         """Run `classify_pdf` or `classify_file` in a child. A document that they cannot read has no classes.
@@ -147,12 +148,19 @@ class ParserPool:
             filename: its suffix tells text, Markdown, CSV and HTML apart.
             pages: the numbers of a PDF's pages to classify, or None for all.
             with_text: also return the easy pages, parsed.
+            charset: the one that the upload stated for a text.
 
         Raises:
             Waiting, StoreUnavailable: as for `parse`.
         """
         options = {"pages": None if pages is None else list(pages), "with_text": with_text}
-        task = {"do": "classify", "filename": filename, "options": options, "limit_s": self._parse_s}
+        task = {
+            "do": "classify",
+            "filename": filename,
+            "charset": charset,
+            "options": options,
+            "limit_s": self._parse_s,
+        }
         try:
             with _as_file(content) as descriptor, self._parse_permit():
                 response = self._parse_around_bad_pages(task, descriptor, on_wait)
@@ -163,7 +171,8 @@ class ParserPool:
             return ClassifiedPages()
         classes = tuple(PageClass(number, PageReason(reason)) for number, reason in response["classes"])
         file_reason = PageReason(response["file_reason"]) if response["file_reason"] else None
-        return ClassifiedPages(classes, tuple(ParsedPage(*page) for page in response["pages"]), file_reason)
+        parsed = tuple(ParsedPage(*page) for page in response["pages"])
+        return ClassifiedPages(classes, parsed, file_reason, tuple(response["warnings"]))
 
     def count(self, content: BinaryIO, filename: str, *, limit_s: float | None = None) -> PageCount:
         """Run `count_pages` in a child. A document that exceeds the limits is estimated from its size.

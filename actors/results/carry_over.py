@@ -9,7 +9,7 @@ from typing import Final
 from actors.context import LEASE, Context, log
 from actors.results.parse_locally import parse_pages, with_items
 from actors.results.parts import store_part
-from actors.results.route_pages import classify_pages
+from actors.results.route_pages import classify_pages, divide
 from actors.transitions import apply
 from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
@@ -100,7 +100,7 @@ def _parse_again(
     A page that routing kept may now be hard. A fallback page that the job is to replace anyway is not parsed.
     """
     routed = pages_from(stored.pages, {Provenance.LOCAL}, default=Provenance.REAL)
-    easy, reasons = classify_pages(context, job, routed) if routed else ((), {})
+    easy, reasons = divide(classify_pages(context, job, routed)) if routed else ((), {})
     pages = list(easy)
     warnings: tuple[str, ...] = ()
     fallbacks = pages_from(stored.pages, {Provenance.MOCK}, default=Provenance.REAL)

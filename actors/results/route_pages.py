@@ -1,4 +1,6 @@
-"""`routing=auto`: parses a PDF's easy pages locally before the job is admitted, so that it pays only for the others.
+"""`routing=auto`: parses the easy pages locally before the job is admitted, so that it pays only for the others.
+
+A file that is not a PDF is easy as a whole or not at all, so its local pages never join those of the provider.
 
 Classifying holds no transaction and records nothing. Its outcome is committed in one step, so after a crash the job
 either has its local pages or is classified again.
@@ -15,9 +17,10 @@ from actors.results.parts import store_part
 from actors.transitions import apply
 from domain.job import events
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
+from domain.job.page_classes import ClassifiedPages, PageReason
 from domain.job.page_sets import PageSet
-from domain.job.parts import Part, numbers_of
-from domain.job.routing import Unrouted, routing_note, why_unrouted
+from domain.job.parts import Part
+from domain.job.routing import Unrouted, easy_pages, routing_note, why_not_kept, why_unrouted
 from domain.job.states import Provenance
 from domain.money.amounts import ZERO
 from domain.money.page_limits import PagePlan
@@ -38,37 +41,47 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
         NotFound: the document is missing from the store.
     """
     job = snapshot.job
-    if (reason := why_unrouted(count, job.options, job.reader_format)) is not None:
-        return _skip(context, snapshot, reason)
+    if (unrouted := why_unrouted(count, job.options, job.reader_format)) is not None:
+        return _skip(context, snapshot, count, unrouted)
     if not missing:
-        return _skip(context, snapshot, Unrouted.DUPLICATE)
+        return _skip(context, snapshot, count, Unrouted.DUPLICATE)
 
-    easy, reasons = classify_pages(context, job, missing)
-    if not easy and not reasons:
-        return _skip(context, snapshot, Unrouted.UNREADABLE)
-    local = ParsedDocument(easy)
-    plan = plan_job(context, job, easy=numbers_of(local))
-    if easy and not plan.easy:
-        return _skip(context, snapshot, Unrouted.DUPLICATE)  # Another job has stored the pages meanwhile.
+    classified = classify_pages(context, job, None if count.guessed else missing)
+    if (reason := why_not_kept(classified)) is not None:
+        return _skip(context, snapshot, count, reason)
+    plan = plan_job(context, job, easy=easy_pages(classified))
+    if classified.pages and not plan.easy:
+        return _skip(context, snapshot, count, Unrouted.DUPLICATE)  # Another job has stored the pages meanwhile.
+    easy, reasons = divide(classified)
     remaining = missing - plan.easy
-    saved = ZERO if context.mode_of(job) is Mode.MOCK else limits.amount(len(easy))
-    with with_items(context, job, local) as parsed:
+    saved = ZERO if context.mode_of(job) is Mode.MOCK else limits.saving(classified.saved_pages)
+    with with_items(context, job, ParsedDocument(easy, warnings=classified.warnings)) as parsed:
         part = Part(
             parsed=parsed,
             provenance=Provenance.LOCAL,
-            why=f"{len(easy):,} of {len(missing):,} pages parsed locally",
+            why=f"{len(easy):,} of {len(classified.classes):,} pages parsed locally",
             remaining=remaining,
             reasons=reasons,
-            job_columns={"routing_saved": saved, "estimate": limits.amount(len(remaining))},
+            job_columns={"routing_saved": saved, "estimate": limits.amount(len(remaining)) if remaining else ZERO},
         )
         return store_part(context, snapshot, part)
 
 
-def classify_pages(context: Context, job: Job, numbers: PageSet) -> tuple[tuple[ParsedPage, ...], dict[int, str]]:
-    """Return the easy pages, parsed, and the reason of each hard one. Both are empty if the PDF cannot be read."""
-    with context.parser_bulkhead.permit(job.tenant), context.store.open(job.document.raw_path) as content:
-        on_wait = lease_renewer(context, job, LEASE.total_seconds())
-        classified = context.parsers.classify(content, pages=list(numbers), on_wait=on_wait)
+def classify_pages(context: Context, job: Job, numbers: PageSet | None) -> ClassifiedPages:
+    """Classify these pages of a job's PDF or, without `numbers`, the whole of any other file."""
+    document = job.document
+    with context.parser_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
+        return context.parsers.classify(
+            content,
+            filename=document.filename,
+            pages=None if numbers is None else list(numbers),
+            charset=document.charset,
+            on_wait=lease_renewer(context, job, LEASE.total_seconds()),
+        )
+
+
+def divide(classified: ClassifiedPages) -> tuple[tuple[ParsedPage, ...], dict[int, str]]:
+    """Return the easy pages, each with its provenance and reason, and the reason of each hard one."""
     reasons = {page.page_number: page.reason.value for page in classified.classes}
     easy = tuple(
         replace(page, provenance=Provenance.LOCAL, reason=reasons.pop(page.page_number)) for page in classified.pages
@@ -76,6 +89,6 @@ def classify_pages(context: Context, job: Job, numbers: PageSet) -> tuple[tuple[
     return easy, reasons
 
 
-def _skip(context: Context, snapshot: Snapshot, reason: Unrouted) -> Outcome:
-    note = routing_note(reason, snapshot.job.options, snapshot.job.reader_format)
+def _skip(context: Context, snapshot: Snapshot, count: PageCount, reason: Unrouted | PageReason) -> Outcome:
+    note = routing_note(reason, count, snapshot.job.options, snapshot.job.reader_format)
     return apply(context, snapshot, events.RoutingSkipped(reason=reason, note=note))

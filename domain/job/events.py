@@ -105,7 +105,7 @@ class PagesKept(Event):
 
 
 class RoutingSkipped(Event):
-    """A job with `routing=auto` goes to the provider whole. `reason` is an `Unrouted`."""
+    """A job with `routing=auto` goes to the provider whole. `reason` is an `Unrouted` or a `PageReason`."""
 
     reason: str
     note: str

@@ -26,6 +26,8 @@ class PageReason(StrEnum):
     NUMBER_FORMAT = "number_format"
     OMITTED_CONTENT = "omitted_content"
     UNKNOWN_CONTENT = "unknown_content"
+    NOT_PDF = "not_pdf"
+    """A type of file that routing never keeps. The name dates from when that was every type but PDF."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +52,25 @@ class ClassifiedPages:
         pages: the easy pages, parsed, unless their text was not requested.
         file_reason: the verdict on a file that is judged as a whole, because it is not a PDF. If it is `plain_text`,
             the classes are all of its pages, which are easy and have the local parser's own numbers.
+        warnings: for the result that has these pages.
     """
 
     classes: tuple[PageClass, ...] = ()
     pages: tuple[ParsedPage, ...] = ()
     file_reason: PageReason | None = None
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def is_whole_file(self) -> bool:
+        """Whether the document stays local as a whole, so that none of the provider's pages may join its pages."""
+        return self.file_reason is PageReason.PLAIN_TEXT
+
+    @property
+    def saved_pages(self) -> int:
+        """The easy pages that the provider would have billed. It may not make the blank ones of a whole file."""
+        if self.is_whole_file:
+            return sum(page.reason is PageReason.PLAIN_TEXT for page in self.classes)
+        return len(self.easy)
 
     @property
     def easy(self) -> tuple[int, ...]:

@@ -78,7 +78,7 @@ class Submission(BaseModel):
         metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.
         split: parse the document in page ranges as the budget allows, if it does not fit at once.
-        routing: `auto` parses the easy pages of a PDF locally, for free. Defaults to `PARSEGATE_ROUTING`.
+        routing: `auto` parses easy pages and files locally, for free. Defaults to `PARSEGATE_ROUTING`.
         callback_url: the URL that receives this document's events.
     """
 

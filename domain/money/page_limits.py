@@ -48,6 +48,10 @@ class PagePlan:
         """Return the reservation for a limit of `pages` pages."""
         return Millicredits(max(self.floor, -(-pages * self.price // self.priced_pages)))
 
+    def saving(self, local_pages: int) -> Millicredits:
+        """Return what routing saves with these pages. Of an estimate and the local count, the lower one applies."""
+        return Millicredits(min(local_pages, self.estimated) * self.price // self.priced_pages)
+
     def limit_within(self, remaining: int) -> int | None:
         """Return the highest useful limit that `remaining` millicredits cover, or None if it is below the minimum."""
         if self.amount(self.minimum) > remaining:
@@ -77,10 +81,16 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     return PagePlan(max(1, estimated), minimum, wanted, total, count.pages, floor=Millicredits(total), is_estimate=True)
 
 
-def without_local_pages(whole: PagePlan, local_pages: int) -> PagePlan:
-    """The plan for the pages of a counted document that routing leaves for the provider. There may be none."""
-    paid = max(0, whole.wanted - local_pages)
-    return PagePlan(paid, paid, paid, whole.price) if local_pages else whole
+def without_free_pages(whole: PagePlan, *, local: int, reused: int) -> PagePlan:
+    """The plan for the pages that routing and reuse leave for the provider. There may be none.
+
+    An estimated document is local as a whole or not at all. If it is copied whole, it needs no headroom either.
+    """
+    if not local and not reused:
+        return whole
+    is_free = (local and whole.is_estimate) or local + reused >= whole.estimated
+    paid = 0 if is_free else whole.wanted - local - reused
+    return PagePlan(paid, paid, paid, whole.price)
 
 
 def plan_range(whole: PagePlan, needed: int, parsed: int = 0, *, split: bool, limit: int | None = None) -> PagePlan:

@@ -9,7 +9,7 @@ from domain.errors import RequestRejected
 from domain.job.plan import Plan
 from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
-from domain.money.page_limits import plan_pages, without_local_pages
+from domain.money.page_limits import plan_pages, without_free_pages
 from domain.money.pricing import pricing_terms
 from domain.settings import Mode, OnExhausted, Routing
 from gateway.dependencies import Dependencies
@@ -98,7 +98,7 @@ class BudgetPrecheck(Service):
         plan = (
             None
             if counted is None or whole is None
-            else without_local_pages(whole, (counted.local_pages or 0) + reused)
+            else without_free_pages(whole, local=counted.local_pages or 0, reused=reused)
         )
         min_cost = terms.page_price if plan is None else plan.amount(plan.minimum)
         keys = applicable_budgets(submission.tenant, submission.user_id, token)

@@ -79,7 +79,7 @@ _OPTIONS: Final = (
     click.option(
         "--routing",
         type=Choice(["provider", "auto"]),
-        help="auto parses the easy pages of a PDF locally, for free. Default: the server's PARSEGATE_ROUTING.",
+        help="auto parses easy pages and files locally, for free. Default: the server's PARSEGATE_ROUTING.",
     ),
     click.option("--options", type=ParseOptions(), help="LlamaParse options: a JSON object, or a file with one."),
     click.option("--tag", "tags", multiple=True, type=_TEXT, help="A label for the usage report. Can be repeated."),

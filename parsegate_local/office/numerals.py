@@ -162,7 +162,9 @@ def mark_numerals(package: Package, main: str) -> None:
 
 def replace_numerals(text: str) -> str:
     """Write the numbers that `mark_numerals` enclosed. Unknown numerals stay digits, and get a caveat."""
-    return _MARKED_NUMBER.sub(lambda marked: _write(marked[1], int(marked[2])), text) if _OPENING in text else text
+    return (
+        _MARKED_NUMBER.sub(lambda marked: write_numeral(marked[1], int(marked[2])), text) if _OPENING in text else text
+    )
 
 
 def use_stored_rtf_numbers(data: bytes) -> bytes:
@@ -178,7 +180,8 @@ def use_stored_rtf_numbers(data: bytes) -> bytes:
     return _RTF_LIST_USE.sub(lambda use: use[1] if use[2] in detached else use[0], data)
 
 
-def _write(name: str, number: int) -> str:
+def write_numeral(name: str, number: int) -> str:
+    """Write a number in numerals that anydoc does not know. Unknown ones stay digits, and get a caveat."""
     if name not in _WRITERS:
         note_caveat(
             Caveat.UNKNOWN_NUMBER_FORMAT,

@@ -193,6 +193,15 @@ def _peek(content: BinaryIO) -> str:
     return text
 
 
+def _classify_whole(text: str) -> ClassifiedPages:
+    numbers = range(1, length_of(text) + 1)
+    if not all(is_easy(text, number) for number in numbers):
+        return ClassifiedPages(file_reason=PageReason.TABLE)
+    classes = tuple(PageClass(number, PageReason.PLAIN_TEXT) for number in numbers)
+    pages = tuple(ParsedPage(number, page_text(text, number)) for number in numbers)
+    return ClassifiedPages(classes, pages, PageReason.PLAIN_TEXT)
+
+
 class Parsers:
     """Runs the local parser in process, without child processes."""
 
@@ -207,9 +216,11 @@ class Parsers:
         text = _peek(content)
         return PageCount(length_of(text), False, "pdf") if is_counted(text) else count_pages(content, filename)
 
-    def classify(self, content: BinaryIO, *, pages: Sequence[int], on_wait: object) -> ClassifiedPages:
+    def classify(self, content: BinaryIO, *, pages: Sequence[int] | None, **_: object) -> ClassifiedPages:
         """See `parsegate_local.pool.ParserPool.classify`."""
         text = _peek(content)
+        if pages is None:
+            return _classify_whole(text)
         easy = [number for number in pages if is_easy(text, number)]
         classes = (PageClass(number, PageReason.PLAIN_TEXT if number in easy else PageReason.TABLE) for number in pages)
         return ClassifiedPages(tuple(classes), tuple(ParsedPage(number, page_text(text, number)) for number in easy))

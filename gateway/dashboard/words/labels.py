@@ -56,7 +56,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "omitted_content": "Content that the local parser leaves out",
         "unknown_content": "Content that the local parser does not know",
         "provider_option": "An option needs LlamaParse",
-        "not_pdf": "Not a PDF",
+        "not_pdf": "File type that is not routed",
         "duplicate": "Already parsed",
     },
     "tier": {

@@ -12,7 +12,7 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import Waiting
 from domain.job.page_sets import PageSet
-from domain.job.routing import Unrouted, routing_note, why_unrouted
+from domain.job.routing import easy_pages, routing_note, why_not_kept, why_unrouted
 from domain.job.submission import Submission
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import Problem
@@ -53,7 +53,7 @@ class LocalPageCounter:
     ) -> Counted:
         """One document with its `local_pages` or a `routing_note`. `deadline` is a `time.monotonic` value."""
         if (reason := why_unrouted(document.pages, submission.options)) is not None:
-            return replace(document, routing_note=routing_note(reason, submission.options))
+            return replace(document, routing_note=routing_note(reason, document.pages, submission.options))
         if open_file is None or time.monotonic() >= deadline or document.pages.pages > MAX_PAGES:
             return replace(document, routing_note=UNCLASSIFIED)
 
@@ -73,11 +73,12 @@ class LocalPageCounter:
                 raise Waiting(UNCLASSIFIED)
 
         selected = PageSet.selected_by(submission.options).up_to(document.pages.pages)
-        classified = self._parsers.classify(content, pages=list(selected), with_text=False, on_wait=check_time)
-        if not classified.classes:
-            return replace(document, routing_note=routing_note(Unrouted.UNREADABLE, submission.options))
-        easy = PageSet.of(classified.easy)
-        return replace(document, local_pages=len(easy), easy=easy)
+        classified = self._parsers.classify(
+            content, document.filename, pages=list(selected), with_text=False, on_wait=check_time
+        )
+        if (reason := why_not_kept(classified)) is not None:
+            return replace(document, routing_note=routing_note(reason, document.pages, submission.options))
+        return replace(document, local_pages=classified.saved_pages, easy=easy_pages(classified))
 
 
 def check_declared(submission: Submission, document: Counted) -> Counted:
@@ -85,5 +86,5 @@ def check_declared(submission: Submission, document: Counted) -> Counted:
     # A caller who knows how many pages are local need not say that the document is a PDF.
     pages = replace(document.pages, kind="pdf") if document.pages.kind == "unknown" else document.pages
     if (reason := why_unrouted(pages, submission.options)) is not None:
-        return replace(document, local_pages=None, routing_note=routing_note(reason, submission.options))
+        return replace(document, local_pages=None, routing_note=routing_note(reason, pages, submission.options))
     return replace(document, routing_note=UNCLASSIFIED) if document.local_pages is None else document

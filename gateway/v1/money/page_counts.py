@@ -18,6 +18,7 @@ from pydantic_core import ErrorDetails
 from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.documents import PageCount
 from domain.job.page_sets import EMPTY, PageSet
+from domain.job.routing import ROUTED_KINDS
 from domain.job.submission import safe_filename
 from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
@@ -37,7 +38,7 @@ MAX_PER_TOKEN: Final = 32
 """Concurrent forms. Each has one temporary file on disk, besides those that are kept."""
 MAX_KEPT_FILES: Final = 256
 MAX_KEPT_BYTES: Final = 500_000_000
-"""The PDFs of all forms that are kept until their form ends, because `routing` may come after them."""
+"""The routable files of all forms that are kept until their form ends, because `routing` may come after them."""
 MAX_DOCUMENTS: Final = 10_000
 MAX_PAGES: Final = 1_000_000
 MAX_COUNTS_PER_TENANT: Final = MAX_CHILDREN
@@ -109,7 +110,7 @@ class Counted:
     """A document's name and page count.
 
     Args:
-        copy: its content, if it is a PDF that was kept.
+        copy: its content, if routing may apply to it and it was kept.
         local_pages: how many pages routing would parse locally, if that is known.
         routing_note: why it is not.
         easy: which pages those are, if the document was classified.
@@ -180,7 +181,7 @@ class PageCounter:
         self._forms = Bulkhead.per_caller(MAX_CONCURRENT, MAX_PER_TOKEN, busy=busy)
 
     async def count(self, req: falcon.asgi.Request, keep: AsyncExitStack | None = None) -> CountedForm:
-        """Read the request's form and count the pages of each file. PDFs stay readable until `keep` closes.
+        """Read the request's form and count the pages of each file. Routable ones stay open until `keep` closes.
 
         Raises:
             Problem: 400 malformed form, 503 too busy, 401 token no longer valid.
@@ -252,7 +253,7 @@ class PageCounter:
                 async with self._permit(counts) as limit_s:
                     counted = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
                 sha256 = await run_in(self._pool, _hash_of, copy)
-                if keep is None or counted.pages.kind != "pdf" or not self._can_keep(size):
+                if keep is None or counted.pages.kind not in ROUTED_KINDS or not self._can_keep(size):
                     return replace(counted, sha256=sha256)
                 self._kept_sizes.append(size)
                 keep.callback(self._kept_sizes.remove, size)

@@ -17,7 +17,7 @@ from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import BudgetKey, applicable_budgets
-from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_local_pages
+from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_free_pages
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
 from domain.money.upper_bounds import MayCostMore, has_unknown_options, why_may_cost_more
@@ -64,11 +64,12 @@ _OWN_FIELDS: Final = ("pages", "documents")
 
 
 class _Pages(NamedTuple):
-    """How many of the quoted pages come from where."""
+    """How many of the quoted pages come from where, and the millicredits that the free ones save."""
 
     paid: int
     local: int
     reused: int
+    saved: int
 
 
 class RoutedPages(ResponseModel):
@@ -90,13 +91,12 @@ class RoutedPages(ResponseModel):
         default=None, description="The price of the local and reused pages, in dollars."
     )
 
-    def set_free_pages(self, pages: _Pages, terms: Terms, prices: Prices, *, is_routed: bool) -> None:
+    def set_free_pages(self, pages: _Pages, prices: Prices, *, is_routed: bool) -> None:
         if not is_routed and not pages.reused:
             return
-        saved = (pages.local + pages.reused) * terms.page_price
         self.paid_pages = pages.paid
-        self.saved_credits = to_credits(saved)
-        self.saved_usd = to_usd(saved, prices.usd_per_credit)
+        self.saved_credits = to_credits(pages.saved)
+        self.saved_usd = to_usd(pages.saved, prices.usd_per_credit)
         if is_routed:
             self.local_pages = pages.local
         if pages.reused:
@@ -283,8 +283,8 @@ class Quotes(Resource):
                 files[-1].is_upper_bound = False
                 files[-1].price_note = reason.value
             divisions.append(_divide(document, terms, pages))
-            files[-1].pages = sum(divisions[-1])
-            files[-1].set_free_pages(divisions[-1], terms, prices, is_routed=is_routed)
+            files[-1].pages = pages + divisions[-1].local + divisions[-1].reused
+            files[-1].set_free_pages(divisions[-1], prices, is_routed=is_routed)
         response = QuoteResponse(
             files=files,
             tier=submission.tier,
@@ -303,8 +303,9 @@ class Quotes(Resource):
             paid=sum(pages.paid for pages in divisions),
             local=sum(pages.local for pages in divisions),
             reused=sum(pages.reused for pages in divisions),
+            saved=sum(pages.saved for pages in divisions),
         )
-        response.set_free_pages(all_pages, terms, prices, is_routed=is_routed)
+        response.set_free_pages(all_pages, prices, is_routed=is_routed)
         return response
 
 
@@ -375,16 +376,14 @@ def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | RequestRejec
         whole = plan_pages(document.pages, terms)
     except RequestRejected as error:
         return error
-    free_pages = (document.local_pages or 0) + document.reused_pages
-    if document.reused_pages and free_pages >= whole.estimated:
-        free_pages = whole.wanted  # An estimated document that is copied whole needs no headroom either.
-    return without_local_pages(whole, free_pages)
+    return without_free_pages(whole, local=document.local_pages or 0, reused=document.reused_pages)
 
 
 def _divide(document: Counted, terms: Terms, paid_pages: int) -> _Pages:
-    selected = plan_pages(document.pages, terms).wanted
-    local = min(document.local_pages or 0, selected)
-    return _Pages(paid_pages, local, min(document.reused_pages, selected - local))
+    whole = plan_pages(document.pages, terms)
+    local = min(document.local_pages or 0, whole.wanted)
+    reused = min(document.reused_pages, whole.wanted - local)
+    return _Pages(paid_pages, local, reused, saved=whole.saving(local) + reused * terms.page_price)
 
 
 def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], now: datetime) -> int:

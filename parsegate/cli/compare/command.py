@@ -16,6 +16,7 @@ import click
 
 from domain.errors import BadSetting, RequestRejected
 from domain.money.amounts import format_usd, from_credits, to_usd
+from domain.money.page_limits import plan_pages
 from domain.money.prices import Prices
 from domain.money.pricing import DEFAULT_TIER, TIERS, pricing_terms
 from domain.settings import Settings, read_settings
@@ -183,13 +184,19 @@ class _Run:
             f"{count(len(self.survey.verdicts), 'file')} local, and save {format_usd(total.saved_usd)} of "
             f"{about}{format_usd(total.full_usd)} ({total.share:.0%}) on {tier}."
         )
-        sampled = len(self.survey.sample)
+        sample = self.survey.sample
+        sampled = sum(page.paid_pages for page in sample)
         if not sampled:
-            say("There is no page of a PDF to compare, and nothing to pay.")
+            say("There is no page to compare, and nothing to pay.")
             return prices
-        usd = to_usd(sampled * prices.tiers[tier], prices.usd_per_credit)
+        terms = pricing_terms(tier, {}, prices)
+        price = sum(
+            plan_pages(page.file.count, terms).estimate if page.is_whole_file else terms.page_price for page in sample
+        )
+        usd = to_usd(price, prices.usd_per_credit)
+        bound = "about" if any(page.is_whole_file for page in sample) else "at most"
         say(
-            f"Quote: {count(sampled, 'sampled page')} on {tier}, at most {format_usd(usd)}. "
+            f"Quote: {count(sampled, 'sampled page')} on {tier}, {bound} {format_usd(usd)}. "
             "Pages that were compared before are free."
         )
         say(f"Dollars assume {prices.rate}.")

@@ -68,9 +68,7 @@ class ComparedPage:
 
 def compare_page(parsers: ParserPool, sampled: SampledPage, provider: ProviderPage) -> ComparedPage:
     """Draw a page and compare its results. Both are rendered in the sandbox, because they are untrusted."""
-    image = ""
-    with suppress(OSError, DocumentRefused, ParserInternalError), open(sampled.file.input.location, "rb") as content:
-        image = base64.b64encode(parsers.draw_page(content, sampled.number)).decode()
+    image = "" if sampled.is_whole_file else _draw(parsers, sampled)
     try:
         rendered = parsers.render_markdown([sampled.local.markdown or sampled.local.text, provider.markdown], {})
     except (DocumentRefused, ParserInternalError):
@@ -80,6 +78,12 @@ def compare_page(parsers: ParserPool, sampled: SampledPage, provider: ProviderPa
     ours, theirs = (read_words(html) for html, _ in rendered)
     passages = [Passage(ours, ())] if provider.problem else align(ours, theirs)
     return ComparedPage(sampled, provider.markdown, image, provider.problem, passages)
+
+
+def _draw(parsers: ParserPool, sampled: SampledPage) -> str:
+    with suppress(OSError, DocumentRefused, ParserInternalError), open(sampled.file.input.location, "rb") as content:
+        return base64.b64encode(parsers.draw_page(content, sampled.number)).decode()
+    return ""
 
 
 def check_writable(path: Path) -> None:

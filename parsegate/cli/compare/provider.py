@@ -55,9 +55,11 @@ def parse_sample(
     writer = Writer(manifest, server.client, FORMATS)
     by_task = {}
     for page in sample:
-        page_fields = {**fields, "options": {"page_ranges": {"target_pages": str(page.number)}}}
+        selection = {} if page.is_whole_file else {"options": {"page_ranges": {"target_pages": str(page.number)}}}
+        page_fields = {**fields, **selection}
         by_task[_task(page, page_fields)] = Jobs(server, manifest, writer, page_fields, retry_all=False)
-    jobs, outcomes = _PageJobs(by_task), _Outcomes(manifest)
+    jobs = _PageJobs(by_task)
+    outcomes = _Outcomes(manifest, whole_files={page.name for page in sample if page.is_whole_file})
     with outcomes.progress("Parsing", len(sample)):
         Runner(server.client, jobs, outcomes).run(deque(by_task))
     for task in by_task:
@@ -71,7 +73,7 @@ def parse_sample(
 def _task(page: SampledPage, fields: Mapping[str, Any]) -> Task:
     name = f"compare-{page.file.digest}-{page.number}"
     item = replace(page.file.input, shown=page.name)
-    if not item.label.lower().endswith(".pdf"):  # the provider goes by the name
+    if not page.is_whole_file and not item.label.lower().endswith(".pdf"):  # the provider goes by the name
         item = replace(item, label=f"{item.label}.pdf")
     fingerprints = Fingerprints(page.file.digest, item.filename, fields, same_routings=())
     return Task(item, Entry(name, name, name, fingerprints.request), page.file.signature, fingerprints)
@@ -97,8 +99,9 @@ class _PageJobs:
 class _Outcomes(Report):
     """Collects each page's result instead of announcing its file."""
 
-    def __init__(self, manifest: Manifest) -> None:
+    def __init__(self, manifest: Manifest, whole_files: set[str]) -> None:
         super().__init__(manifest.folder, FORMATS)
+        self._whole_files = whole_files
         self._results = manifest.folder
         self.pages: dict[str, ProviderPage] = {}
         self.usd = Decimal(0)
@@ -113,12 +116,13 @@ class _Outcomes(Report):
             self.failed(name, FALLBACK)
             return
         pages = json.loads((self._results / entry.outputs["json"][0]).read_bytes())["pages"]
-        if len(pages) != 1:
+        failure = next((page for page in pages if not page["success"]), None)
+        if len(pages) != 1 and name not in self._whole_files:
             self.failed(name, f"The provider returned {len(pages):,} pages instead of one.")
-        elif not pages[0]["success"]:
-            self.failed(name, f"The provider could not parse it: {sentence(pages[0]['error'] or 'no reason given')}")
+        elif failure is not None:
+            self.failed(name, f"The provider could not parse it: {sentence(failure['error'] or 'no reason given')}")
         else:
-            self.pages[name] = ProviderPage(pages[0]["markdown"] or pages[0]["text"])
+            self.pages[name] = ProviderPage("\n\n".join(page["markdown"] or page["text"] for page in pages))
             self._count("parsed")
 
     def failed(self, name: str, message: str) -> None:

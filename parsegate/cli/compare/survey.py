@@ -6,14 +6,19 @@ import hashlib
 import heapq
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import Final
 
-from domain.job.documents import ParsedPage
+from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageReason
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import file_signature
 from parsegate.cli.savings.files import CountedFile, describe_read_error
 from parsegate.cli.savings.pages import Verdicts, classify, verdicts_of
 from parsegate.cli.savings.readers import Readers
+
+MAX_WHOLE_PAGES: Final = 10
+"""A file that is not a PDF is paid for and compared whole. A longer one would take most of a usual sample."""
 
 
 @dataclass(frozen=True)
@@ -28,11 +33,15 @@ class SurveyedFile:
     input: Input
     digest: str
     signature: tuple[int, int]
+    count: PageCount
 
 
 @dataclass(frozen=True)
 class SampledPage:
-    """A page that routing would keep, with the local parser's result. The lowest `rank` is sampled first."""
+    """A page that routing would keep, with the local parser's result. The lowest `rank` is sampled first.
+
+    Only in a PDF do both parsers mean the same by a page's number. Any other file is sampled as one long page.
+    """
 
     rank: tuple[bool, int, bytes]
     file: SurveyedFile
@@ -43,8 +52,17 @@ class SampledPage:
         return self.local.page_number
 
     @property
+    def is_whole_file(self) -> bool:
+        return self.file.count.kind != "pdf"
+
+    @property
+    def paid_pages(self) -> int:
+        """How many pages the provider is expected to bill."""
+        return self.file.count.pages if self.is_whole_file else 1
+
+    @property
     def name(self) -> str:
-        return f"{self.file.input.shown}, page {self.number}"
+        return self.file.input.shown if self.is_whole_file else f"{self.file.input.shown}, page {self.number}"
 
 
 @dataclass
@@ -67,7 +85,9 @@ class Survey:
     @property
     def sample(self) -> list[SampledPage]:
         """The sampled pages, by file and page number."""
-        return sorted(self._sample, key=lambda page: (page.file.input.shown, page.number))
+        totals = accumulate(page.paid_pages for page in self._sample)
+        fitting = [page for page, total in zip(self._sample, totals, strict=True) if total <= self.size]
+        return sorted(fitting, key=lambda page: (page.file.input.shown, page.number))
 
     def read(self, files: Sequence[CountedFile]) -> dict[str, str]:
         """Classify the files. Return the name of each that can no longer be read, with the error."""
@@ -79,9 +99,12 @@ class Survey:
                 problems[file.input.shown] = describe_read_error(outcome)
                 continue
             surveyed, classified = outcome
-            self.verdicts[file] = verdicts_of(classified, file.pages)
-            if file.count.kind == "pdf":  # Only in a PDF do both parsers mean the same by a page's number.
+            self.verdicts[file] = verdicts_of(file, classified)
+            if not classified.is_whole_file:
                 self._draw(surveyed, classified)
+            elif file.pages <= min(self.size, MAX_WHOLE_PAGES):
+                whole = ParsedDocument(classified.pages)
+                self._draw(surveyed, ClassifiedPages(pages=(ParsedPage(1, whole.markdown, whole.text),)))
         return problems
 
     def _classify(self, file: CountedFile) -> tuple[SurveyedFile, ClassifiedPages] | OSError:
@@ -91,7 +114,7 @@ class Survey:
                 digest = hashlib.file_digest(content, "sha256").hexdigest()
         except OSError as error:
             return error
-        return SurveyedFile(file.input, digest, signature), classify(self.readers, file, with_text=True)
+        return SurveyedFile(file.input, digest, signature, file.count), classify(self.readers, file, with_text=True)
 
     def _draw(self, file: SurveyedFile, classified: ClassifiedPages) -> None:
         def lot(page: ParsedPage) -> bytes:

@@ -36,11 +36,13 @@ def stays_local(client: Client, job: Mapping[str, Any], item: Input) -> bool:
         return False
     pages = client.request("GET", f"/v1/documents/{job['job_id']}/result", params={"format": "json"}).json()["pages"]
     kept = PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.LOCAL)
-    fields = {"routing": "auto", "options": {"page_ranges": {"target_pages": str(kept)}}}
+    # A file without fixed pages was kept whole, and a page selection would send it to the provider.
+    options = {} if job["pages_guessed"] else {"page_ranges": {"target_pages": str(kept)}}
+    fields = {"routing": "auto", "options": options}
     try:
         with open(item.location, "rb") as file:
             files = {"file": (item.filename, file)}
             quote = client.request("POST", "/v1/quote", files=files, data=form_fields(fields), timeout=UPLOAD_TIMEOUT_S)
     except OSError:
         return False
-    return bool(quote.json().get("local_pages") == len(kept))
+    return bool(quote.json().get("local_pages") and not quote.json()["paid_pages"])

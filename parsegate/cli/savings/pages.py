@@ -13,6 +13,7 @@ from functools import cache
 from typing import Final
 
 from domain.job.page_classes import ClassifiedPages, PageReason
+from domain.job.routing import why_not_kept
 from parsegate.cli.savings.files import CountedFile
 from parsegate.cli.savings.margins import Observation, share_margin
 from parsegate.cli.savings.readers import Readers
@@ -29,8 +30,10 @@ RUN_PAGES: Final = 2
 """Pages are sampled with a neighbour, because a logo is decoration only if another page has it too."""
 
 LOCAL: Final = "local"
+SURPLUS: Final = "surplus"
+"""Estimated pages of a local file beyond those that it has here. They may not exist, so no figure includes them."""
 Verdicts = Mapping[str, float]
-"""The number of pages that are `LOCAL`, and of those that are paid for each `PageReason` or `Unrouted` reason."""
+"""The number of pages that are `LOCAL` or `SURPLUS`, and of those that are paid, by `PageReason` or `Unrouted`."""
 
 
 @dataclass(frozen=True)
@@ -67,7 +70,7 @@ def divide_pages(readers: Readers, files: Sequence[CountedFile], deadline: float
     if sum(file.pages for file in routed) <= FULL_COUNT_PAGES:
         known |= readers.run(
             "Checking pages",
-            lambda file: verdicts_of(classify(readers, file), file.pages),
+            lambda file: verdicts_of(file, classify(readers, file)),
             routed,
             size=lambda file: file.pages,
             limit_s=FULL_COUNT_LIMIT_S,
@@ -102,14 +105,17 @@ def classify(
         return ClassifiedPages()
 
 
-def verdicts_of(classified: ClassifiedPages, pages: int) -> Verdicts:
-    """Return the verdicts on `pages` pages, in the proportions of the classified ones."""
-    if classified.file_reason is not None and not classified.classes:
-        return {classified.file_reason: pages}
+def verdicts_of(file: CountedFile, classified: ClassifiedPages) -> Verdicts:
+    """Return the verdicts on a file's pages, in the proportions of the classified ones."""
+    if (reason := why_not_kept(classified)) is not None:
+        return {reason: file.pages}
+    if classified.is_whole_file:
+        local = min(classified.saved_pages, file.pages)
+        return {LOCAL: local, SURPLUS: file.pages - local}
     verdicts: defaultdict[str, float] = defaultdict(float)
     for page in classified.classes:
         verdicts[LOCAL if page.is_easy else page.reason] += 1
-    return _scale(verdicts, pages)
+    return _scale(verdicts, file.pages)
 
 
 def _classify_sample(readers: Readers, files: Sequence[CountedFile], limit_s: float) -> list[tuple[_Run, Verdicts]]:
@@ -118,7 +124,7 @@ def _classify_sample(readers: Readers, files: Sequence[CountedFile], limit_s: fl
     def classify_run(run: _Run) -> Verdicts:
         is_judged_by_page = run.file.count.kind == "pdf"
         classified = classify(readers, run.file, run.numbers) if is_judged_by_page else classify_whole(run.file)
-        return verdicts_of(classified, len(run.numbers))
+        return _scale(verdicts_of(run.file, classified), len(run.numbers))
 
     activity = f"Sampling pages for up to {limit_s:.0f} s"
     return list(
@@ -161,4 +167,5 @@ def _weighted_sum(parts: Iterable[tuple[CountedFile, Verdicts]]) -> Verdicts:
 
 
 def _observe(file: CountedFile, verdicts: Verdicts) -> Observation:
-    return Observation(pages=sum(verdicts.values()), local_pages=verdicts.get(LOCAL, 0), weight=file.weight)
+    pages = sum(verdicts.values()) - verdicts.get(SURPLUS, 0)
+    return Observation(pages=pages, local_pages=verdicts.get(LOCAL, 0), weight=file.weight)

@@ -11,7 +11,7 @@ from domain.money.page_limits import plan_pages
 from domain.money.prices import CreditRate
 from domain.money.pricing import Terms
 from parsegate.cli.savings.files import CountedFile
-from parsegate.cli.savings.pages import LOCAL, Verdicts
+from parsegate.cli.savings.pages import LOCAL, SURPLUS, Verdicts
 
 
 @dataclass(frozen=True)
@@ -43,8 +43,9 @@ def price_saving(verdicts: Mapping[CountedFile, Verdicts], terms: Terms, rate: C
     for file, file_verdicts in verdicts.items():
         local = file_verdicts.get(LOCAL, 0)
         price = plan_pages(file.count, terms).estimate
-        pages += file.weight * file.pages
+        counted = file.pages - file_verdicts.get(SURPLUS, 0)
+        pages += file.weight * counted
         local_pages += file.weight * local
-        full += file.weight * price
+        full += file.weight * price * counted / file.pages
         saved += file.weight * price * local / file.pages
     return Saving(round(pages), round(local_pages), Millicredits(round(full)), Millicredits(round(saved)), rate)

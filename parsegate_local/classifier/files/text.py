@@ -15,17 +15,17 @@ _CHANGE_OF_ENCODING: Final = re.compile(rb"\x1b\$(?:[@AB]|[()][A-H])")
 """The escape sequences of ISO 2022, whose bytes also pass for ASCII."""
 
 
-def read_checked_text(content: BinaryIO, filename: str, kind: str) -> list[ParsedPage]:
+def read_checked_text(content: BinaryIO, filename: str, kind: str, charset: str | None) -> list[ParsedPage]:
     """Return the pages of a file of the kind "text", "markdown" or "csv". Raises `NeedsProvider` if in doubt."""
     if kind == "csv":
-        pages = read_csv(content, filename)
+        pages = read_csv(content, filename, charset)
         _check_columns(pages[0].text)
     elif kind == "markdown":
-        pages = read_markdown(content)
+        pages = read_markdown(content, charset)
         if _EMBEDDED_PICTURE.search(pages[0].text):
             raise NeedsProvider(PageReason.PICTURE)
     else:
-        pages = read_text(content)
+        pages = read_text(content, charset)
     content.seek(0)
     if _CHANGE_OF_ENCODING.search(content.read()):
         raise NeedsProvider(PageReason.GARBLED)

@@ -19,6 +19,13 @@ from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.reader import load_package, translated_errors
 from parsegate_local.text_kind import text_kind
 
+MAX_WORD_PAGE_CHARACTERS: Final = 12_000
+"""Twice what a page of small print holds. A longer one stands for several pages whose breaks were not recorded."""
+NO_BREAKS_WARNING: Final = (
+    "The Word file does not record where all of its pages begin, so its page numbers differ from the printed ones. "
+    "For those, save it again in Word, or submit it without routing."
+)
+
 _OFFICE_READERS: Final = {"docx": read_checked_word, "xlsx": read_checked_workbook, "pptx": read_checked_slides}
 _TEXT_SUFFIXES: Final = {
     "text": {".txt", ".text", ".log"},
@@ -37,18 +44,20 @@ _UNDECODED: Final = re.compile("[\ufffd\ue000-\uf8ff]")
 """The replacement character, and the private ones, which mean something only in their font."""
 
 
-def classify_file(content: BinaryIO, filename: str, *, with_text: bool = True) -> ClassifiedPages:
-    """Classify a text, Markdown, CSV, HTML, DOCX, XLSX or PPTX file. Any other type has no classes and no reason.
+def classify_file(
+    content: BinaryIO, filename: str, *, with_text: bool = True, charset: str | None = None
+) -> ClassifiedPages:
+    """Classify a text, Markdown, CSV, HTML, DOCX, XLSX or PPTX file. Any other type has the reason `not_pdf`.
 
     Raises:
         DocumentRefused: the file is damaged, or exceeds a limit.
     """
     kind = file_kind(content, filename)
     if not _is_routed(content, filename, kind):
-        return ClassifiedPages()
+        return ClassifiedPages(file_reason=PageReason.NOT_PDF)
     try:
         with collect_caveats() as caveats:
-            pages = _read_checked(content, filename, kind)
+            pages = _read_checked(content, filename, kind, charset)
     except NeedsProvider as finding:
         return ClassifiedPages(file_reason=finding.reason)
     if caveats:
@@ -60,7 +69,9 @@ def classify_file(content: BinaryIO, filename: str, *, with_text: bool = True) -
     classes = tuple(
         PageClass(page.page_number, PageReason.PLAIN_TEXT if page.text.strip() else PageReason.BLANK) for page in pages
     )
-    return ClassifiedPages(classes, tuple(pages) if with_text else (), file_reason=PageReason.PLAIN_TEXT)
+    lacks_breaks = kind == "docx" and any(len(page.text) > MAX_WORD_PAGE_CHARACTERS for page in pages)
+    warnings = (NO_BREAKS_WARNING,) if lacks_breaks else ()
+    return ClassifiedPages(classes, tuple(pages) if with_text else (), PageReason.PLAIN_TEXT, warnings)
 
 
 def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:
@@ -76,11 +87,11 @@ def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:
     return text_kind(content, filename, kind) == kind
 
 
-def _read_checked(content: BinaryIO, filename: str, kind: FileKind) -> list[ParsedPage]:
+def _read_checked(content: BinaryIO, filename: str, kind: FileKind, charset: str | None) -> list[ParsedPage]:
     if kind == "html":
-        return read_checked_html(content)
+        return read_checked_html(content, charset)
     if kind in _TEXT_SUFFIXES:
-        return read_checked_text(content, filename, kind)
+        return read_checked_text(content, filename, kind, charset)
     with translated_errors():
         package = load_package(content, kind)
         check_expansion(package, kind)

@@ -45,12 +45,12 @@ _CSS_REASONS: Final = {
 """Styles that add a picture or words, number a list in other numerals, arrange text, or print other signs."""
 
 
-def read_checked_html(content: BinaryIO) -> list[ParsedPage]:
+def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage]:
     """Return a web page as one page. Raises `NeedsProvider` if anything would be lost."""
-    (page,) = read_html(content)
+    (page,) = read_html(content, charset)
     content.seek(0)
     raw = content.read()
-    soup = parse_html(decode_text(raw, declared_encoding(raw)))
+    soup = parse_html(decode_text(raw, charset, declared_encoding(raw)))
     for tag in soup.find_all(True):
         _ELEMENTS.check(tag.name)
         _check_behaviour(tag)

@@ -9,13 +9,13 @@ import re
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from domain.job.page_classes import PageReason
-from parsegate_local.classifier.files.checks import NeedsProvider
 from parsegate_local.office.markdown import numeral
+from parsegate_local.office.numerals import write_numeral
 from parsegate_local.office.package import attribute, child, descendants
 
 _MARKERS: Final = {
     "decimal": "decimal",
+    "decimalHalfWidth": "decimal",
     "lowerLetter": "lower_alpha",
     "upperLetter": "upper_alpha",
     "lowerRoman": "lower_roman",
@@ -39,11 +39,7 @@ class ClauseNumbers:
         self._begun: set[tuple[Element, int]] = set()
 
     def next_label(self, holders: list[Element]) -> str:
-        """Count a paragraph, given with its styles, and return its number. That of a bullet or a plain one is empty.
-
-        Raises:
-            NeedsProvider: the number has numerals that are not known.
-        """
+        """Count a paragraph, given with its styles, and return its number. That of a plain one is empty."""
         entry = self._lists.get(_setting(holders, "numId"))
         definition = None if entry is None else self._definition(entry)
         if entry is None or definition is None:
@@ -112,7 +108,7 @@ def _write_number(format_name: str, number: int) -> str:
     if format_name in {"none", "bullet"}:
         return ""
     if format_name not in _MARKERS:
-        raise NeedsProvider(PageReason.NUMBER_FORMAT)
+        return write_numeral(format_name, number)
     return numeral(_MARKERS[format_name], number)
 
 

@@ -12,6 +12,7 @@ from llamaparse.simulator import SimulatorSettings, serve
 from tests.acceptance.usage.test_parse import PARSEGATE, at_noon, real
 from tests.support.provider.simulator_control import QUICK
 from tests.support.samples.mixed_pdfs import marker, mixed_pdf
+from tests.support.samples.routed_files import word_pages
 from tests.support.system.processes import environment_without_settings
 from tests.support.waiting import until
 
@@ -84,7 +85,13 @@ def test_pages_beyond_the_budget_are_not_compared_until_there_is_budget(simulato
 
 
 def test_unusable_files_are_named_and_without_kept_pages_nothing_is_paid(simulator):
-    files = {"a.pdf": mixed_pdf("T"), "b.txt": b"A note.", "broken.pdf": b"%PDF-1.7", "empty.pdf": b"", "c.mp3": b"ID3"}
+    files = {
+        "a.pdf": mixed_pdf("T"),
+        "b.json": b"[1, 2, 3]",
+        "broken.pdf": b"%PDF-1.7",
+        "empty.pdf": b"",
+        "c.mp3": b"ID3",
+    }
     for name, content in files.items():
         Path("in", name).write_bytes(content)
     compare(environment=real(simulator), status=1)
@@ -115,3 +122,13 @@ def test_an_interrupted_run_resumes_without_paying_twice(simulator):
     httpx.delete(f"{simulator.base_url}/_sim/pause").raise_for_status()
     compare(environment=real(simulator))
     assert (verdicts(), stats(simulator)["jobs_created"]) == (["the same"] * 3, 3)
+
+
+def test_a_short_word_file_is_compared_whole_and_a_long_one_is_not_paid_for(simulator):
+    Path("in/a.pdf").unlink()
+    Path("in/short.docx").write_bytes(word_pages("The rent", "The deposit"))
+    Path("in/long.docx").write_bytes(word_pages(*["A clause"] * 11))
+    compare(environment=real(simulator))
+    [article] = report().select("article")
+    assert ("short.docx" in article.h2.get_text(), verdicts()) == (True, ["the same"])
+    assert stats(simulator)["jobs_created"] == 1

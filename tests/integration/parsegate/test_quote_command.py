@@ -80,6 +80,15 @@ def test_copies_are_no_saving_and_files_without_a_price_are_named():
     assert len(set(reasons.values())) == len(unusable)
 
 
+def test_a_file_that_stays_local_counts_at_the_lower_figure_in_both_prices():
+    Path("texts").mkdir()
+    Path("texts/long.txt").write_text("A line of a note that is estimated at ten pages.\n" * 500)
+    Path("texts/page.html").write_text("<p>The rent</p><script>more()</script>")
+    answer = quote("texts", "--tier", "agentic")
+    assert (answer["pages"], answer["local_pages"], answer["paid_reasons"]) == (2, 1, {"script": 1})
+    assert [(tier["routed_credits"], tier["saved_credits"]) for tier in answer["tiers"]] == [(10, 10)]
+
+
 def test_a_named_file_without_a_price_fails_the_command():
     Path("talk.mp3").write_bytes(b"ID3")
     assert quote("in/a.pdf", "talk.mp3", status=1)["pages"] == 4

@@ -82,7 +82,7 @@ def test_a_provider_option_switches_routing_off(site, asked):
 
 
 def test_other_files_go_to_the_provider_whole(site):
-    text = submit(site, b"A note.", "note.txt", routing="auto")
+    text = submit(site, rb"{\rtf1 A note.}", "note.rtf", routing="auto")
     assert (run(site, text)["provenance"], result(site, text)["pages"][0]["reason"]) == ("real", "not_pdf")
     broken = run(site, submit(site, b"%PDF-1.7\nnothing", routing="auto"))
     assert (broken["reason"], get_job(uuid_of(broken["job_id"])).unrouted_reason) == ("PDF_IS_BROKEN", "unreadable")

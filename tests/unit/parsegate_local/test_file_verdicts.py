@@ -89,12 +89,12 @@ def text_box(text):
         ("a.csv", "price\n1,5\n2,5", "table"),
         ("a.csv", "item,price\ntea,3\ntea, green,4", "table"),
         ("a.txt", " \n", "unreadable"),
-        ("a.xls", "item\tprice\ntea\t3", None),
-        ("a.doc", "<html><p>An export</p></html>", None),
-        ("a.xml", "<a>text</a>", None),
-        ("a.txt", "MIME-Version: 1.0\nSubject: a\n\nA mail", None),
-        ("a.rtf", r"{\rtf1 text}", None),
-        ("a.doc", office.doc("text"), None),
+        ("a.xls", "item\tprice\ntea\t3", "not_pdf"),
+        ("a.doc", "<html><p>An export</p></html>", "not_pdf"),
+        ("a.xml", "<a>text</a>", "not_pdf"),
+        ("a.txt", "MIME-Version: 1.0\nSubject: a\n\nA mail", "not_pdf"),
+        ("a.rtf", r"{\rtf1 text}", "not_pdf"),
+        ("a.doc", office.doc("text"), "not_pdf"),
     ],
     ids=lambda value: value if isinstance(value, str) and len(value) < 12 else "",
 )
@@ -162,7 +162,8 @@ def test_a_word_file_stays_local_if_every_element_is_understood(feature):
 
 def test_a_word_list_in_unknown_numerals_goes_to_the_provider():
     content = word_file(paragraph(run("one"), properties='<w:pStyle w:val="ListNumber"/>'))
-    assert reason_of(content, "a.docx") == "plain_text"
+    circled = edited(content, "word/numbering.xml", '"decimal"', '"decimalEnclosedCircle"')
+    assert classify(circled, "a.docx").pages[0].text == "①. one"
     assert reason_of(edited(content, "word/numbering.xml", '"decimal"', '"bahtText"'), "a.docx") == "number_format"
 
 
@@ -218,6 +219,11 @@ def test_word_pages_follow_the_recorded_breaks_and_count_an_inserted_one_once():
         paragraph(RECORDED, run("six"), properties="<w:pageBreakBefore/><w:sectPr/>"),
         paragraph(run("seven"), INSERTED),
     ) == ["one", "two", "three", "", "five", "six", "seven"]
+
+
+def test_a_long_word_file_without_recorded_breaks_has_a_warning():
+    assert len(classify(word_file(*[TEXT] * 600), "a.docx").warnings) == 1
+    assert not classify(word_file(*[TEXT] * 100), "a.docx").warnings
 
 
 def test_a_page_break_leaves_the_markdown_of_both_pages_whole():
