@@ -196,8 +196,6 @@ def _is_drawn_in_turn(left: list[Line], right: list[Line]) -> bool:
 def _read_side_by_side(gutter: Gutter, rows: list[list[Line]], order: Order, *, depth: int) -> None:
     sections = _sections(gutter, rows[gutter.first : gutter.last + 1])
     paired = [(left, right) for left, right in sections if left and right]
-    if len(paired) > 1 and _is_header(*paired[0], right_column=paired[1][1]):
-        del paired[0]
     if _has_table_rows(gutter, paired):
         order.doubts.add(Doubt.TABLE)
     elif not _is_verified(paired, depth) or _is_inset(gutter, rows, sections):
@@ -206,14 +204,6 @@ def _read_side_by_side(gutter: Gutter, rows: list[list[Line]], order: Order, *, 
         inner_depth = depth + 1 if left and right else depth
         _divide(left, order, depth=inner_depth)
         _divide(right, order, depth=inner_depth)
-
-
-def _is_header(left: list[Line], right: list[Line], *, right_column: list[Line]) -> bool:
-    """Whether the first row is a running header on a page with wide margins, and not the titles of the columns."""
-    title = around(right)
-    column = around(right_column)
-    is_aligned = min(abs(title.left - column.left), abs(title.centre - column.centre)) < right[0].size
-    return len(rows_of([*left, *right])) == 1 and not is_aligned
 
 
 def _sections(gutter: Gutter, rows: list[list[Line]]) -> list[tuple[list[Line], list[Line]]]:
