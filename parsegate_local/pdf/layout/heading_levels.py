@@ -15,8 +15,8 @@ _MAX_TRUSTED_STYLES: Final = 4
 """Among more styles, one that is used only once is from a cover or a box, and is no rank of the outline."""
 _MIN_CAPITALS: Final = 6
 """A shorter heading in capitals may be an abbreviation."""
-_NUMBER: Final = re.compile(r"(?:[^\W\d_]+ )?(?:\d{1,2}|[A-Z])((?:\.\d{1,2})+)\b")
-"""Such as "2.1", "A.3.2" or "Section 4.02"."""
+_NUMBER: Final = re.compile(r"(?:[^\W\d_]+ )?(?:\d{1,2}|[A-Z](?=\.\d))((?:\.\d{1,2})*)\b")
+"""Such as "2", "2.1", "A.3.2" or "Section 4.02"."""
 
 
 class _Style(NamedTuple):
@@ -33,20 +33,22 @@ class Outline:
     """The styles of the headings that have been seen in one document."""
 
     def __init__(self) -> None:
-        self._uses: Counter[tuple[_Style, int]] = Counter()
+        self._uses: Counter[tuple[_Style, int, bool]] = Counter()
 
     def learn(self, headings: Iterable[Block]) -> None:
         """Count the headings of a page, with the levels that their sizes suggest."""
-        self._uses.update((_style(heading), heading.level) for heading in headings)
+        for heading in headings:
+            is_numbered = _NUMBER.match(heading.lines[0].text) is not None
+            self._uses[_style(heading), heading.level, is_numbered] += 1
 
     def export(self) -> list[Any]:
         """Return what was learned, in a form that survives JSON."""
-        return [[list(style), level, count] for (style, level), count in self._uses.items()]
+        return [[list(style), *others, count] for (style, *others), count in self._uses.items()]
 
     def merge(self, exported: list[Any]) -> None:
         """Add what another outline has learned."""
-        for style, level, count in exported:
-            self._uses[_Style(*style), level] += count
+        for style, level, is_numbered, count in exported:
+            self._uses[_Style(*style), level, is_numbered] += count
 
     def set_levels(self, headings: list[Block]) -> None:
         """Put each heading below those in more prominent styles."""
@@ -56,19 +58,27 @@ class Outline:
 
     def _levels(self) -> dict[_Style, int]:
         suggested: defaultdict[_Style, Counter[int]] = defaultdict(Counter)
-        for (style, level), count in self._uses.items():
-            suggested[style][level] = count
-        levels = _ranked(suggested, heeds_sizes=True)
+        for (style, level, _), count in self._uses.items():
+            suggested[style][level] += count
+        numbered = {style for style, _, is_numbered in self._uses if is_numbered}
+        ordered = {style: suggested[style] for style in sorted(suggested, key=lambda style: _rank(style, numbered))}
+        levels = _levels_in_order(ordered, heeds_sizes=True)
         if max(levels.values(), default=0) > _MAX_LEVEL:
-            levels = _ranked(suggested, heeds_sizes=False)
+            levels = _levels_in_order(ordered, heeds_sizes=False)
         return {style: min(level, _MAX_LEVEL) for style, level in levels.items()}
 
 
-def _ranked(suggested: Mapping[_Style, Counter[int]], *, heeds_sizes: bool) -> dict[_Style, int]:
+def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style]:
+    """Return a key for sorting. "2.1" comes after "2", even if it is set larger."""
+    parents = (other.negated_size for other in numbered if other.number_depth < style.number_depth)
+    return max(style.negated_size, min(parents, default=style.negated_size)), style.number_depth, style
+
+
+def _levels_in_order(suggested: Mapping[_Style, Counter[int]], *, heeds_sizes: bool) -> dict[_Style, int]:
     """Return each style's level. With `heeds_sizes`, levels are left free for larger headings on other pages."""
     levels: dict[_Style, int] = {}
     highest_free = 1
-    for style, counts in sorted(suggested.items()):
+    for style, counts in suggested.items():
         level = max(counts.most_common(1)[0][0], highest_free) if heeds_sizes else highest_free
         if not levels or counts.total() > 1 or len(suggested) <= _MAX_TRUSTED_STYLES:
             highest_free = level + 1

@@ -53,3 +53,7 @@ def test_a_style_keeps_its_level_on_a_page_without_the_larger_ones(monkeypatch):
     monkeypatch.setattr(steps, "BATCH_PAGES", 1)
     found = headings(sections(("Rent", 16), ("Amount", 13.5)), sections(("Interest", 13.5), words=RENT))
     assert found == ["## Rent", "### Amount", "### Interest"]
+
+
+def test_a_subsection_is_below_its_section_although_it_is_set_larger():
+    assert headings(sections(("1 Rent", 11), ("1.1 Amount", 12))) == ["### 1 Rent", "#### 1.1 Amount"]
