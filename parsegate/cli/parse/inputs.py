@@ -133,7 +133,8 @@ class Finder:
                 elif stat.S_ISREG(mode):
                     yield path
                 else:
-                    self._fail(path, "Not a regular file. To read a pipe, pass - and use standard input.")
+                    advice = "" if self._manifest is None else " To read a pipe, pass - and use standard input."
+                    self._fail(path, f"Not a regular file.{advice}")
             except OSError as error:
                 self._fail(path, f"Cannot read it: {error.strerror}.")
 
