@@ -49,6 +49,11 @@ class EmbeddedDatabase(SqliteDatabase):
             os.close(os.open(self.database, os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600))
         return super().connect(reuse_if_open)
 
+    def rollback(self) -> None:
+        """Roll back, unless SQLite has done so itself, as on a full disk. A second error would hide the first."""
+        if self.connection().in_transaction:
+            super().rollback()
+
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
         """See `ServerDatabase.run_sql`."""
         return self.execute_sql(sql, parameters)  # type: ignore[no-untyped-call]

@@ -2,6 +2,7 @@
 
 import json
 import sys
+from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -14,11 +15,13 @@ from tests.support.world import world_of
 
 
 def write_duplicates(writer):
+    writer.world.ahead = -timedelta(days=1)  # Deleting moves the clock, which must not pass the time of the upgrade.
     for name, options in (("copy_of_deleted", {}), ("selection_of_deleted", SELECTION)):
         original = writer.run(writer.submit(name), state="completed")
         writer.run(writer.submit(name, options=options), state="completed")
         delete(writer.world, original)
         del writer.job_ids[name][0]
+    writer.world.ahead = timedelta()
     leader = writer.run(writer.submit("waiting", options=SELECTION), state="parsing")
     writer.run(writer.submit("waiting", options=SELECTION), leader_job_id=leader.job_id)
 

@@ -83,7 +83,7 @@ def test_undercounted_document_pays_for_each_range_within_its_reservation(world:
     Job.update(pages=2, pages_guessed=True).where(Job.job_id == job.job_id).execute()
     attempt = attempts.active_attempt(job.job_id)
     assert attempt is not None
-    arrange.set_attempt(attempt, estimate=Millicredits(6000))
+    arrange.set_attempt(attempt, estimate=Millicredits(6000), page_limit=2, target_pages="1-2")
     ended = world.run_until(job)
     assert (ended.parsed_pages, ended.truncated, ended.cost) == (5, False, 15000)
     assert [each.billed for each in attempts.for_job(job.job_id)] == [6000, 9000]

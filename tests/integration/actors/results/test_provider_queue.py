@@ -8,7 +8,7 @@ import pytest
 
 from domain.job.states import JobState
 from models.jobs import attempts, records
-from models.tables import Job
+from models.tables import Attempt
 from tests.support.database import KINDS
 from tests.support.provider.proxy import PARSE
 from tests.support.provider.scenarios import advance, is_get, submit, world_with_hooks
@@ -113,7 +113,7 @@ def test_a_large_job_may_run_for_hours_and_the_job_behind_it_waits(world, status
     timeouts = {"base_in_seconds": 7200, "extra_time_per_page_in_seconds": 300}
     options = {} if why == "pages" else {"processing_control": {"timeouts": timeouts}}
     large, provider_job_id = send(world, statuses, "large.txt", "RUNNING", options=options)
-    Job.update(pages=300 if why == "pages" else 48).where(Job.job_id == large.job_id).execute()
+    Attempt.update(page_limit=300 if why == "pages" else 48).where(Attempt.job == large.job_id).execute()
     send(world, statuses, "behind.txt", "PENDING")
     advance(world, minutes=1)
     advance(world, 5, hours=1)

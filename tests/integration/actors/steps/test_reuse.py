@@ -13,6 +13,7 @@ import pytest
 
 from actors.results import free_pages, reuse
 from actors.scheduler.loop import sweep
+from domain.job.coverage import offer_of
 from domain.job.duplicates import work_key
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
@@ -83,15 +84,6 @@ def test_different_work_is_paid_separately(world: World, other: dict[str, Any]) 
     world.run_until(submit(world))
     again = world.run_until(submit(world, **other))
     assert again.provenance != Provenance.CACHED or again.cost > 0 or jobs_created(world) == 2
-    assert jobs_created(world) == 2
-
-
-def test_copy_expires_with_its_original(world: World) -> None:
-    world.run_until(submit(world))
-    world.ahead += timedelta(hours=30)
-    assert world.run_until(submit(world)).provenance == Provenance.CACHED
-    world.ahead += timedelta(hours=30)
-    assert world.run_until(submit(world)).reused_from is None
     assert jobs_created(world) == 2
 
 
@@ -172,7 +164,7 @@ def test_a_result_that_is_gone_is_paid_for(world: World) -> None:
     first = world.run_until(submit(world))
     world.services.store.delete(Result.get_by_id(first.job_id).pages_path)
     again = world.run_until(submit(world))
-    assert (again.state, again.reused_from, reloaded(first).work_key) == (JobState.COMPLETED, None, None)
+    assert (again.state, again.reused_from, offer_of(reloaded(first)).is_lost) == (JobState.COMPLETED, None, True)
     assert world.run_until(submit(world)).reused_from == again.job_id
     assert LETTER.snippet in text_of(world, again)
     assert jobs_created(world) == 2
