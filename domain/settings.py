@@ -276,10 +276,9 @@ class Settings(BaseModel):
     """How long sending pauses after the provider reports that the account has no credits left. Raising a budget or
     `parsegate mode set real` ends the pause.
     """
-    reuse_seconds: Annotated[int, Field(ge=0)] | None = _setting("PARSEGATE_REUSE_SECONDS", default=None)
-    """How long after it was parsed a page is reused, at no cost, for the same bytes with the same options. By default,
-    for as long as a result with it is stored. `0` turns reuse off. A request with `disable_cache` is always parsed
-    again.
+    reuse_seconds: Annotated[int | None, Field(ge=0)] = _setting("PARSEGATE_REUSE_SECONDS")
+    """How long after it was parsed a page is reused, at no cost, for the same bytes with the same options. `0` turns
+    reuse off. A request with `disable_cache` is always parsed again. Unset: as long as it is stored.
     """
     reuse_across_tenants: Annotated[bool, BeforeValidator(parse_switch)] = _setting(
         "PARSEGATE_REUSE_ACROSS_TENANTS", default=False
