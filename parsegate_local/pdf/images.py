@@ -81,5 +81,7 @@ def _grey_frame(content: BinaryIO, index: int) -> Image.Image:
         scale = _DRAFT_SLACK * fitting_scale(*file.size)
         file.draft("L", (max(round(file.width * scale), 1), max(round(file.height * scale), 1)))
         picture = in_8_bits(upright(file))
+        if picture.mode == "LAB":  # Pillow converts it only to colour
+            picture = picture.getchannel("L")
         picture = (on_white(picture, "L") if picture.has_transparency_data else picture).convert("L")
     return scaled(picture, min(fitting_scale(*picture.size), 1))

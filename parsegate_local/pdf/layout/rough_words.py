@@ -31,8 +31,8 @@ def words_from_boxes(texts: Iterable[tuple[str, Box]]) -> list[Word]:
         text = " ".join(clean(raw).split())
         if not text or box.height <= 0:
             continue
-        depth_em = _DEPTH_EM if _DESCENDERS.intersection(text) else 0.0
-        size = box.height / (depth_em + (_X_HEIGHT_EM if _SHORT.issuperset(text) else ASCENT_EM))
+        depth_em = _depth_em(text)
+        size = size_of_word(text, box)
         style = Style(font, size)
         step = box.width / len(text)
         left = box.left
@@ -41,6 +41,15 @@ def words_from_boxes(texts: Iterable[tuple[str, Box]]) -> list[Word]:
             words.append(Word(left, box.top, right, box.bottom, part, box.bottom - depth_em * size, style, len(words)))
             left = right + step
     return steady_words(words)
+
+
+def size_of_word(text: str, box: Box) -> float:
+    """Estimate the size of a Latin word's font from the box around its ink."""
+    return box.height / (_depth_em(text) + (_X_HEIGHT_EM if _SHORT.issuperset(text) else ASCENT_EM))
+
+
+def _depth_em(text: str) -> float:
+    return _DEPTH_EM if _DESCENDERS.intersection(text) else 0.0
 
 
 def steady_words(words: list[Word]) -> list[Word]:

@@ -12,6 +12,7 @@ from parsegate_local.clean_text import clean
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.engine import open_engine
 from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.layout.rough_words import size_of_word
 from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 from parsegate_local.pdf.ocr.languages import is_right_to_left
 from parsegate_local.pdf.ocr.reading import ReadLine, ReadWord
@@ -21,8 +22,9 @@ from parsegate_local.pdf.style import Font, Style
 from parsegate_local.pdf.writing_systems import is_unspaced
 
 _MAX_SIZE_NOISE: Final = 0.2
-"""The engine's estimate of a line's size varies by this share with the letters that the line happens to have."""
+"""The estimate of a line's size varies by this share with the letters that the line happens to have."""
 _MAX_SPACE_EM: Final = 0.5
+"""Wider spaces are narrowed to this, so that none is taken for the edge of a column."""
 _MIN_CELL_GAP_EM: Final = 1.5
 """A narrower gap in one of the engine's lines is a space. Justified text has such spaces, and boxes are inexact."""
 _STAND_IN_WIDTH_EM: Final = 0.5
@@ -55,13 +57,14 @@ def _block_texts(lines: list[ReadLine]) -> Iterator[str]:
 
 def _words(lines: list[ReadLine], scale: float) -> list[Word]:
     """Give the words of each line one size and baseline, so that they stay together and none becomes a superscript."""
-    usual_size = median([line.size for line in lines for _ in line.words] or [0.0])
+    sizes = {line: _size(line) for line in lines}
+    usual_size = median([sizes[line] for line in lines for _ in line.words] or [0.0])
     font = Font()
     words: list[Word] = []
     for line in lines:
-        is_usual = abs(line.size - usual_size) < _MAX_SIZE_NOISE * usual_size
-        style = Style(font, scale * max(usual_size if is_usual else line.size, 1))
-        baseline = scale * line.baseline
+        is_usual = abs(sizes[line] - usual_size) < _MAX_SIZE_NOISE * usual_size
+        style = Style(font, scale * max(usual_size if is_usual else sizes[line], 1))
+        baseline = scale * _first_part(line, lines).baseline
         top = baseline - ASCENT_EM * style.size
         bottom = baseline + DESCENT_EM * style.size
         for word in _in_a_row(line, style.size / scale):
@@ -70,6 +73,18 @@ def _words(lines: list[ReadLine], scale: float) -> list[Word]:
                     Word(scale * word.left, top, scale * word.right, bottom, text, baseline, style, len(words))
                 )
     return words
+
+
+def _size(line: ReadLine) -> float:
+    """Measure a line by its Latin words, if it has any. The engine's own figure grows where a line is curved."""
+    sizes = [size_of_word(word.text, word) for word in line.words if word.text.isascii() and word.text.isalpha()]
+    return median(sizes) if 2 * len(sizes) > len(line.words) else line.size
+
+
+def _first_part(line: ReadLine, lines: list[ReadLine]) -> ReadLine:
+    """Return the line that this one continues, or else itself. The engine splits a line where the paper bends."""
+    level = (other for other in lines if other.top <= line.middle <= other.bottom and other.left < line.left)
+    return next((other for other in level if abs(line.left - other.right) < line.size), line)
 
 
 def _in_a_row(line: ReadLine, size: float) -> list[ReadWord]:
@@ -81,7 +96,7 @@ def _in_a_row(line: ReadLine, size: float) -> list[ReadWord]:
             row.append(own)
             continue
         last = row[-1]
-        if (word.is_attached and not last.text.endswith("..")) or is_unspaced(last.text[-1], word.text[0]):
+        if word.is_attached or is_unspaced(last.text[-1], word.text[0]):
             last.text += word.text
             last.right = max(last.right, word.right)
             continue

@@ -44,7 +44,8 @@ def _restored(stretch: list[ReadWord], size: float) -> list[ReadWord]:
     digits = [character for character in rest if character.isdecimal()]
     if len(digits) > len(rest) / 2 or not _MISREAD_DOTS.issuperset(digits):
         return stretch  # it has a real number
-    return [*stretch[:start], replace(first, text=title + _LEADER, right=stretch[-1].right)]
+    leader = replace(first, text=title + _LEADER, right=stretch[-1].right, confidence=SURE_CONFIDENCE)
+    return [*stretch[:start], leader]
 
 
 def _is_flat(word: ReadWord, size: float) -> bool:

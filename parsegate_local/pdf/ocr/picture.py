@@ -15,9 +15,11 @@ from PIL import Image, ImageChops, ImageFilter, ImageMath, ImageStat
 from parsegate_local.pdf.geometry import Box
 
 WHITE: Final = 255
-MAX_SHORT_EDGE_PX: Final = 3500
+_MAX_SHORT_EDGE_PX: Final = 3500
 """An A3 page at 300 dots per inch. More detail costs time, and reads no better."""
-MAX_PIXELS: Final = 50_000_000
+_MAX_WIDTH_PX: Final = 32_000
+"""Tesseract refuses more than 32,767. A picture that is higher is read in strips."""
+_MAX_PIXELS: Final = 50_000_000
 """A few copies of a grey picture of this size fit the sandbox's memory."""
 
 _PAPER_MAP_PX: Final = 200
@@ -58,7 +60,18 @@ _INKED_ROWS: Final = re.compile(rb"[^\x00-\x04]{%d,}" % _MIN_TEXT_HEIGHT_PX)
 
 def fitting_scale(width: float, height: float) -> float:
     """Return the largest factor by which a picture of this size can be scaled within the limits."""
-    return min(MAX_SHORT_EDGE_PX / min(width, height), math.sqrt(MAX_PIXELS / (width * height)))
+    return min(
+        _MAX_SHORT_EDGE_PX / min(width, height), _MAX_WIDTH_PX / width, math.sqrt(_MAX_PIXELS / (width * height))
+    )
+
+
+def scale_for_turning(picture: Image.Image, degrees: float) -> float:
+    """Return the largest factor at which the sheet of a `turned` picture is not too large to hold or to read."""
+    sine = abs(math.sin(math.radians(degrees)))
+    cosine = abs(math.cos(math.radians(degrees)))
+    width = picture.width * cosine + picture.height * sine
+    height = picture.width * sine + picture.height * cosine
+    return min(_MAX_WIDTH_PX / width, math.sqrt(_MAX_PIXELS / (width * height)))
 
 
 def scaled(picture: Image.Image, factor: float) -> Image.Image:

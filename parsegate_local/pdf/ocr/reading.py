@@ -15,6 +15,8 @@ _CHANCE_CONFIDENCE: Final = 0.5
 """What Tesseract gives to shapes that only resemble letters."""
 _MIN_GAIN: Final = 0.02
 """Two readings of clean print differ in worth by up to this share."""
+_MIN_LINE_GAIN: Final = 2
+"""The worth of five sure characters. Fewer turn up in any figure."""
 _MIN_LEGIBLE_CHARACTERS: Final = 10
 """A photo of anything has a few shapes that resemble letters."""
 
@@ -61,6 +63,16 @@ class ReadLine(Box):
     @property
     def unsure_characters(self) -> int:
         return sum(len(word.text) for word in self.words if word.confidence < SURE_CONFIDENCE)
+
+    @property
+    def worth(self) -> float:
+        """Each sure character adds to it, and each one of nonsense takes from it."""
+        return sum(len(word.text) * (word.confidence - _CHANCE_CONFIDENCE) for word in self.words)
+
+    def overlaps(self, other: ReadLine) -> bool:
+        """Whether the two were read from the same text. The boxes of neighbouring lines may touch."""
+        is_level = self.top <= other.middle <= self.bottom or other.top <= self.middle <= other.bottom
+        return is_level and self.shares_column(other)
 
     def move_down(self, distance: float) -> None:
         """Move the line and its words."""
@@ -109,12 +121,22 @@ class Reading:
 
     @property
     def worth(self) -> float:
-        """Each sure character adds to it, and each one of nonsense takes from it."""
-        return self.characters * (self.confidence - _CHANCE_CONFIDENCE)
+        return sum(line.worth for line in self.lines)
 
     def is_better_than(self, other: Reading) -> bool:
         """Whether it has more or surer text than another reading of the same picture, by more than chance."""
         return bool(self.lines) and self.worth - other.worth > _MIN_GAIN * abs(other.worth)
+
+    def fixed_with(self, other: Reading) -> Reading:
+        """Return this reading with the lines that another one of the same picture read plainly better."""
+        lines = self.lines
+        for line in other.lines:
+            rivals = [own for own in lines if own.overlaps(line)]
+            is_sure = 2 * line.unsure_characters < len(line.text) and line.is_sideways == self.is_sideways
+            if is_sure and line.worth > max(sum(rival.worth for rival in rivals), 0) + _MIN_LINE_GAIN:
+                place = lines.index(rivals[0]) if rivals else _place_of(line, lines)
+                lines = [*lines[:place], line, *(own for own in lines[place:] if own not in rivals)]
+        return Reading(lines, self.languages)
 
     @property
     def is_sideways(self) -> bool:
@@ -124,3 +146,9 @@ class Reading:
     def is_legible(self) -> bool:
         """Whether OCR found words that it is sure of, and not just shapes that resemble letters."""
         return self.confidence >= MIN_LEGIBLE_CONFIDENCE and self.sure_characters >= _MIN_LEGIBLE_CHARACTERS
+
+
+def _place_of(line: ReadLine, lines: list[ReadLine]) -> int:
+    """Return the index after the nearest line above in the same column."""
+    above = [other for other in lines if other.middle < line.middle and other.shares_column(line)]
+    return lines.index(max(above, key=lambda other: other.middle)) + 1 if above else 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from math import ceil
 from typing import Final
 
 from PIL import Image
@@ -14,12 +15,14 @@ from parsegate_local.pdf.ocr.languages import candidates, guess_language
 from parsegate_local.pdf.ocr.leaders import restore_leaders
 from parsegate_local.pdf.ocr.picture import cuts, stacked, turned
 from parsegate_local.pdf.ocr.reading import MIN_LEGIBLE_CONFIDENCE, OcrFailed, Reading, ReadLine
-from parsegate_local.pdf.ocr.tesseract import run_program
+from parsegate_local.pdf.ocr.tesseract import CPU_LIMIT_S, OVER_LIMIT, run_program, used_cpu_s
 from parsegate_local.pdf.ocr.view import View, views_of
 from parsegate_local.pdf.tessdata import DEFAULT_LANGUAGE, choose_languages, find_program
 
 _STRIP_PX: Final = 4096
 """A long picture is read in strips of this height. liteparse renders no more, and each strip has its own time limit."""
+_PAGE_CPU_S: Final = 2 * CPU_LIMIT_S
+"""No further run starts after this much time for one page, or for each strip of a long one."""
 _MAX_PAGE_SHAPE: Final = 2
 """A picture that is at most this many times as high as wide is a page, whose columns must not be cut."""
 _LONG_LINE_HEIGHTS: Final = 15
@@ -63,6 +66,7 @@ class Scanner:
         self._candidates = candidates(self.languages.available) if self._may_choose else []
         self._current = tuple(self._candidates[:1]) or self.languages.available
         self._program = find_program()
+        self._cpu_limit_s = 0.0
 
     def scan(self, picture: Image.Image) -> Scan:
         """Read a grey picture. At least one language must be available.
@@ -70,6 +74,7 @@ class Scanner:
         Raises:
             OcrFailed: the engine gave no result.
         """
+        self._cpu_limit_s = used_cpu_s() + _PAGE_CPU_S * ceil(picture.height / _STRIP_PX)
         scans = []
         for view in views_of(picture):
             scans.append(self._scan_either_way_up(view))
@@ -161,14 +166,21 @@ class Scanner:
     def _better(
         self, reading: Reading, picture: Image.Image, other_picture: Image.Image, *, as_one_block: bool = False
     ) -> tuple[Reading, Image.Image]:
-        """Read another picture, and return the better reading with its picture."""
-        other = self._read(other_picture, reading.languages, as_one_block=as_one_block)
-        return (other, other_picture) if other.is_better_than(reading) else (reading, picture)
+        """Read another picture, and return the better reading, with the best lines of both, and its picture."""
+        try:
+            other = self._read(other_picture, reading.languages, as_one_block=as_one_block)
+        except OcrFailed:
+            return reading, picture
+        if other.is_better_than(reading):
+            return other.fixed_with(reading), other_picture
+        return reading.fixed_with(other), picture
 
     def _read(self, picture: Image.Image, languages: tuple[str, ...], *, as_one_block: bool = False) -> Reading:
         is_long = picture.height > _MAX_PAGE_SHAPE * picture.width
         lines: list[ReadLine] = []
         for top, bottom in pairwise(cuts(picture, _STRIP_PX if is_long else picture.height)):
+            if used_cpu_s() > self._cpu_limit_s:
+                raise OcrFailed(OVER_LIMIT)
             strip = picture.crop((0, top, picture.width, bottom))
             if self._program:
                 found = run_program(self._program, strip, self.languages.folder, languages, as_one_block=as_one_block)

@@ -18,9 +18,11 @@ from typing import Final
 from PIL import Image
 
 from parsegate_local.pdf.ocr.reading import OcrFailed, ReadLine, ReadWord
+from parsegate_local.pdf.writing_systems import is_east_asian
 
 CPU_LIMIT_S: Final = 45
 """The sandbox's timer does not count another process, so each run has a limit of the same length."""
+OVER_LIMIT: Final = "It exceeded the memory or time limit."
 _PR_SET_PDEATHSIG: Final = 1
 _OPTIONS: Final = ("tessedit_create_hocr=1", "tessedit_create_txt=1", "preserve_interword_spaces=1")
 """hOCR has the lines, boxes and confidences. Only the plain text, which follows it, shows where there are spaces."""
@@ -58,10 +60,16 @@ def run_program(
     except OSError as error:
         raise OcrFailed(f"{program} could not be started: {error.strerror}.") from error
     if done.returncode == -signal.SIGKILL:
-        raise OcrFailed("It exceeded the memory or time limit.")
+        raise OcrFailed(OVER_LIMIT)
     if done.returncode:
         raise OcrFailed(f"Check the language data in {folder}.")
     return _parse(done.stdout.decode(errors="replace"))
+
+
+def used_cpu_s() -> float:
+    """Return the CPU time of all runs so far."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 def _confine(libc: ctypes.CDLL) -> None:
@@ -105,11 +113,16 @@ def _word(properties: dict[str, list[float]], text: str) -> ReadWord:
 
 
 def _mark_attached(lines: list[ReadLine], plain: str) -> None:
-    """Follow the words through the plain text, to see which have no space before them."""
+    """Follow the words through the plain text, to see which have no space before them.
+
+    Only East Asian text is split without spaces. Elsewhere, the plain text lacks some that the page has.
+    """
     position = 0
     for line in lines:
-        for index, word in enumerate(line.words):
+        before = " "
+        for word in line.words:
             start = plain.find(word.text, position)
             if start >= 0:
-                word.is_attached = index > 0 and start == position
+                word.is_attached = start == position and any(map(is_east_asian, (before, word.text[0])))
                 position = start + len(word.text)
+            before = word.text[-1]

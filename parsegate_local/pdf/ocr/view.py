@@ -103,13 +103,14 @@ def views_of(original: Image.Image) -> Iterator[View]:
 
 def _view(even: Image.Image, uneven: Image.Image | None, tilt: float, *, is_on_its_side: bool) -> View:
     degrees = tilt + 90 if is_on_its_side else tilt
-    even = pictures.turned(even, degrees)
+    shrink = min(pictures.scale_for_turning(even, degrees), 1)
+    even = pictures.turned(pictures.scaled(even, shrink), degrees)
     pieces = pictures.text_pieces(pictures.ink_of(even))
     text_height = median([piece.height for piece in pieces] or [_TEXT_HEIGHT_PX])
     zoom = _zoom(even, text_height)
     return View(
         pictures.scaled(even, zoom),
-        uneven and pictures.scaled(pictures.turned(uneven, degrees), zoom),
+        uneven and pictures.scaled(pictures.turned(pictures.scaled(uneven, shrink), degrees), zoom),
         [Box(box.left * zoom, box.top * zoom, box.right * zoom, box.bottom * zoom) for box in pieces],
         text_height,
         is_on_its_side,
