@@ -55,6 +55,8 @@ _INHERITED_VARIABLES: Final = (
 """A child reads untrusted files, so it must not inherit keys or passwords."""
 _SINGLE_THREADED: Final = {"TOKIO_WORKER_THREADS": "1", "OMP_THREAD_LIMIT": "1", "MALLOC_ARENA_MAX": "1"}
 """With a thread and a heap for each core, liteparse would exhaust a child's address space on a large machine."""
+_SMALL_RESERVE: Final = {"MIMALLOC_ARENA_RESERVE": "64MiB"}
+"""Otherwise liteparse keeps a gigabyte of a child's address space, and a large picture no longer fits beside it."""
 _REUSED_MEMORY: Final = {
     "MALLOC_MMAP_THRESHOLD_": str(16 * 1024 * 1024),
     "MALLOC_TRIM_THRESHOLD_": str(32 * 1024 * 1024),
@@ -88,7 +90,7 @@ class Child:
         arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
         command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
         environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
-        environment |= _SINGLE_THREADED | _REUSED_MEMORY
+        environment |= _SINGLE_THREADED | _SMALL_RESERVE | _REUSED_MEMORY
         try:
             with child_socket, _stop_signals_blocked():
                 self._process = subprocess.Popen(  # noqa: S603 - this program itself

@@ -11,9 +11,10 @@ from parsegate_local.pdf.document import share_of_ink
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ocr.layout import draft_scan
-from parsegate_local.pdf.ocr.reading import OcrFailed
+from parsegate_local.pdf.ocr.reading import OcrFailed, ReadWord
 from parsegate_local.pdf.ocr.scanner import Scan, Scanner
 from parsegate_local.pdf.ocr.verdict import find_problem, is_nonsense, likely_cause
+from parsegate_local.pdf.writing_systems import is_east_asian
 
 MAX_BLANK_INK: Final = 0.00005
 """Less than one short word."""
@@ -48,11 +49,12 @@ class ScannedPages:
             Unreadable: OCR is not available, failed, or found nothing but nonsense.
         """
         scan = self._scan(picture, number, why)
-        if not is_nonsense(scan):
+        has_words = any(map(_is_word, scan.reading.words))
+        if has_words and not is_nonsense(scan):
             return self._draft(scan, page, number)
         if share_of_ink(picture) <= _MAX_DUST_INK:
             return Draft(page)
-        if not scan.reading.lines:
+        if not has_words:
             raise Unreadable(f"{why}, and OCR found no text on it.")
         raise Unreadable(f"{why}, and OCR could not read it. {likely_cause(scan)}")
 
@@ -89,6 +91,11 @@ class ScannedPages:
 
     def _warn(self, number: int, problem: str) -> None:
         self.warnings.append((number, f"Page {_PAGES} may be wrong: {problem}"))
+
+
+def _is_word(word: ReadWord) -> bool:
+    """Tesseract finds a stray letter or sign in any drawing."""
+    return sum(map(str.isalnum, word.text)) > 1 or is_east_asian(word.text[0])
 
 
 def with_pages(warning: str, pages: str) -> str:

@@ -19,6 +19,8 @@ _MAX_NONSENSE_CONFIDENCE: Final = 0.6
 """A good picture of text in another script gets up to this, from the letters that look alike."""
 _MAX_POOR_NONSENSE_CONFIDENCE: Final = 0.3
 """A poor picture lowers the confidence of right words too. Above this, about two thirds of the characters are right."""
+_MIN_TEXT_CHARACTERS: Final = 20
+"""Fewer unsure ones are shapes in a photo or a drawing."""
 _MIN_TEXT_HEIGHT_PX: Final = 10
 """Below this, the strokes of a letter run together."""
 _NAME_IT: Final = "name it in PARSEGATE_OCR_LANGUAGES or in the job's languages"
@@ -28,8 +30,9 @@ def is_nonsense(scan: Scan) -> bool:
     """Whether so little is right that the page is better reported as unread."""
     if scan.reading.unsure_share <= _MIN_NONSENSE_UNSURE_SHARE:
         return False
-    limit = _MAX_POOR_NONSENSE_CONFIDENCE if _fault_of_picture(scan.view) else _MAX_NONSENSE_CONFIDENCE
-    return scan.reading.confidence < limit
+    if scan.reading.characters >= _MIN_TEXT_CHARACTERS and _fault_of_picture(scan.view):
+        return scan.reading.confidence < _MAX_POOR_NONSENSE_CONFIDENCE
+    return scan.reading.confidence < _MAX_NONSENSE_CONFIDENCE
 
 
 def find_problem(scan: Scan) -> str | None:

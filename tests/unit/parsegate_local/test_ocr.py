@@ -85,13 +85,41 @@ def test_without_the_program_the_built_in_engine_reads(tmp_path: Path, monkeypat
     assert read(shaded(tilted(photo(*ENGLISH), 2))) == ("\n".join(ENGLISH), ())
 
 
-def test_a_scanned_table_keeps_its_rows() -> None:
+def table() -> Image.Image:
     rows = [("Cover", "Limit", "Excess"), ("Fire", "250", "10"), ("Theft", "400", "25"), ("Glass", "175", "50")]
     picture = Image.new("L", (900, 320), 255)
     for y, row in enumerate(rows):
         for x, cell in enumerate(row):
             ImageDraw.Draw(picture).text((50 + 300 * x, 40 + 60 * y), cell, font=ImageFont.load_default(32))
-    assert "| Theft | 400 | 25 |" in one_page(encoded(tilted(picture, 3)), "a.png").markdown
+    return picture
+
+
+def test_a_scanned_table_keeps_its_rows() -> None:
+    assert "| Theft | 400 | 25 |" in one_page(encoded(tilted(table(), 3)), "a.png").markdown
+
+
+def test_a_line_that_bends_with_the_paper_stays_whole() -> None:
+    picture = photo(*(f"{ENGLISH[0]} {ENGLISH[1][:20]}" for _ in range(4)))
+    width, height = picture.size
+    drops = {x: round(45 * (x / width) ** 3) for x in range(0, width, 10)}
+    mesh = [((x, 0, x + 10, height), (x, y, x, height + y, x + 10, height + y, x + 10, y)) for x, y in drops.items()]
+    page = one_page(encoded(picture.transform(picture.size, Image.Transform.MESH, mesh, fillcolor=245)), "a.png")
+    assert (page.text, "#" in page.markdown) == ("\n".join([f"{ENGLISH[0]} {ENGLISH[1][:20]}"] * 4), False)
+
+
+def test_light_text_on_a_bar_is_read_with_faint_text_below_it() -> None:
+    picture = Image.new("L", (600, 200), 255)
+    pen = ImageDraw.Draw(picture)
+    pen.rectangle((0, 0, 600, 60), fill=60)
+    pen.text((20, 20), "Account settings and billing", font=ImageFont.load_default(16), fill=255)
+    pen.text((20, 100), ENGLISH[0], font=ImageFont.load_default(16), fill=180)
+    assert read(picture) == (f"Account settings and billing\n{ENGLISH[0]}", ())
+
+
+def test_a_drawing_is_not_passed_off_as_a_letter() -> None:
+    picture = Image.new("L", (300, 200), 255)
+    ImageDraw.Draw(picture).ellipse((120, 60, 180, 140), outline=0, width=7)
+    assert refused(encoded(picture), "a.png") == "NO_DATA_FOUND_IN_FILE"
 
 
 @pytest.mark.parametrize(("lines", "degrees"), [(GERMAN, 0), (RUSSIAN, 180)], ids=["German", "Russian upside down"])
@@ -181,8 +209,9 @@ def test_a_screenshot_longer_than_tesseract_allows_is_read() -> None:
 @pytest.mark.tier("full")
 def test_one_child_reads_large_photos_one_after_the_other() -> None:
     with closing(ParserPool(max_children=1)) as pool:
-        for number, kind in enumerate(("JPEG", "JPEG", "PNG", "JPEG")):
-            picture = Image.new("RGB", (6048, 8064), (245, 245, 245))
+        assert "|" in pool.parse(io.BytesIO(encoded(table())), "a").markdown  # loads liteparse, which reserves memory
+        for number, (kind, mode) in enumerate((("JPEG", "RGB"), ("JPEG", "RGB"), ("PNG", "RGBA"))):
+            picture = Image.new(mode, (6048, 8064), "whitesmoke")
             picture.paste(photo(f"This is photo number {number}.", size=150), (500, 500))
             assert pool.parse(io.BytesIO(encoded(picture, kind)), "a").text == f"This is photo number {number}."
 
