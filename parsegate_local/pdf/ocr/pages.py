@@ -11,7 +11,7 @@ from parsegate_local.pdf.document import share_of_ink
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ocr.layout import draft_scan
-from parsegate_local.pdf.ocr.reading import OcrFailed, ReadWord
+from parsegate_local.pdf.ocr.reading import MIN_LEGIBLE_CONFIDENCE, OcrFailed, ReadWord
 from parsegate_local.pdf.ocr.scanner import Scan, Scanner
 from parsegate_local.pdf.ocr.verdict import find_problem, is_nonsense, likely_cause
 from parsegate_local.pdf.writing_systems import is_east_asian
@@ -20,6 +20,8 @@ MAX_BLANK_INK: Final = 0.00005
 """Less than one short word."""
 _MAX_DUST_INK: Final = 0.001
 """A page with no more ink than this, in which OCR finds nothing, is a scan of an empty sheet."""
+_MAX_DUST_PIECES: Final = 1
+"""Two specks may be level by chance. One short line in any script has more such pieces."""
 _PAGES: Final = "{pages}"
 
 
@@ -50,10 +52,10 @@ class ScannedPages:
         """
         scan = self._scan(picture, number, why)
         has_words = any(map(_is_word, scan.reading.words))
+        if not (has_words and scan.reading.confidence >= MIN_LEGIBLE_CONFIDENCE) and _is_dust(scan, picture):
+            return Draft(page)
         if has_words and not is_nonsense(scan):
             return self._draft(scan, page, number)
-        if share_of_ink(picture) <= _MAX_DUST_INK:
-            return Draft(page)
         if not has_words:
             raise Unreadable(f"{why}, and OCR found no text on it.")
         raise Unreadable(f"{why}, and OCR could not read it. {likely_cause(scan)}")
@@ -91,6 +93,10 @@ class ScannedPages:
 
     def _warn(self, number: int, problem: str) -> None:
         self.warnings.append((number, f"Page {_PAGES} may be wrong: {problem}"))
+
+
+def _is_dust(scan: Scan, picture: Image.Image) -> bool:
+    return len(scan.view.pieces) <= _MAX_DUST_PIECES and share_of_ink(picture) <= _MAX_DUST_INK
 
 
 def _is_word(word: ReadWord) -> bool:

@@ -69,7 +69,7 @@ class ReadLine(Box):
         """Each sure character adds to it, and each one of nonsense takes from it."""
         return sum(len(word.text) * (word.confidence - _CHANCE_CONFIDENCE) for word in self.words)
 
-    def overlaps(self, other: ReadLine) -> bool:
+    def is_same_line(self, other: ReadLine) -> bool:
         """Whether the two were read from the same text. The boxes of neighbouring lines may touch."""
         is_level = self.top <= other.middle <= self.bottom or other.top <= self.middle <= other.bottom
         return is_level and self.shares_column(other)
@@ -131,7 +131,7 @@ class Reading:
         """Return this reading with the lines that another one of the same picture read plainly better."""
         lines = self.lines
         for line in other.lines:
-            rivals = [own for own in lines if own.overlaps(line)]
+            rivals = [own for own in lines if own.is_same_line(line)]
             is_sure = 2 * line.unsure_characters < len(line.text) and line.is_sideways == self.is_sideways
             if is_sure and line.worth > max(sum(rival.worth for rival in rivals), 0) + _MIN_LINE_GAIN:
                 place = lines.index(rivals[0]) if rivals else _place_of(line, lines)

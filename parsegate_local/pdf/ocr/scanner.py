@@ -80,8 +80,7 @@ class Scanner:
             scans.append(self._scan_either_way_up(view))
             if _is_upright_text(scans[-1].reading):
                 break
-        best = max(scans, key=lambda scan: (_is_upright_text(scan.reading), scan.reading.confidence))
-        best = self._improved(best)
+        best = self._improved(max(scans, key=_rank))
         if best.reading.is_legible:
             self._current = best.reading.languages
         return best
@@ -110,7 +109,8 @@ class Scanner:
         language = guess_language(scan.reading.text)
         if not self._may_choose or language not in self.languages.available or language in scan.reading.languages:
             return scan
-        return Scan(scan.view, self._read_mixed(scan.view, (language,), scan.reading.languages))
+        other = self._read_mixed(scan.view, (language,), scan.reading.languages)
+        return scan if other.confidence < scan.reading.confidence - _MIN_CONFIDENCE_GAIN else Scan(scan.view, other)
 
     def _is_worth_sampling(self, reading: Reading) -> bool:
         """Whether the page may be upside down, or in another language."""
@@ -195,3 +195,9 @@ class Scanner:
 
 def _is_upright_text(reading: Reading) -> bool:
     return reading.confidence >= MIN_LEGIBLE_CONFIDENCE and not reading.is_sideways
+
+
+def _rank(scan: Scan) -> tuple[bool, bool, float]:
+    """Order the views of a picture. Text stays sideways only if that alone is legible, as in vertical Japanese."""
+    reading = scan.reading
+    return _is_upright_text(reading), reading.is_legible or not reading.is_sideways, reading.confidence

@@ -159,6 +159,18 @@ def test_a_page_of_nonsense_fails_and_the_others_are_kept() -> None:
     assert "PARSEGATE_OCR_LANGUAGES" in first.error
 
 
+@pytest.mark.tier("full")
+def test_dust_is_an_empty_page_and_one_unreadable_line_is_not() -> None:
+    dusty = Image.new("L", (1700, 2200), 245)
+    lone_line = dusty.copy()
+    lone_line.paste(photo(CHINESE[0], size=22), (200, 200))
+    chance = random.Random(1)
+    for _ in range(60):
+        ImageDraw.Draw(dusty).circle((chance.randrange(1700), chance.randrange(2200)), chance.randint(1, 3), fill=0)
+    pages = parse(scanned_pdf(dusty, lone_line, photo(*ENGLISH)), "a.pdf").pages
+    assert [(page.success, page.text) for page in pages[:2]] == [(True, ""), (False, "")]
+
+
 @pytest.mark.parametrize(
     ("cause", "make"),
     [
