@@ -22,13 +22,13 @@ from domain.job.change import Change, HistoryEntry, Posting
 from domain.job.states import JobState
 from domain.job.transitions import decide
 from domain.money.budgets import applicable_budgets
-from domain.settings import Settings
+from domain.settings import Mode, Settings
 from models.db.database import Base, database, savepoint, transaction
 from models.db.rows import build_row, columns_of, fields_of
 from models.db.write_batch import Write, insert, insert_once, update, write_batch
 from models.jobs import follow_ups, queue
 from models.jobs.snapshot import Snapshot, get_snapshot
-from models.money import ledger
+from models.money import direct_bills, ledger
 from models.outbox import job_events, job_webhooks
 from models.outbox.service_events import ServiceEvents
 from models.tables import Attempt, Delivery, Document, History, Job, Result
@@ -42,7 +42,8 @@ class Environment:
 
     Events that publish need the installation's id, `instance`; `exchange` says whether there is an events exchange.
     Events that reserve need `settings`. `deliver` gets each new outbox delivery, which then is due only at
-    `deliveries_due_at`; without it, the scheduler sends them.
+    `deliveries_due_at`; without it, the scheduler sends them. A job reports a saving only if the event that completes
+    it has `settings` and `mode_of`.
     """
 
     now: datetime
@@ -51,6 +52,7 @@ class Environment:
     settings: Settings | None = None
     deliver: Callable[[Delivery], None] | None = None
     deliveries_due_at: datetime | None = None
+    mode_of: Callable[[Job], Mode] | None = None
 
 
 @dataclass(frozen=True)
@@ -139,7 +141,7 @@ def _scope(snapshot: Snapshot, change: Change, *, abort: bool) -> AbstractContex
     if may_be_refused and not abort and database.transaction_depth():
         return savepoint()
     effects = (change.postings, change.drifts, change.publishes, change.wakes_queue, change.wakes_duplicates)
-    if any(effects) or change.follow_ups or change.next_check or snapshot.job.has_webhooks:
+    if any(effects) or "cost" in change.job or change.follow_ups or change.next_check or snapshot.job.has_webhooks:
         return transaction()
     return nullcontext()
 
@@ -161,6 +163,7 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
         follow_ups.start(job.job_id, kind, now)
     if change.next_check is not None:
         follow_ups.schedule_next(job.job_id, change.next_check)
+    _record_direct_bill(job, after.job, environment)
     _publish(after, change, environment)
     if change.wakes_queue:
         queue.wake_next(now)
@@ -217,6 +220,18 @@ def _insert_history(job_id: UUID, entries: list[HistoryEntry], now: datetime) ->
 
 def _with_defaults(model: type[Base], columns: Mapping[str, Any]) -> dict[str, Any]:
     return {name: field.default for name, field in fields_of(model).items()} | dict(columns)
+
+
+def _record_direct_bill(before: Job, after: Job, environment: Environment) -> None:
+    settings = environment.settings
+    mode_of = environment.mode_of
+    has_completed = after.state == JobState.COMPLETED and before.state != JobState.COMPLETED
+    prices = None
+    # In local mode, the caller did not want the provider's result.
+    if has_completed and settings is not None and mode_of is not None and mode_of(after) is not Mode.MOCK:
+        prices = settings.prices_at(after.created_at)
+    if prices is not None or after.cost != before.cost:
+        direct_bills.record_job(after, cost_change=after.cost - before.cost, prices=prices, now=environment.now)
 
 
 def _publish(after: Snapshot, change: Change, environment: Environment) -> None:

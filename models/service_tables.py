@@ -241,6 +241,40 @@ class UsageEntry(Base):
         primary_key = CompositeKey("at", "document_id", "number")
 
 
+class DirectBill(Base):
+    """What the provider would have billed once for a request and its repetitions (`models.money.direct_bills`).
+
+    Amounts are in millicredits.
+    """
+
+    request_key = TextField()
+    number = IntegerField()
+    """Counts the bills for the same request from 1."""
+    sent_at = UtcField()
+    cached_until = UtcField()
+    """From then on, the request would be billed again."""
+    may_be_uncached = BooleanField()
+    """The request disabled the cache. The provider's docs disagree on whether its result is cached for the next one.
+
+    So the next one saves nothing, and the 48 hours start again with it.
+    """
+    spent = BigIntegerField(default=0)
+    """What Parsegate has paid for all the requests that the bill covers."""
+    job_id = UUIDField(null=True)
+    """The first job that delivered a full result. The other fields describe it."""
+    own_cost = BigIntegerField(default=0)
+    """Its part of `spent`, with that of the jobs that it is a retry of."""
+    bought_price = BigIntegerField(default=0)
+    """The most that its bought pages should cost."""
+    copied_price = BigIntegerField(default=0)
+    local_price = BigIntegerField(default=0)
+    reuse_saved = BigIntegerField(default=0)
+    routing_saved = BigIntegerField(default=0)
+
+    class Meta:
+        primary_key = CompositeKey("request_key", "number")
+
+
 class UsageChange(Base):
     """A trigger's note that a document's usage may have changed."""
 

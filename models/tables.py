@@ -24,6 +24,7 @@ from models.db.database import Base, OptionalUtcField, UtcField
 from models.db.enum_fields import EnumField, OptionalEnumField
 from models.service_tables import (
     Change,
+    DirectBill,
     Endpoint,
     IdempotencyKey,
     PastCall,
@@ -128,14 +129,15 @@ class Job(Base):
     provider, and `fallback_pages` is the set of those that the local parser stood in for. `parts` lists the
     `StoredPart`s of an unfinished result that is in several sets of files; `parsed_path` is then that of the newest.
 
-    With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `routing_saved` is their
-    price in millicredits. `unrouted_reason` says why the document was not divided, and `routing_note`
+    With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `blank_pages` those of them
+    that the provider might not have made. `unrouted_reason` says why the document was not divided, and `routing_note`
     says the same in words. `local_version` is the version of the local parser that made the local and fallback pages.
 
     `offer` is the `Offer` that other jobs may copy from; `offer_key` and `newest_parse_at` index it. A job with
     `disable_cache` has a `retired_key` in place of its work key, and its `offer` names the pages that it retires.
     `parsed_at` is when the oldest of a job's pages was parsed. `copied_pages` counts the provider's pages that this
-    document did not pay for on this tier, and `reuse_saved` is the price of those from other documents.
+    document did not pay for on this tier.
+    `reuse_saved` and `routing_saved` are the savings of earlier releases' jobs. Other jobs have a `DirectBill`.
     `copied_from` lists the ids of the jobs that it copied from; it is None for copies made by earlier releases.
     `has_old_work_key` marks the rows whose work key has yet to be upgraded.
 
@@ -209,6 +211,7 @@ class Job(Base):
     unrouted_reason = TextField(null=True)
     routing_note = TextField(null=True)
     local_pages = IntegerField(default=0)
+    blank_pages = IntegerField(default=0)
     local_version = IntegerField(default=1)
     routing_saved = BigIntegerField(default=0)
     simulated = BooleanField(default=False)
@@ -550,7 +553,7 @@ class PendingWrite(Base):
 TABLES = (
     *(Document, Job, Attempt, Result, FollowUp, Delivery, Setting, Token, History),
     *(Budget, BudgetWindow, LedgerEntry, SettledSum, Drift, TenantQueuePosition),
-    *(UsageEntry, UsageChange),
+    *(UsageEntry, UsageChange, DirectBill),
     *(Permit, PastCall, PastMessage, RateLimitState),
     *(RejectedWebhook, RejectionCount),
     *(UploadFile, CompatibleApiCall, JobWebhook),

@@ -72,8 +72,6 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
         stored = replace(stored, pages=tuple(page for page in stored.pages if page.page_number not in outdated))
         remaining |= outdated - PageSet.of(page.page_number for page in renewed.pages)
         reasons |= new_reasons
-        still_local = pages_from(renewed.pages, {Provenance.LOCAL}, default=Provenance.MOCK)
-        columns["routing_saved"] = job.routing_saved * len(still_local) // max(1, source.local_pages)
     why = f"{len(stored.pages):,} pages taken over from job {source.job_id}"
     with (
         with_items(context, job, renewed) as local,

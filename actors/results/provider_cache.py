@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import timedelta
-from typing import Any, Final
+from typing import Any
 
 from domain.job.coverage import requested_pages_of
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
+from domain.money.savings import PROVIDER_CACHE
 from models.jobs.provider_history import sent_with_same_bytes
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.tables import Attempt, Job
-
-CACHE_HOURS: Final = 48
-"""How long the provider serves the same file with the same options for free, according to its docs."""
 
 
 def is_expected_hit(attempt: Attempt) -> bool:
@@ -36,7 +33,7 @@ def _earlier_attempts(snapshot: Snapshot, attempt: Attempt) -> Sequence[Attempt]
     has_borrowed = any(other.borrowed and other.number < attempt.number for other in snapshot.recent)
     if has_borrowed or to_provider_options(job.options).get("disable_cache"):
         return []  # The request bypassed the cache.
-    return sent_with_same_bytes(attempt, job.document.raw_sha256, timedelta(hours=CACHE_HOURS))
+    return sent_with_same_bytes(attempt, job.document.raw_sha256, PROVIDER_CACHE)
 
 
 def _had_result(earlier: Attempt, attempt: Attempt) -> bool:

@@ -7,7 +7,6 @@ from dataclasses import replace
 from hashlib import sha256
 from typing import Final
 
-from actors.admission.reservations import page_limits_of
 from actors.context import Context, log
 from actors.results.carry_over import pages_parsed_on
 from actors.results.fetch import with_archive
@@ -108,8 +107,7 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, holder
     else:
         parsed = NO_PAGES
     count = len(parsed.pages)
-    saved = source.cost if is_entire and source.cost else _price(context, job, count)
-    columns: JobColumns = {"copied_pages": job.copied_pages + count, "reuse_saved": job.reuse_saved + saved}
+    columns: JobColumns = {"copied_pages": job.copied_pages + count}
     if count:
         columns["copied_from"] = list(dict.fromkeys([*(job.copied_from or ()), str(source.job_id)]))
     remaining = needed_pages(job) - pages
@@ -128,10 +126,6 @@ def _read_part(context: Context, stack: ExitStack, job: Job, source: Job, holder
         offer=offer.only(pages),
         job_columns=columns,
     )
-
-
-def _price(context: Context, job: Job, pages: int) -> int:
-    return page_limits_of(context, job).amount(pages) if pages else 0
 
 
 def _entire_result(context: Context, stack: ExitStack, job: Job, source: Job) -> ParsedDocument:

@@ -24,7 +24,6 @@ from domain.job.routing import Unrouted, easy_pages, routing_note, why_not_kept,
 from domain.job.states import Provenance
 from domain.money.amounts import ZERO
 from domain.money.page_limits import PagePlan
-from domain.settings import Mode
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
 from models.tables import Job
@@ -54,7 +53,6 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
         return _skip(context, snapshot, count, Unrouted.DUPLICATE)  # Another job has stored the pages meanwhile.
     easy, reasons = divide(classified)
     remaining = missing - plan.easy
-    saved = ZERO if context.mode_of(job) is Mode.MOCK else limits.saving(classified.saved_pages)
     with with_items(context, job, ParsedDocument(easy, warnings=classified.warnings)) as parsed:
         part = Part(
             parsed=parsed,
@@ -62,7 +60,10 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
             why=f"{len(easy):,} of {len(classified.classes):,} pages parsed locally",
             remaining=remaining,
             reasons=reasons,
-            job_columns={"routing_saved": saved, "estimate": limits.amount(len(remaining)) if remaining else ZERO},
+            job_columns={
+                "blank_pages": len(easy) - classified.saved_pages,
+                "estimate": limits.amount(len(remaining)) if remaining else ZERO,
+            },
         )
         return store_part(context, snapshot, part)
 

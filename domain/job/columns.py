@@ -53,6 +53,7 @@ class JobColumns(TypedDict, total=False):
     parsed_pages: int | None
     paid_pages: int
     local_pages: int
+    blank_pages: int
     local_version: int
     fallback_pages: str | None
     archive_bytes: int | None
@@ -61,13 +62,11 @@ class JobColumns(TypedDict, total=False):
     inherited_pages: str | None
     partial_bytes: int
     parts: Sequence[Mapping[str, Any]] | None
-    routing_saved: int
     offer: Mapping[str, Any] | None
     offer_key: str
     newest_parse_at: datetime | None
     parsed_at: datetime | None
     copied_pages: int
-    reuse_saved: int
     copied_from: list[str] | None
 
 

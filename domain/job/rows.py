@@ -68,7 +68,6 @@ class JobRow(Protocol):
     routing_note: str | None
     local_pages: int
     local_version: int
-    routing_saved: int
     offer: Mapping[str, Any] | None
     parsed_at: datetime | None
     retired_key: str | None
@@ -76,7 +75,6 @@ class JobRow(Protocol):
     old_own_pages: str
     old_absent_from: int | None
     copied_pages: int
-    reuse_saved: int
     copied_from: list[str] | None
     simulated: bool
     replaced_by: UUID | None

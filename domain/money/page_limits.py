@@ -48,10 +48,6 @@ class PagePlan:
         """Return the reservation for a limit of `pages` pages."""
         return Millicredits(max(self.floor, -(-pages * self.price // self.priced_pages)))
 
-    def saving(self, local_pages: int) -> Millicredits:
-        """Return what routing saves with these pages. Of an estimate and the local count, the lower one applies."""
-        return Millicredits(min(local_pages, self.estimated) * self.price // self.priced_pages)
-
     def limit_within(self, remaining: int) -> int | None:
         """Return the highest useful limit that `remaining` millicredits cover, or None if it is below the minimum."""
         if self.amount(self.minimum) > remaining:

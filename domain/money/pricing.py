@@ -25,6 +25,7 @@ __all__ = [
     "check_options",
     "count_target_pages",
     "has_mixed_prices",
+    "lowest_page_price",
     "parse_target_pages",
     "price",
     "price_counted",
@@ -98,14 +99,9 @@ def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Term
         RequestRejected: a tier has no price.
     """
     processing = options.get("processing_options") or {}
-    tiers = {tier, *(rule["parsing_conf"].get("tier") or tier for rule in _auto_rules(processing))}
-    if _is_optimized(processing):
-        tiers.add(OPTIMIZER_TIER)
-    for name in tiers:
-        check_tier(name, prices.tiers)
-    surcharge = prices.high_confidence if processing.get("confidence_score_effort") == "high" else 0
+    surcharge = _surcharge_on_every_page(processing, prices)
     surcharge += prices.forms if processing.get("forms") == "enrich" else 0
-    page_price = Millicredits(max(prices.tiers[name] for name in tiers) + surcharge)
+    page_price = Millicredits(max(_reachable_prices(tier, processing, prices)) + surcharge)
     return Terms(
         tier,
         page_price,
@@ -113,6 +109,26 @@ def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Term
         sheet_price=page_price if prices.sheet is None else Millicredits(prices.sheet + surcharge),
         cells_price=page_price if prices.thousand_cells is None else prices.thousand_cells,
     )
+
+
+def lowest_page_price(tier: str, options: Mapping[str, Any], prices: Prices) -> Millicredits:
+    """Return the least that the provider can bill for a page. Raises `RequestRejected` if a tier has no price."""
+    processing = options.get("processing_options") or {}
+    return Millicredits(min(_reachable_prices(tier, processing, prices)) + _surcharge_on_every_page(processing, prices))
+
+
+def _reachable_prices(tier: str, processing: Mapping[str, Any], prices: Prices) -> list[Millicredits]:
+    """The page price of every tier that the options can choose."""
+    tiers = {tier, *(rule["parsing_conf"].get("tier") or tier for rule in _auto_rules(processing))}
+    if _is_optimized(processing):
+        tiers.add(OPTIMIZER_TIER)
+    for name in tiers:
+        check_tier(name, prices.tiers)
+    return [prices.tiers[name] for name in tiers]
+
+
+def _surcharge_on_every_page(processing: Mapping[str, Any], prices: Prices) -> int:
+    return prices.high_confidence if processing.get("confidence_score_effort") == "high" else 0
 
 
 def price_counted(pages: int, tier: str, options: Mapping[str, Any], prices: Prices) -> Quote:

@@ -59,7 +59,7 @@ class Grouped:
 
 @dataclass(frozen=True)
 class Savings:
-    """What reused and routed pages would have cost. `percent` is their share of the bill that would have been."""
+    """What going straight to the provider would have cost more. `percent` is its share of that larger bill."""
 
     total: Amount
     reused: Amount

@@ -210,8 +210,6 @@ def _resubmit(
     if pages or (has_paid_pages and not remaining_pages(job)):
         columns["inherited_pages"] = str(PageSet.selected_by(job.options) - pages)
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
-        # Usage counts a saving when its job completes.
-        columns["routing_saved"] = 0 if job.state == JobState.COMPLETED else job.routing_saved
     columns["created_at"] = time_after(last, now)
     return create_job(job.document, columns, who=who, why=why, now=now, due_at=due_at)
 

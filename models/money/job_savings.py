@@ -2,37 +2,23 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
-from domain.job.states import Provenance
+from domain.job.states import JobState
+from domain.money.savings import Saving
 from models.db.database import reading
-from models.money.usage_entries import all_entries
+from models.money.usage_entries import job_savings
 from models.tables import Job
 
 
-def saved_by_job(jobs: Sequence[Job]) -> Mapping[UUID, int]:
-    """Return the millicredits that reuse, the provider's cache and routing saved for each job, in at most one query."""
-    saved: Counter[UUID] = Counter()
-    job_ids = [job.job_id for job in jobs if _may_have_saved(job)]
-    if not job_ids:
-        return saved
-    queries: list[Any] = [
-        entries.select(Job.job_id.in_(job_ids)).select(Job.job_id, entries.cached + entries.routed)
-        for entries in all_entries()
-        if entries.can_save
-    ]
-    query = queries[0]
-    for other in queries[1:]:
-        query = query.union_all(other)
-    with reading():
-        for job_id, amount in query.tuples():
-            saved[job_id] += int(amount)
+def saved_by_job(jobs: Sequence[Job]) -> Mapping[UUID, Saving]:
+    """Return what reuse and routing saved for each job, in at most one query."""
+    saved = {job.job_id: Saving() for job in jobs}
+    job_ids = [job.job_id for job in jobs if job.state == JobState.COMPLETED and (job.copied_pages or job.local_pages)]
+    if job_ids:
+        query: Any = Job.select(Job.job_id, *job_savings()).where(Job.job_id.in_(job_ids))
+        with reading():
+            saved |= {job_id: Saving(int(reuse), int(routing)) for job_id, reuse, routing in query.tuples()}
     return saved
-
-
-def _may_have_saved(job: Job) -> bool:
-    is_cached = job.provenance in {Provenance.CACHED, Provenance.MIXED}
-    return bool(is_cached or job.reused_from or job.reuse_saved or job.routing_saved)

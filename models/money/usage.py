@@ -71,8 +71,7 @@ class UsageRow:
         documents: the number of distinct documents.
         billed: millicredits.
         usd: at the price at the time of each settlement.
-        saved, saved_usd: what the results served from a cache and the pages that routing kept local would have cost, in
-            millicredits and dollars.
+        saved, saved_usd: what going straight to the provider would have cost more, in millicredits and dollars.
         routing_saved, routing_saved_usd: routing's part of `saved`.
     """
 
@@ -87,7 +86,7 @@ class UsageRow:
     routing_saved_usd: Decimal = Decimal(0)
 
     def add_amounts(self, billed: int, cached: int, routed: int, usd_per_credit: Decimal) -> None:
-        """Add millicredits that were billed, saved by a cache, and saved by routing."""
+        """Add millicredits that were billed, saved by reuse, and saved by routing."""
         saved = cached + routed
         self.routing_saved += routed
         self.routing_saved_usd += to_usd(routed, usd_per_credit)

@@ -21,6 +21,7 @@ from peewee import SQL, Case, Cast, Value, fn
 
 from domain.job.states import AttemptState, JobState, Provenance
 from models.db.database import is_postgres
+from models.service_tables import DirectBill
 from models.tables import Attempt, Document, Job
 
 NO_TOKEN: Final = "(no token)"
@@ -35,7 +36,7 @@ class Entries:
 
     Attributes:
         billed: in millicredits, like the savings.
-        cached: saved by the provider's cache, or by copying.
+        cached: saved by copying.
         routed: saved by routing.
     """
 
@@ -47,10 +48,6 @@ class Entries:
     billed: Any = 0
     cached: Any = 0
     routed: Any = 0
-
-    @property
-    def can_save(self) -> bool:
-        return not (isinstance(self.cached, int) and isinstance(self.routed, int))
 
     def select(self, *conditions: Any) -> Any:
         """A query for these entries, with columns that are named as in `UsageEntry`."""
@@ -107,16 +104,23 @@ def span_of_entries(since: datetime | None, until: datetime | None) -> tuple[dat
 def all_entries() -> list[Entries]:
     """Every kind of entry."""
     fallback_pages = Job.parsed_pages - Job.paid_pages - Job.local_pages
-    # An unfinished job's savings count once a retry has completed it. The retry inherits those of routing.
-    is_completed = Job.state == JobState.COMPLETED
-    reuse_saved = Case(None, [(is_completed | _is_superseded(Job), Job.reuse_saved)], 0)
-    routing_saved = Case(None, [(is_completed, Job.routing_saved)], 0)
+    reuse_saved, routing_saved = job_savings()
     return [
         _attempt_entries(),
         _job_entries(Provenance.LOCAL, Job.local_pages > 0, Job.local_pages, routed=routing_saved),
         _job_entries(Provenance.MOCK, Job.fallback_pages.is_null(False), fallback_pages),
         _job_entries(Provenance.CACHED, Job.copied_pages > 0, _copied_pages(), cached=reuse_saved),
     ]
+
+
+def job_savings() -> tuple[Any, Any]:
+    """What reuse and routing saved for a job. Earlier releases stored that on the job, and have no direct bill."""
+
+    def saved(on_job: Any, on_bill: Any) -> Any:
+        billed = DirectBill.select(fn.coalesce(fn.sum(on_bill), 0)).where(DirectBill.job_id == Job.job_id)
+        return Case(None, [(Job.state == JobState.COMPLETED, on_job + billed)], 0)
+
+    return saved(Job.reuse_saved, DirectBill.reuse_saved), saved(Job.routing_saved, DirectBill.routing_saved)
 
 
 def job_pages() -> Any:
@@ -171,7 +175,6 @@ def _attempt_entries() -> Entries:
         provenance=Case(None, [(was_cached, Provenance.CACHED.value)], Attempt.provenance),
         pages=_attempt_pages(),
         billed=Attempt.billed,
-        cached=_saved_by_attempt(was_cached),
     )
 
 
@@ -211,20 +214,6 @@ def _delivered_pages(attempt: Any, job: Any) -> Any:
         ],
         attempt.parsed_pages,
     )
-
-
-def _saved_by_attempt(was_cached: Any) -> Any:
-    """A cached result saved what its original cost. If that is not known, it saved the price of its pages."""
-    original: Any = Job.alias()
-    is_released_copy = Job.reused_from.is_null(False) & (Job.copied_pages == 0)
-    original_cost = original.select(fn.nullif(original.cost, 0)).where(
-        original.job_id == Job.reused_from, is_released_copy
-    )
-    page_price = fn.coalesce(Attempt.page_price, Job.estimate / fn.nullif(Job.pages, 0))
-    price = fn.coalesce(Attempt.parsed_pages, job_pages()) * page_price
-    is_cached = was_cached | (Job.provenance == Provenance.CACHED) | is_released_copy
-    has_saved = is_cached & (Attempt.state == AttemptState.COMPLETED) & (Attempt.billed == 0)
-    return Case(None, [(has_saved, fn.coalesce(original_cost, price, 0))], 0)
 
 
 def _is_superseded(job: Any) -> Any:

@@ -104,7 +104,7 @@ class Grouping:
 
 
 class Amounts(NamedTuple):
-    """The millicredits that were billed, saved by a cache and saved by routing, at one price."""
+    """The millicredits that were billed, saved by reuse and saved by routing, at one price."""
 
     billed: int
     cached: int

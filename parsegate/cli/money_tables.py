@@ -57,20 +57,23 @@ def _paid_cell(quote: Mapping[str, Any], entry: Mapping[str, Any]) -> list[str]:
 
 
 def _free_page_notes(quote: Mapping[str, Any]) -> Iterator[str]:
-    """Yield what routing and reuse save. All pages of a quote have the same price."""
+    """Yield which pages are free, and what that saves."""
     local = quote.get("local_pages", 0)
     reused = quote.get("reused_pages", 0)
+    by_routing = quote.get("routing_saved_credits", 0)
+    by_reuse = quote.get("saved_credits", 0) - by_routing
 
-    def saving(pages: int) -> str:
-        share = pages / (local + reused)
-        credits = _format_credits(round(quote["saved_credits"] * share, 3))
-        return f"{credits} ({format_dollars(round(quote['saved_usd'] * share, 9))})"
+    def saving(credits: float) -> str:
+        if not credits:
+            return "nothing over going straight to LlamaParse"
+        dollars = format_dollars(round(quote["saved_usd"] * credits / quote["saved_credits"], 9))
+        return f"{_format_credits(round(credits, 3))} ({dollars})"
 
     of_all = f"of {pluralize(quote['pages'], 'page')}"
     if local:
-        yield f"Routing parses {local:,} {of_all} locally, which saves {saving(local)}."
+        yield f"Routing parses {local:,} {of_all} locally, which saves {saving(by_routing)}."
     if reused:
-        yield f"Earlier results already have {reused:,} {of_all}, which saves {saving(reused)}."
+        yield f"Earlier results already have {reused:,} {of_all}, which saves {saving(by_reuse)}."
 
 
 def _format_pages(file: Mapping[str, Any]) -> str:
@@ -160,7 +163,7 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
 def usage_table(report: Mapping[str, Any]) -> str:
     """Lay out a row for each group of a usage report, and the total. Rich would take seconds for a long report."""
     headings = [report["by"], "documents", "pages", "credits", "dollars"]
-    if "routing_saved_credits" in report:
+    if report.get("saved_credits"):
         headings.append("credits saved")
     *dollars, total_dollars = format_dollar_column(row["usd"] for row in (*report["rows"], report))
     rows = [(printable(row["key"]), *_usage_cells(row, usd)) for row, usd in zip(report["rows"], dollars, strict=True)]

@@ -35,6 +35,7 @@ from gateway.v1.documents.actions import JobCancel, JobRetry
 from models.admin.tokens import TokenScope
 from models.jobs.queue_position import estimate_start
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
+from models.money.job_savings import saved_by_job
 from models.storage.completeness import completeness_of
 from models.tables import Job
 
@@ -94,6 +95,7 @@ class JobPage(Page):
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
         parsed_at = parsed_at_of(source) if source.copied_pages and shows_result(source) else None
+        saving = saved_by_job([job])[job.job_id]
         return {
             "story": [
                 (formatter.precise_time(entry.at), entry)
@@ -107,7 +109,8 @@ class JobPage(Page):
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
             "provenance": source.provenance if shows_result(source) else None,
-            "saved": formatter.priced_for(job).amount(job.routing_saved) if job.routing_saved else None,
+            "saved": formatter.priced_for(job).amount(saving.total) if saving.total else None,
+            "saved_by": " and ".join(name for name, amount in saving._asdict().items() if amount),
             "remaining": remaining_pages(job).describe() if has_readable_result(job) else "",
             "parsed_at": None if parsed_at is None else formatter.time(parsed_at),
             "before": position.jobs_ahead,

@@ -81,7 +81,7 @@ class JobResponse(ResponseModel):
         description="The version of the local parser, if it made any of the result's pages."
     )
     saved_credits: Number = Field(
-        description="What the reused, cached and locally routed pages would have cost, as in the usage report."
+        description="What the request would have cost more if sent straight to LlamaParse, as in the usage report."
     )
     estimate_credits: Number | None = Field(description="The quoted cost in credits, or null until the job is priced.")
     credits: CreditsSoFar
@@ -198,11 +198,11 @@ class JobListResponse(ResponseModel):
 
 def job_response(job: Job, settings: Settings) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
-    return JobResponse.from_job(job, settings, completeness_of(job), saved_by_job([job])[job.job_id])
+    return JobResponse.from_job(job, settings, completeness_of(job), saved_by_job([job])[job.job_id].total)
 
 
 def job_responses(jobs: Sequence[Job], settings: Settings) -> list[JobResponse]:
     """Describe several jobs, with no more queries than for one. Call it in a thread."""
     completeness = completeness_by_job(jobs)
     saved = saved_by_job(jobs)
-    return [JobResponse.from_job(job, settings, completeness[job.job_id], saved[job.job_id]) for job in jobs]
+    return [JobResponse.from_job(job, settings, completeness[job.job_id], saved[job.job_id].total) for job in jobs]

@@ -117,6 +117,7 @@ class Counted:
         sha256: of its content, if that was uploaded.
         upload_name: the name under which the provider would get it, if it was uploaded.
         reused_pages: how many pages its job would copy from other jobs.
+        copied_pages: their true number, if the file was uploaded. `reused_pages` is a part of the estimate.
     """
 
     filename: str
@@ -128,6 +129,7 @@ class Counted:
     sha256: str | None = None
     reused_pages: int = 0
     upload_name: str = ""
+    copied_pages: int = 0
 
 
 @dataclass(frozen=True)

@@ -20,6 +20,7 @@ from domain.money.budgets import BudgetKey, applicable_budgets
 from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_free_pages
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
+from domain.money.savings import Saving
 from domain.money.upper_bounds import MayCostMore, has_unknown_options, why_may_cost_more
 from domain.settings import Mode, OnExhausted, Routing, Settings
 from gateway.dependencies import Dependencies
@@ -49,6 +50,7 @@ from gateway.v1.money.page_counts import (
     Unpriced,
     declared_counts,
 )
+from gateway.v1.money.quoted_savings import SavingPredictor
 from gateway.v1.money.rate import AssumedRate
 from gateway.v1.money.reused_pages import with_reused_pages
 from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
@@ -64,12 +66,11 @@ _OWN_FIELDS: Final = ("pages", "documents")
 
 
 class _Pages(NamedTuple):
-    """How many of the quoted pages come from where, and the millicredits that the free ones save."""
+    """How many of the quoted pages come from where."""
 
     paid: int
     local: int
     reused: int
-    saved: int
 
 
 class RoutedPages(ResponseModel):
@@ -85,20 +86,24 @@ class RoutedPages(ResponseModel):
         default=None, description="The pages that are already paid for, and would be copied from an earlier result."
     )
     saved_credits: Omittable[Number] = Field(
-        default=None, description="The price of the local and reused pages, in credits."
+        default=None, description="What going straight to LlamaParse would cost more, in credits."
     )
     saved_usd: Omittable[Number] = Field(
-        default=None, description="The price of the local and reused pages, in dollars."
+        default=None, description="What going straight to LlamaParse would cost more, in dollars."
+    )
+    routing_saved_credits: Omittable[Number] = Field(
+        default=None, description="With `routing=auto`, the part of `saved_credits` that routing saves."
     )
 
-    def set_free_pages(self, pages: _Pages, prices: Prices, *, is_routed: bool) -> None:
+    def set_free_pages(self, pages: _Pages, saving: Saving, prices: Prices, *, is_routed: bool) -> None:
         if not is_routed and not pages.reused:
             return
         self.paid_pages = pages.paid
-        self.saved_credits = to_credits(pages.saved)
-        self.saved_usd = to_usd(pages.saved, prices.usd_per_credit)
+        self.saved_credits = to_credits(saving.total)
+        self.saved_usd = to_usd(saving.total, prices.usd_per_credit)
         if is_routed:
             self.local_pages = pages.local
+            self.routing_saved_credits = to_credits(saving.routing)
         if pages.reused:
             self.reused_pages = pages.reused
 
@@ -263,6 +268,9 @@ class Quotes(Resource):
         files: list[FileQuote] = []
         total = 0
         divisions: list[_Pages] = []
+        savings: list[Saving] = []
+        mode = submission.mode or effective_mode(self._dependencies.configured_mode).mode
+        predictor = SavingPredictor(self._settings, submission, mode, now)
         next_fits = iter(fits)
         is_routed = submission.effective_routing is Routing.AUTO
         common_reason = MayCostMore.UNKNOWN_OPTION if has_unknown_options(submission.options) else None
@@ -283,8 +291,9 @@ class Quotes(Resource):
                 files[-1].is_upper_bound = False
                 files[-1].price_note = reason.value
             divisions.append(_divide(document, terms, pages))
-            files[-1].pages = pages + divisions[-1].local + divisions[-1].reused
-            files[-1].set_free_pages(divisions[-1], prices, is_routed=is_routed)
+            files[-1].pages = sum(divisions[-1])
+            savings.append(predictor.predict(document, paid_pages=pages, local_pages=divisions[-1].local))
+            files[-1].set_free_pages(divisions[-1], savings[-1], prices, is_routed=is_routed)
         response = QuoteResponse(
             files=files,
             tier=submission.tier,
@@ -296,16 +305,16 @@ class Quotes(Resource):
             fits=bool(fits) and all(fit.fits for fit in fits),
             starts_at=starts_at(fits) if fits else NEVER,
             waiting=count_waiting(),
-            mode=submission.mode or effective_mode(self._dependencies.configured_mode).mode,
+            mode=mode,
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )
         all_pages = _Pages(
             paid=sum(pages.paid for pages in divisions),
             local=sum(pages.local for pages in divisions),
             reused=sum(pages.reused for pages in divisions),
-            saved=sum(pages.saved for pages in divisions),
         )
-        response.set_free_pages(all_pages, prices, is_routed=is_routed)
+        all_savings = Saving(sum(saving.reuse for saving in savings), sum(saving.routing for saving in savings))
+        response.set_free_pages(all_pages, all_savings, prices, is_routed=is_routed)
         return response
 
 
@@ -383,7 +392,7 @@ def _divide(document: Counted, terms: Terms, paid_pages: int) -> _Pages:
     whole = plan_pages(document.pages, terms)
     local = min(document.local_pages or 0, whole.wanted)
     reused = min(document.reused_pages, whole.wanted - local)
-    return _Pages(paid_pages, local, reused, saved=whole.saving(local) + reused * terms.page_price)
+    return _Pages(paid_pages, local, reused)
 
 
 def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], now: datetime) -> int:

@@ -6,12 +6,16 @@ from dataclasses import replace
 from datetime import datetime
 
 from domain.errors import RequestRejected
+from domain.job.coverage import offer_of
+from domain.job.offers import Sharing
 from domain.job.page_ranges import billable_pages
 from domain.job.page_sets import EMPTY, PageSet
+from domain.job.plan import Plan
 from domain.job.submission import Submission
 from domain.settings import Settings
 from gateway.v1.money.page_counts import Counted
 from models.jobs.known_pages import plan_submission
+from models.jobs.records import get_job
 
 
 def with_reused_pages(settings: Settings, now: datetime, submission: Submission, document: Counted) -> Counted:
@@ -38,6 +42,7 @@ def with_reused_pages(settings: Settings, now: datetime, submission: Submission,
         return document  # Pricing reports it.
     if not plan.copy:
         return document
+    document = replace(document, copied_pages=_count_copies(plan, is_estimate=document.pages.guessed))
     if document.local_pages is not None:
         document = replace(document, local_pages=len(plan.easy))
     if not plan.buy and not plan.wait_for:
@@ -48,3 +53,15 @@ def with_reused_pages(settings: Settings, now: datetime, submission: Submission,
     # If the count is an estimate, the copied pages may go beyond it, and at least one is left to pay for.
     counted = PageSet.selected_by(submission.options).first(selected_count)
     return replace(document, reused_pages=min(len(copied & counted), selected_count - 1))
+
+
+def _count_copies(plan: Plan, *, is_estimate: bool) -> int:
+    """The number of pages that a plan copies. For an estimated document, it also names pages that do not exist."""
+    if not is_estimate:
+        return sum(len(pages) for pages in plan.copy.values())
+    count = 0
+    for job_id, pages in plan.copy.items():
+        source = get_job(job_id)
+        offer = offer_of(source)
+        count += source.paid_pages if offer.sharing is Sharing.UNDIVIDED else len(pages - offer.absent)
+    return count

@@ -71,14 +71,14 @@ class UsageSums(ResponseModel):
 
 
 class UsageLine(UsageSums):
-    """The settled usage of one group in the report. It has its own savings if routing saved anything in the report."""
+    """The settled usage of one group in the report. It has its own savings if the report has any."""
 
     key: str = Field(description="The group's value, such as a day or a tenant.")
     saved_credits: Omittable[Number] = Field(
-        default=None, description="What cached results and pages routed locally would have cost, in credits."
+        default=None, description="What going straight to LlamaParse would have cost more, in credits."
     )
     saved_usd: Omittable[Number] = Field(
-        default=None, description="What cached results and pages routed locally would have cost, in dollars."
+        default=None, description="What going straight to LlamaParse would have cost more, in dollars."
     )
 
     @classmethod
@@ -93,8 +93,8 @@ class UsageLine(UsageSums):
 class UsageResponse(UsageSums):
     """Settled usage, in total and per group. Rows beyond the row limit are omitted.
 
-    `saved_credits` and `saved_usd` are what the results served from a cache and the pages that routing kept local would
-    have cost. `routing_saved_credits` is routing's part, if it has one.
+    `saved_credits` and `saved_usd` are what the same requests would have cost more if sent straight to
+    LlamaParse. `routing_saved_credits` is routing's part, if it has one.
     """
 
     by: GroupBy = Field(description="What the rows are grouped by.")
@@ -102,10 +102,8 @@ class UsageResponse(UsageSums):
     until: Time | None = Field(description="The end of the period, or null if it has none.")
     rows: list[UsageLine] = Field(description="The usage of each group.")
     rows_left_off: int = Field(description="The number of rows omitted because of the row limit.")
-    saved_credits: Number = Field(
-        description="What cached results and pages routed locally would have cost, in credits."
-    )
-    saved_usd: Number = Field(description="What cached results and pages routed locally would have cost, in dollars.")
+    saved_credits: Number = Field(description="What going straight to LlamaParse would have cost more, in credits.")
+    saved_usd: Number = Field(description="What going straight to LlamaParse would have cost more, in dollars.")
     routing_saved_credits: Omittable[Number] = Field(
         default=None, description="The part of `saved_credits` that routing saved."
     )
@@ -113,7 +111,6 @@ class UsageResponse(UsageSums):
     @classmethod
     def from_report(cls, report: Usage, by: GroupBy, span: UsageFilter) -> Self:
         total = report.total
-        has_routing = total.routing_saved > 0
         response = cls(
             by=by,
             since=span.since,
@@ -122,12 +119,12 @@ class UsageResponse(UsageSums):
             pages=total.pages,
             credits=to_credits(total.billed),
             usd=total.usd,
-            rows=[UsageLine.from_row(row, with_savings=has_routing) for row in report.rows],
+            rows=[UsageLine.from_row(row, with_savings=total.saved > 0) for row in report.rows],
             rows_left_off=report.omitted,
             saved_credits=to_credits(total.saved),
             saved_usd=total.saved_usd,
         )
-        if has_routing:
+        if total.routing_saved:
             response.routing_saved_credits = to_credits(total.routing_saved)
         return response
 
@@ -172,13 +169,13 @@ class UsageResource(Resource):
 def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
     """Format the rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula gets a leading apostrophe.
 
-    The columns with the savings are appended if routing saved anything.
+    The columns with the savings are appended if the report has any.
 
     Args:
         for_excel: always add the savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
             every cell, because in some locales a semicolon in a key would start a new one.
     """
-    has_savings = for_excel or report.total.routing_saved > 0
+    has_savings = for_excel or report.total.saved > 0
     text = io.StringIO()
     text.write("\ufeff" if for_excel else "")
     writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)

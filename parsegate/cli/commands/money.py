@@ -293,10 +293,10 @@ def _print_usage(response: Mapping[str, Any]) -> None:
 def _describe_savings(usage: Mapping[str, Any]) -> str:
     saved = f"{pluralize(usage['saved_credits'], 'credit')} ({format_dollars(usage['saved_usd'])})"
     if not (by_routing := usage.get("routing_saved_credits")):
-        return f"Cached results saved {saved}."
+        return f"Reuse saved {saved}."
     if by_routing == usage["saved_credits"]:
         return f"Routing saved {saved}."
-    return f"Cached results and routing saved {saved}. Routing's part is {pluralize(by_routing, 'credit')}."
+    return f"Reuse and routing saved {saved}. Routing's part is {pluralize(by_routing, 'credit')}."
 
 
 def _print_budgets(response: Mapping[str, Any]) -> None:

@@ -44,7 +44,8 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
     priced, pages, usd, tier = 0, 0, Decimal(0), ""
     counts: list[dict[str, Any]] = []
     unbounded: list[dict[str, Any]] = []
-    local_pages, saved_usd, notes = 0, Decimal(0), Counter[str]()
+    local_pages, notes = 0, Counter[str]()
+    saved_usd = routing_saved_usd = Decimal(0)
     reused_pages = 0
     for batch in _batches([task for task in tasks if not task.input.is_url]):
         for file in _quote_files(client, batch, fields):
@@ -52,6 +53,7 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
             local_pages += file.get("local_pages", 0)
             reused_pages += file.get("reused_pages", 0)
             saved_usd += Decimal(str(file.get("saved_usd", 0)))
+            routing_saved_usd += _routing_saved_usd(file)
             notes.update([file["routing_note"]] if "routing_note" in file else [])
             if not file["is_upper_bound"]:
                 unbounded.append(file)
@@ -69,12 +71,12 @@ def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]
         if local_pages:
             yield (
                 f"Routing parses {count(local_pages, 'page')} locally and pays for {pages - free_pages:,}, "
-                f"which saves {format_usd(saved_usd * local_pages / free_pages)}."
+                f"which saves {_describe_saving(routing_saved_usd)}."
             )
         if reused_pages:
             yield (
                 f"Earlier results already have {count(reused_pages, 'page')}, "
-                f"which saves {format_usd(saved_usd * reused_pages / free_pages)}."
+                f"which saves {_describe_saving(saved_usd - routing_saved_usd)}."
             )
         yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
         yield from price_notes(unbounded)
@@ -103,6 +105,17 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
         yield f"The remaining budget may not cover {len(starts):,} of them until {format_time(min(starts))}."
     if lost := len(over) - (0 if outcome else len(starts)):
         yield f"The budget does not cover {lost:,} of them, which will be {outcome or 'rejected'}."
+
+
+def _routing_saved_usd(file: Mapping[str, Any]) -> Decimal:
+    if not file.get("routing_saved_credits"):
+        return Decimal(0)
+    share = Decimal(str(file["routing_saved_credits"])) / Decimal(str(file["saved_credits"]))
+    return Decimal(str(file["saved_usd"])) * share
+
+
+def _describe_saving(usd: Decimal) -> str:
+    return format_usd(usd) if usd else "nothing over going straight to LlamaParse"
 
 
 def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:

@@ -46,6 +46,7 @@ GROWING_TABLES: Final = {
     "past_call",
     "past_message",
     "usage_entry",
+    "direct_bill",
 }
 FINISHED, WAITING = 20_000, 20_000
 MAX_ROWS = 5_000

@@ -255,6 +255,7 @@ def test_reports_agree_with_the_ledger_and_with_each_job(kind, simulator, tmp_pa
                 if site.http.post(f"/v1/documents/{job_id}/cancel").is_success:
                     job_id = site.http.post(f"/v1/documents/{job_id}/retry", json={"tier": "agentic"}).json()["job_id"]
             job = run(site, job_id)
+            site.world.ahead += timedelta(hours=20)
             store_changed_entries(choose([1, 100, 100]))
             paid = choose(list(Attempt.select().where(Attempt.billed > 0).order_by(Attempt.created_at)))
             Attempt.update(assumed=True).where(Attempt.attempt_id == paid.attempt_id).execute()
@@ -290,9 +291,9 @@ def test_the_triggers_watch_every_column_that_the_entries_read(state):
 def test_the_migration_covers_existing_jobs(kind, tmp_path):
     with database_of(kind, tmp_path) as url:
         open_database(url)
-        in_order = sorted(steps(), key=lambda step: step[1] == "usage_entries")
+        in_order = sorted(steps(), key=lambda step: step[1] in {"usage_entries", "direct_bills"})
         known = [(number, name, sql) for number, (_, name, sql) in enumerate(in_order, 1)]
-        migrate(known[:-1])
+        migrate(known[:-2])
         Writer(0).write(20)
         migrate(known)
         check_all()

@@ -195,7 +195,7 @@ def test_months_follow_the_budget_time_zone_and_count_a_document_once(state: str
     assert report.rows[0].usd == 5 * PRICE
 
 
-def test_a_cached_result_saves_the_cost_of_its_original_or_the_price_of_its_pages(state: str) -> None:
+def test_a_hit_in_the_providers_cache_and_a_whole_copy_of_release_0_1_save_nothing(state: str) -> None:
     original, copy, provider_hit = a_job(tier="fast"), a_job(tier="agentic"), a_job(tier="cost_effective")
     settled(original, 7_000)
     settled(copy, 0, provenance=Provenance.CACHED)
@@ -209,5 +209,5 @@ def test_a_cached_result_saves_the_cost_of_its_original_or_the_price_of_its_page
 
     report = usage_report(GroupBy.TIER, UsageFilter(), CALENDAR)
 
-    assert {row.key: row.saved for row in report.rows} == {"fast": 0, "agentic": 7_000, "cost_effective": 6_000}
-    assert (report.total.saved, report.total.saved_usd) == (13_000, 13 * PRICE)
+    assert {row.key: row.saved for row in report.rows} == {"fast": 0, "agentic": 0, "cost_effective": 0}
+    assert (report.total.billed, report.total.saved_usd) == (7_000, 0)

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
 from uuid import UUID
 
@@ -171,9 +172,11 @@ def test_completion_script_asks_for_its_own_shell(shell):
     assert f"_PARSEGATE_COMPLETE={shell}_complete" in run_cli("completion", shell).stdout
 
 
-def test_usage_reports_what_a_cached_result_saved(site):
+def test_usage_reports_what_reuse_saved(site):
     site.wait(submit(site, "--tier", "agentic"))
+    site.world.ahead += timedelta(days=3)
     [again] = json.loads(run(site, "submit", str(site.folder / "letter.pdf"), "--tier", " AGENTIC", "--json").stdout)
     assert site.wait(again["job_id"]).provenance == "cached"
     report = json.loads(run(site, "usage", "--json").stdout)
     assert (report["credits"], report["saved_credits"]) == (30, 30)
+    assert "credits saved" in run(site, "usage").stdout

@@ -57,6 +57,7 @@ def test_the_pages_of_a_routed_document_count_under_their_own_provenance(site):
 def test_a_copy_counts_as_cached_and_the_dashboard_shows_the_same_saving(site):
     content = mixed_pdf("pTp")
     for _ in range(2):
+        site.world.ahead += timedelta(days=3)
         run(site, submit(site, content, tier="cost_effective"))
     assert pages_by(site, "provenance") == {"real": 3, "cached": 3}
     calendar = Calendar.from_settings(site.world.services.settings)

@@ -2,6 +2,7 @@
 
 import csv
 import io
+from datetime import timedelta
 
 import httpx
 import pytest
@@ -45,6 +46,7 @@ def test_a_quote_says_why_it_prices_every_page(site):
 
 def test_usage_adds_the_savings_of_routing_and_of_copies(site):
     for layout in ("pTp", "pTp", "p"):
+        site.world.ahead += timedelta(days=3)
         run(site, submit(site, mixed_pdf(layout), tier="agentic", routing="auto"))
     usage = site.http.get("/v1/usage?by=tier").json()
     assert (usage["credits"], usage["saved_credits"], usage["routing_saved_credits"]) == (10, 60, 50)

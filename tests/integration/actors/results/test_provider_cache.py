@@ -88,7 +88,7 @@ def test_own_earlier_job_completes_a_second_document_at_no_cost(world):
     assert [outcome(first), outcome(second)] == [("completed", "real", 3000), ("completed", "cached", 0)]
     assert second.parsed_sha256 == first.parsed_sha256
     usage = usage_report(GroupBy.TENANT, UsageFilter(), Calendar.from_settings(world.services.settings))
-    assert {row.key: row.saved for row in usage.rows} == {"default": 0, "other": 3000}
+    assert {row.key: row.saved for row in usage.rows} == {"default": 0, "other": 0}
     assert (world.stats()["jobs_created"], Drift.select().count()) == (1, 0)
     delete(world, second)
     assert world.stats()["delete_requests"] == 0

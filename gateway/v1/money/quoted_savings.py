@@ -1,0 +1,45 @@
+"""Predicts the saving that each document of a quote would report as a job."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from domain.job.duplicates import work_key_for
+from domain.job.submission import Submission
+from domain.money.savings import PageOrigins, Request, Saving, price_of_free_pages
+from domain.settings import Mode, Settings
+from gateway.v1.money.page_counts import Counted
+from models.money.direct_bills import predict_saving
+
+
+class SavingPredictor:
+    """Takes the documents of one quote in turn, as if each were submitted after the one before."""
+
+    def __init__(self, settings: Settings, submission: Submission, mode: Mode, now: datetime) -> None:
+        self._settings = settings
+        self._submission = submission
+        self._mode = mode
+        self._now = now
+        self._prices = settings.prices_at(now)
+        self._seen: set[str] = set()
+
+    def predict(self, document: Counted, *, paid_pages: int, local_pages: int) -> Saving:
+        """The saving of the next document."""
+        if self._mode is Mode.MOCK or not (local_pages or document.copied_pages):
+            return Saving()
+        submission = self._submission
+        sha256 = document.sha256
+        request = Request(
+            content_sha256=sha256 or "", tier=submission.tier, options=submission.options, sent_at=self._now
+        )
+        pages = PageOrigins(bought=paid_pages, copied=document.copied_pages, local=local_pages)
+        count = document.pages if document.pages.guessed else None
+        if sha256 is None:
+            return price_of_free_pages(request, pages, count, self._prices)  # Without its bytes, a file counts as new.
+        if sha256 in self._seen and not request.disables_cache:
+            return Saving()
+        self._seen.add(sha256)
+        work_key = work_key_for(
+            self._settings, sha256, document.upload_name, submission.tier, submission.options, submission.tenant
+        )
+        return predict_saving(request, pages, count, self._prices, work_key)
