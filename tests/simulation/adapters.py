@@ -53,7 +53,7 @@ class Faults:
     """
 
     def __init__(self, random: Random, profile: Profile) -> None:
-        self._random, self.profile, self.calm = random, profile, False
+        self._random, self.profile, self.calm = random, profile, profile.is_calm
 
     def happens(self, probability: float) -> bool:
         """True with that probability."""

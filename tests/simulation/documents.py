@@ -54,3 +54,12 @@ def selected_pages(text: str, ranges: Mapping[str, Any]) -> tuple[int, ...]:
         return tuple(pages[: ranges.get("max_pages")])
     spans = [[int(end) for end in span.split("-")] for span in ranges["target_pages"].split(",")]
     return tuple(page for page in pages if any(span[0] <= page <= span[-1] for span in spans))
+
+
+def random_selection(random: Random, pages: int) -> dict[str, Any]:
+    """Some `page_ranges` for a document with this many pages."""
+    first, last = sorted((random.randint(1, pages), random.randint(1, pages)))
+    scattered = sorted(random.sample(range(1, pages + 1), min(pages, 3)))
+    return random.choice(
+        [{"max_pages": last}, {"target_pages": f"{first}-{last}"}, {"target_pages": ",".join(map(str, scattered))}]
+    )

@@ -12,7 +12,7 @@ import traceback
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from pathlib import Path
@@ -37,8 +37,9 @@ from tests.simulation.invariants import Invariants, InvariantViolation
 from tests.simulation.overlaps import has_overlaps, overlapping_profile
 from tests.simulation.people import People
 from tests.simulation.processes import INSTANCE, KEY, Host, SharedEnvironment, next_sweep_at
-from tests.simulation.profile import BILL, REUSE_PERIOD, Profile, draw
+from tests.simulation.profile import BILL, Profile, draw
 from tests.simulation.provider import BASE_URL, Provider, ProviderJob
+from tests.simulation.weeks import lasts_weeks, weeks_profile
 from tests.support.plan import PRO_PLAN
 
 SHARED_MEMORY: Final = Path("/dev/shm")
@@ -47,6 +48,8 @@ FAULTY_S: Final = 900.0
 _MIDNIGHT: Final = datetime(2026, 3, 3, tzinfo=UTC)
 MAX_STEPS: Final = 20_000
 MAX_DAYS: Final = 12
+"""How long a history may go on after its last submission."""
+SHORT_REUSE: Final = timedelta(days=2)
 STEP_S: Final = 0.02
 MAX_FAULT_WEIGHT: Final = 6.0
 
@@ -77,14 +80,12 @@ class History:
 
     def __init__(self, seed: int, folder: Path, *, keep_log: bool) -> None:
         self.seed, self.random, self.folder = seed, Random(seed), folder
-        self.profile: Profile = draw(self.random)
-        if has_overlaps(seed):
-            self.profile = overlapping_profile(self.random, self.profile)
+        self.profile = _profile(seed, self.random)
         self.steps = self.crashes = 0
         self.log: list[str] | None = [f"seed {seed}: {self.profile}"] if keep_log else None
         self.fibers = Fibers(_MIDNIGHT - timedelta(seconds=self.profile.before_midnight_s), close_connection)
         self.faults = Faults(self.random, self.profile)
-        self.settings = _settings(self.profile, folder)
+        self.settings = _settings(self.profile, folder, self.profile.reuse_limit)
         self.database = SimDatabase(_empty_database(), self.fibers, self.faults)
         database.initialize(self.database)
         self.network = Network(self.fibers, self.faults, self.random)
@@ -98,7 +99,7 @@ class History:
             exchange=not self.profile.embedded,
             say=self.say,
         )
-        self.provider = Provider(self.fibers, self.random, self.profile, self._made, self._event)
+        self.provider = Provider(self.fibers, self.random, self.profile, self._made, self._event, calm=self.faults.calm)
         self.invariants = Invariants(self.provider, self.people, self.profile)
         self.around = SharedEnvironment(
             self.settings, self.fibers, self.faults, self.network, self.provider, folder, seed
@@ -108,6 +109,7 @@ class History:
         self._reached: Counter[tuple[str, int]] = Counter()
         self._last: Fiber | None = None
         self._was_struck = False
+        self._reuse_limit = self.profile.reuse_limit
 
     def _hosts(self) -> Iterator[Host]:
         profile, around = self.profile, self.around
@@ -155,11 +157,12 @@ class History:
         """
         configure_budget(self.settings, self.fibers.began)
         self.people.submit_all(self.seed, 200.0)
+        ends_by = max(letter.comes_at for letter in self.network.letters) + timedelta(days=MAX_DAYS)
         for host in self.hosts:
             host.start()
         while not self._is_over():
             self.steps += 1
-            if self.steps > MAX_STEPS or self.fibers.now - self.fibers.began > timedelta(days=MAX_DAYS):
+            if self.steps > MAX_STEPS or self.fibers.now > ends_by:
                 raise InvariantViolation(f"it does not end: {self.invariants.describe_unfinished()}")
             self._step()
             if self.fibers.failure is not None:
@@ -175,7 +178,8 @@ class History:
         self.invariants.at_the_end(self.folder / "store", events)
 
     def _is_over(self) -> bool:
-        if not self.faults.calm or self.network.letters or self.provider.landing or self.steps % 20:
+        has_more = self.network.letters or self.provider.landing or self.people.plans
+        if not self.faults.calm or has_more or self.steps % 20:
             return False
         return self.invariants.is_over() and not any(self._is_working(host) for host in self.hosts)
 
@@ -187,6 +191,8 @@ class History:
         if not self.faults.calm and self.fibers.monotonic() > FAULTY_S:
             self._stop_faults()
         self.provider.advance()
+        self.people.follow_plans()
+        self._apply_reuse_limit()
         for host in self.hosts:
             if host.running is None and host.starts_at <= self.fibers.now:
                 self.say(f"{host.name} starts")
@@ -201,6 +207,15 @@ class History:
             self.people.switch_mode()
         if not self._run_next():
             self._skip_time()
+
+    def _apply_reuse_limit(self) -> None:
+        """Restart every process with new settings if the operator has changed the reuse period."""
+        limit = self.profile.reuse_limit_after(self.fibers.now - self.fibers.began)
+        if limit != self._reuse_limit:
+            self._reuse_limit = limit
+            self.around.settings = _settings(self.profile, self.folder, limit)
+            for host in self.hosts:
+                self._kill(host)
 
     def _stop_faults(self) -> None:
         self.say("faults stop")
@@ -292,6 +307,7 @@ class History:
         ]
         moments += [host.starts_at for host in self.hosts if host.running is None]
         moments += [moment for moment in (self.network.next_at(), self.provider.next_at()) if moment is not None]
+        moments += [at for at, _ in self.people.plans]
         later = [moment for moment in moments if moment > self.fibers.now]
         if later:
             self.fibers.now = min(later)
@@ -306,7 +322,17 @@ def _about(message: Message) -> str:
     return " ".join(str(value)[:8] for name, value in message.kwargs.items() if name.endswith("_id"))
 
 
-def _settings(profile: Profile, folder: Path) -> Settings:
+def _profile(seed: int, random: Random) -> Profile:
+    profile = draw(random)
+    if lasts_weeks(seed):
+        return weeks_profile(random, profile)
+    if has_overlaps(seed):
+        profile = overlapping_profile(random, profile)
+    return replace(profile, reuse_limit=SHORT_REUSE if seed % 3 == 0 else None)
+
+
+def _settings(profile: Profile, folder: Path, reuse_limit: timedelta | None) -> Settings:
+    reuse = {} if reuse_limit is None else {"PARSEGATE_REUSE_SECONDS": str(int(reuse_limit.total_seconds()))}
     usd = "unlimited" if profile.daily_credits is None else str(profile.daily_credits * 0.00125)
     public = {"PARSEGATE_PUBLIC_URL": "https://parsegate.example"} if profile.has_webhooks else {}
     return read_settings(
@@ -320,7 +346,7 @@ def _settings(profile: Profile, folder: Path) -> Settings:
             **PRO_PLAN,
             "PARSEGATE_MODE": profile.mode.value,
             "PARSEGATE_ON_BUDGET_EXHAUSTED": profile.on_exhausted.value,
-            "PARSEGATE_REUSE_SECONDS": str(int(REUSE_PERIOD.total_seconds())) if profile.reuses else "0",
+            **(reuse if profile.reuses else {"PARSEGATE_REUSE_SECONDS": "0"}),
             "LLAMA_CLOUD_API_KEY": KEY,
             "LLAMA_CLOUD_BASE_URL": BASE_URL,
             **public,

@@ -23,11 +23,12 @@ from models.money.ledger_check import find_ledger_inconsistencies
 from models.storage.results import read_markdown, read_pages
 from models.storage.store import Store
 from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
+from tests.simulation.direct_run import misreported_savings
 from tests.simulation.documents import is_counted, is_easy, length_of, page_text
-from tests.simulation.double_billing import pages_billed_twice
 from tests.simulation.people import People
 from tests.simulation.profile import Profile
 from tests.simulation.provider import Provider, ProviderJob
+from tests.simulation.reuse_rules import ReuseRules
 
 MAX_DROPPED: Final = 6
 """A job may fail after the provider drops this many create calls (docs/failure-modes.md)."""
@@ -144,10 +145,14 @@ class Invariants:
                 yield f"document {document_id} was lost"
             if document_id in self.people.deleted:
                 yield from self._remains_of_deleted(document_id, store)
+            self.people.look_at_result(document_id)
             for job in jobs[document_id]:
                 yield from self._end_of(job, store, events)
+        rules = ReuseRules(self.provider, self.people, self.profile)
         if self.profile.reuses:
-            yield from pages_billed_twice(self.provider, self.people)
+            yield from rules.pages_billed_twice()
+        if self.profile.is_calm:
+            yield from rules.wrong_copies()
         known = {str(row.provider_job_id) for row in Attempt.select() if row.provider_job_id}
         for made in self.provider.jobs.values():
             if made.job_id not in known:
@@ -163,6 +168,7 @@ class Invariants:
             yield f"the provider billed {billed} millicredits, and {settled} are settled"
         if database.execute_sql("SELECT sum(reserved) FROM budget_window").fetchone()[0]:
             yield "money is still held"
+        yield from misreported_savings(self.provider, self.people, is_calm=self.profile.is_calm)
 
     def _remains_of_deleted(self, document_id: UUID, store: Path) -> Iterator[str]:
         for job in self.provider.jobs.values():

@@ -10,7 +10,7 @@ from dataclasses import replace
 from random import Random
 from typing import Any, Final
 
-from tests.simulation.documents import is_counted, length_of, with_length
+from tests.simulation.documents import is_counted, length_of, random_selection, with_length
 from tests.simulation.profile import Profile
 
 DAY_S: Final = 86_400.0
@@ -44,7 +44,7 @@ def overlapping_submissions(random: Random, text: str, count: int) -> tuple[str,
 
 
 def submission_delay_s(random: Random) -> float:
-    """When a submission may arrive at the earliest. The last choice is after the reuse period."""
+    """When a submission may arrive at the earliest. The last choice is after the provider's cache has ended."""
     return random.choices([0.0, 500.0, DAY_S, 3 * DAY_S], weights=[12, 4, 3, 1])[0]
 
 
@@ -57,13 +57,5 @@ def _submission(random: Random, text: str, tier: str) -> dict[str, Any]:
     if is_counted(text) and random.random() < 0.4:
         fields["routing"] = "auto"
     if random.random() < 0.5:
-        fields["options"] = {"page_ranges": _selection(random, length_of(text))}
+        fields["options"] = {"page_ranges": random_selection(random, length_of(text))}
     return fields
-
-
-def _selection(random: Random, pages: int) -> dict[str, Any]:
-    first, last = sorted((random.randint(1, pages), random.randint(1, pages)))
-    scattered = sorted(random.sample(range(1, pages + 1), min(pages, 3)))
-    return random.choice(
-        [{"max_pages": last}, {"target_pages": f"{first}-{last}"}, {"target_pages": ",".join(map(str, scattered))}]
-    )

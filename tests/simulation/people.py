@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import Any, Final
@@ -25,6 +26,8 @@ from tests.simulation.documents import has_long_documents, long_document, select
 from tests.simulation.fibers import Fibers
 from tests.simulation.overlaps import has_overlaps, overlapping_submissions, submission_delay_s
 from tests.simulation.profile import Profile
+from tests.simulation.results import SeenResult, read_results
+from tests.simulation.weeks import IN_LOCAL_MODE, TICK, deletion_delay, lasts_weeks, repeated_submissions
 
 TIERS: Final = ("fast", "cost_effective", "agentic")
 WHO: Final = "somebody"
@@ -61,10 +64,19 @@ class People:
         """When each deleted document was deleted."""
         self.cancelled: set[UUID] = set()
         """Job ids."""
+        self.results: dict[UUID, SeenResult] = {}
+        """The results that they have looked at, by job id."""
+        self.in_local_mode: set[UUID] = set()
+        """The documents that are planned to meet local mode."""
+        self.plans: list[tuple[datetime, Callable[[], None]]] = []
+        """What they have yet to do, and when."""
 
     def submit_all(self, seed: int, within_s: float) -> None:
         """Submit every document within a time span, some of them twice."""
         random = self._random
+        if lasts_weeks(seed):
+            self._submit_over_weeks(f"Document of seed {seed}.")
+            return
         if has_overlaps(seed):
             text, submissions = overlapping_submissions(random, f"Document of seed {seed}.", self._profile.documents)
             within_s = random.choice([within_s, within_s / 20])  # Jobs that arrive together compete for pages.
@@ -83,7 +95,19 @@ class People:
                     fields |= long_fields
             self._submit(text, fields, within_s)
 
-    def _submit(self, text: str, fields: dict[str, Any], within_s: float, delay_s: float = 0.0) -> None:
+    def _submit_over_weeks(self, text: str) -> None:
+        text, submissions = repeated_submissions(self._random, text, self._profile.documents)
+        for delay, fields in submissions:
+            document_id = self._submit(text, fields, 0.0, delay.total_seconds())
+            at = self._fibers.began + delay
+            if (kept_for := deletion_delay(self._random)) is not None:
+                self.plans.append((at + kept_for, partial(self._delete, document_id)))
+            if delay and not self.disables_cache(document_id) and self._random.random() < IN_LOCAL_MODE:
+                self.in_local_mode.add(document_id)
+                self.plans.append((at - TICK / 10, partial(self._set_mode, Mode.MOCK)))
+                self.plans.append((at + TICK / 10, partial(self._set_mode, Mode.REAL)))
+
+    def _submit(self, text: str, fields: dict[str, Any], within_s: float, delay_s: float = 0.0) -> UUID:
         document_id = uuid4()
         source = self._folder / "sources" / f"{len(self.texts)}.txt"
         source.write_text(text)
@@ -95,11 +119,29 @@ class People:
         for _ in range(1 + (self._random.random() < self._profile.orders_again)):
             at = self._fibers.began + timedelta(seconds=delay_s + self._random.uniform(0, within_s))
             self._network.put(Message("submit_document", submission, str(uuid4()), 0), at=at, sender_waits=True)
+        return document_id
 
     def wanted_pages(self, document_id: UUID) -> tuple[int, ...]:
         """The pages that a document's submission selects."""
         options = self.submissions[document_id].get("options", {})
         return selected_pages(self.texts[document_id], options.get("page_ranges", {}))
+
+    def disables_cache(self, document_id: UUID) -> bool:
+        """Whether a document was submitted with `disable_cache`."""
+        return bool(self.submissions[document_id].get("options", {}).get("disable_cache"))
+
+    def look_at_result(self, document_id: UUID) -> None:
+        """Add a document's result to `results`, unless it is deleted."""
+        if document_id not in self.deleted:
+            self.results |= {result.job_id: result for result in read_results(self._store, document_id)}
+
+    def follow_plans(self) -> None:
+        """Do what is due."""
+        for plan in list(self.plans):
+            at, action = plan
+            if at <= self._fibers.now:
+                self.plans.remove(plan)
+                action()
 
     def cancel_one(self) -> None:
         """Cancel some job."""
@@ -111,11 +153,13 @@ class People:
 
     def delete_one(self) -> None:
         """Delete some document."""
-        self._with_one("deletes the document of", self._delete)
+        self._with_one("deletes the document of", lambda job: self._delete(job.document_id))
 
     def switch_mode(self) -> None:
         """Switch to a random mode."""
-        mode = self._random.choice(list(Mode))
+        self._set_mode(self._random.choice(list(Mode)))
+
+    def _set_mode(self, mode: Mode) -> None:
         self._say(f"{WHO} switches to {mode}")
         set_mode(mode, self._profile.mode, who=WHO, now=self._fibers.now)
 
@@ -141,8 +185,10 @@ class People:
         actor = "fetch_source" if again.document.raw_sha256 is None else "check_budget"
         self._network.put(Message.for_actor(actor, now, job_id=again.job_id))
 
-    def _delete(self, job: Job) -> None:
-        now, document_id = self._fibers.now, job.document_id
+    def _delete(self, document_id: UUID) -> None:
+        now = self._fibers.now
+        self._say(f"document {document_id} is deleted")
+        self.look_at_result(document_id)
         open_erasure(document_id, who=WHO, why="asked", now=now, instance=self._instance, exchange=self._exchange)
         erasure = get_erasure(document_id)
         assert erasure is not None

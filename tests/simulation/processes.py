@@ -51,6 +51,8 @@ INSTANCE: Final = "simulated"
 THREADS: Final = 2
 """Threads per worker."""
 MAX_SLEEP_S: Final = 3600.0
+CALM_MAX_SLEEP_S: Final = 12 * 3600.0
+"""No message is lost in a calm history, and hourly sweeps would take most of its time."""
 OVERDUE_SLEEP_S: Final = 5.0
 ASLEEP: Final = "the clock sleeps"
 
@@ -66,9 +68,9 @@ def _refuse_connection(request: httpx.Request) -> httpx.Response:
     raise httpx.ConnectError(f"nothing but the provider is in this world, not {request.url}")
 
 
-@dataclass(frozen=True)
+@dataclass
 class SharedEnvironment:
-    """State shared by all processes of a run."""
+    """State shared by all processes of a run. A process reads `settings` when it starts."""
 
     settings: Settings
     fibers: Fibers
@@ -126,8 +128,10 @@ class SharedEnvironment:
 class Stop:
     """Stands in for the scheduler's `threading.Event`. It is never set, and waits in simulated time."""
 
-    def __init__(self, fibers: Fibers) -> None:
-        self._fibers, self.until = fibers, fibers.now
+    def __init__(self, around: SharedEnvironment) -> None:
+        self._fibers = around.fibers
+        self._max_sleep_s = CALM_MAX_SLEEP_S if around.faults.profile.is_calm else MAX_SLEEP_S
+        self.until = around.fibers.now
 
     def is_set(self) -> bool:
         """Never."""
@@ -146,8 +150,8 @@ class Stop:
             due_at = next_sweep_at()
         except (StoreUnavailable, OperationalError):
             return 0.0
-        left_s = MAX_SLEEP_S if due_at is None else (due_at - self._fibers.now).total_seconds()
-        return min(left_s, MAX_SLEEP_S)
+        left_s = self._max_sleep_s if due_at is None else (due_at - self._fibers.now).total_seconds()
+        return min(left_s, self._max_sleep_s)
 
 
 def next_sweep_at() -> datetime | None:
@@ -212,7 +216,7 @@ class Host:
         ]
         self._broker = StubBroker(middleware=middleware)
         declare_actors(self._broker, lambda: self._now_running().services)
-        self._stop = Stop(fibers)
+        self._stop = Stop(around)
         self.running: Running | None = None
         self.starts_at = fibers.now
 
@@ -253,7 +257,7 @@ class Host:
 
     def _start_scheduler(self, services: Context, process: Process) -> None:
         assert self._clock is not None
-        self._stop = Stop(self._around.fibers)
+        self._stop = Stop(self._around)
         self._clock.begin(process, "the clock starts", lambda: run_scheduler(services, cast(Event, self._stop)))
 
     def wake_scheduler(self, at: datetime) -> None:

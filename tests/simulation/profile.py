@@ -20,7 +20,6 @@ MOMENTS: Final = (
 )
 """When to inject the targeted fault. The billable call has extra weight."""
 MAX_BILLS: Final = 2
-REUSE_PERIOD: Final = timedelta(days=2)
 
 
 @dataclass(frozen=True)
@@ -90,6 +89,20 @@ class Profile:
     deletions: float
     orders_again: float
     switches_mode: float
+    # Set by the kind of history, and not drawn
+    is_calm: bool = False
+    """There are no faults but failed pages, and jobs run one at a time."""
+    has_timed_cache: bool = False
+    page_fails: float = 0.05
+    """The share of a long document's pages that fail."""
+    reuse_limit: timedelta | None = None
+    limit_ends_after: timedelta | None = None
+    """When the operator removes `reuse_limit`, from the start of the history."""
+
+    def reuse_limit_after(self, elapsed: timedelta) -> timedelta | None:
+        """The reuse period at some time in the history. None is no limit."""
+        has_ended = self.limit_ends_after is not None and elapsed >= self.limit_ends_after
+        return None if has_ended else self.reuse_limit
 
     @property
     def returns_earlier_jobs(self) -> bool:

@@ -22,12 +22,11 @@ from domain.clock import format_utc
 from tests.simulation.documents import length_of, page_text, selected_pages
 from tests.simulation.fibers import Fibers
 from tests.simulation.profile import Profile
+from tests.simulation.provider_cache import ProviderCache, request_key
 
 BASE_URL: Final = "https://provider.example"
 PROJECT: Final = "project-1"
 PAGE_CREDITS: Final = {"fast": 1, "cost_effective": 3, "agentic": 10, "agentic_plus": 25}
-PAGE_FAILS: Final = 0.05
-"""The share of a long document's pages that fail."""
 CREATED_PAGE: Final = 5
 """The page size of the job list, small enough to force pagination."""
 
@@ -106,6 +105,7 @@ class Provider(httpx.BaseTransport):
     """How many responses with a cost reached the client."""
     calm: bool = False
     """No faults any more."""
+    cache: ProviderCache = field(default_factory=ProviderCache)
 
     def __post_init__(self) -> None:
         for number in range(1, self.profile.neighbours_jobs + 1):
@@ -221,15 +221,24 @@ class Provider(httpx.BaseTransport):
             listed_at=now + timedelta(seconds=random.uniform(0, profile.list_lag_s)),
             text=text,
             webhook="webhook_configurations" in said and not never_ends,
-            from_cache=self._happens(profile.from_cache),
+            from_cache=self._is_served_from_cache(text, said),
             pages=pages,
-            failed_pages=tuple(page for page in pages if length_of(text) > 1 and self._happens(PAGE_FAILS)),
+            failed_pages=tuple(page for page in pages if length_of(text) > 1 and self._page_fails()),
         )
         self.jobs[made.job_id] = made
         self.on_made(made)
         if made.webhook:
             self._send_events(made)
         return made
+
+    def _is_served_from_cache(self, text: str, request: dict[str, Any]) -> bool:
+        if not self.profile.has_timed_cache:
+            return self._happens(self.profile.from_cache)
+        key = request_key(text, request["tier"], request)
+        return self.cache.serves(key, self.fibers.now, is_disabled=bool(request.get("disable_cache")))
+
+    def _page_fails(self) -> bool:
+        return (self.profile.is_calm or not self.calm) and self.random.random() < self.profile.page_fails
 
     def _send_events(self, made: ProviderJob) -> None:
         copies = 0 if self._happens(self.profile.event_lost) else 1 + self._happens(self.profile.event_doubled)
@@ -305,12 +314,15 @@ class Provider(httpx.BaseTransport):
         answer: dict[str, Any] = {"job": self._row(job)}
         if job.status(now) == "COMPLETED":
             texts = {page: page_text(job.text, page) if page in job.read_pages else "" for page in job.pages}
+            # The plain text and the error name the job, so that a copy shows which parse it comes from.
+            failure = {"error": f"Failed in {job.job_id}."}
             pages = [
-                {"page_number": page, "success": bool(text), **({"markdown": text} if text else {"error": "Failed."})}
+                {"page_number": page, "success": bool(text), **({"markdown": text} if text else failure)}
                 for page, text in texts.items()
             ]
             answer["markdown"] = {"pages": pages}
-            answer["text"] = {"pages": [{"page_number": page, "text": text} for page, text in texts.items()]}
+            plain = [{"page_number": page, "text": text and f"{text} {job.job_id}"} for page, text in texts.items()]
+            answer["text"] = {"pages": plain}
         if now >= job.told_at:
             billed = job.credits if job.status(now) == "COMPLETED" else 0
             answer["job"]["usage"] = {"credits": billed}

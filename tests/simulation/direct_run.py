@@ -1,0 +1,103 @@
+"""Runs a history a second time, straight against the provider with its cache on, and compares the two bills.
+
+The saving that Parsegate reports must be their difference in a calm history, and may never be more.
+`docs/billing.md` names the cases in which it is another figure, and each is marked below.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
+from itertools import pairwise
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from domain.job.states import JobState
+from domain.money.prices import RateHistory
+from models.money.job_savings import saved_by_job
+from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
+from models.tables import Job
+from tests.simulation.people import People
+from tests.simulation.provider import PAGE_CREDITS, Provider
+from tests.simulation.provider_cache import CACHE_PERIOD, ProviderCache, request_key
+
+
+@dataclass
+class _Bill:
+    """One bill of the direct run, and what happened in the first run to the requests that it covers. In credits.
+
+    Attributes:
+        served: the price of the pages that the provider's cache gave to the first of them.
+    """
+
+    sent_at: datetime
+    is_forced: bool
+    direct: int
+    served: int
+    paid: int = 0
+
+    @property
+    def difference(self) -> int:
+        # Documented: a saving is never negative.
+        return max(0, self.direct - self.paid)
+
+
+def misreported_savings(provider: Provider, people: People, *, is_calm: bool) -> Iterator[str]:
+    """Describe each saving that differs from what the direct run shows."""
+    jobs = list(Job.select().order_by(Job.created_at))
+    saved = {job_id: saving.total / 1000 for job_id, saving in saved_by_job(jobs).items()}
+    calendar = Calendar(ZoneInfo("UTC"), RateHistory([], [Decimal(1)]))
+    in_usage = usage_report(GroupBy.TENANT, UsageFilter(), calendar).total.saved / 1000
+    if in_usage != sum(saved.values()):
+        yield f"usage reports {in_usage} credits saved, and the jobs {sum(saved.values())}"
+
+    by_request: dict[str, list[Any]] = defaultdict(list)
+    for job in jobs:
+        fields = people.submissions[job.document_id]
+        by_request[request_key(people.texts[job.document_id], fields["tier"], fields.get("options", {}))].append(job)
+    for key, equal_jobs in by_request.items():
+        bills = _send_directly(key, equal_jobs, provider, people)
+        reported = sum(saved[job.job_id] for job in equal_jobs)
+        difference = sum(bill.difference for bill in bills)
+        if reported > difference:
+            yield f"{reported} credits are reported as saved, but going direct cost {difference} more: {key}"
+        # Documented: a hit in the provider's cache saves nothing.
+        expected = sum(max(0, bill.difference - bill.served) for bill in bills)
+        if is_calm and reported < expected and not _follows_a_forced_parse(bills):
+            yield f"only {reported} credits are reported as saved, and going direct cost {expected} more: {key}"
+
+
+def _send_directly(key: str, jobs: Sequence[Any], provider: Provider, people: People) -> list[_Bill]:
+    """Send the jobs' requests in turn. A job that got nothing from the provider stands for a request that failed."""
+    cache = ProviderCache()
+    bills: list[_Bill] = []
+    delivered = set()
+    for job in jobs:
+        fields = people.submissions[job.document_id]
+        page_price = PAGE_CREDITS[fields["tier"]]
+        made = [one for one in provider.billed() if one.parsegate_job == str(job.job_id)]
+        is_delivered = job.state == JobState.COMPLETED and _is_whole(job)
+        is_delivered &= job.document_id not in people.in_local_mode
+        if job.document_id in delivered or not (made or is_delivered):
+            continue  # A retry of failed pages costs the same both ways.
+        if is_delivered:
+            delivered.add(job.document_id)
+        is_forced = people.disables_cache(job.document_id)
+        if not cache.serves(key, job.created_at, is_disabled=is_forced):
+            direct = page_price * len(people.wanted_pages(job.document_id))
+            served = page_price * sum(len(one.pages) for one in made if one.from_cache)
+            bills.append(_Bill(job.created_at, is_forced, direct, served))
+        bills[-1].paid += sum(one.credits for one in made)
+    return bills
+
+
+def _is_whole(job: Any) -> bool:
+    return job.provenance != "mock" and not job.fallback_pages and not job.truncated
+
+
+def _follows_a_forced_parse(bills: Sequence[_Bill]) -> bool:
+    """Documented: the first request in the 48 hours after one with `disable_cache` is taken to be free."""
+    return any(a.is_forced and not b.is_forced and b.sent_at - a.sent_at < CACHE_PERIOD for a, b in pairwise(bills))
