@@ -1,4 +1,4 @@
-"""How long the search for a duplicate takes on PostgreSQL: in a new database, a large one, and after many copies."""
+"""How long the search for a duplicate takes on PostgreSQL: in a small database, a large one and after many copies."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ QUICK: Final = 100
 LOOKUPS: Final = 200
 """In each round. The middle one counts."""
 MAX_GROWTH: Final = 1.2
-NEW: Final = "a new database"
+FEW_JOBS: Final = 1_000
+"""Enough for PostgreSQL to use its indexes."""
+SMALL: Final = f"{FEW_JOBS:,} other jobs"
 
 Trial = Callable[[], Mapping[str, float]]
 
@@ -39,9 +41,9 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
     """Build the three databases, and look up the same file in each by turns."""
     scale = 1 if is_full(seconds) else QUICK
     cases = {
-        NEW: (0, 2),
+        SMALL: (FEW_JOBS, 2),
         f"{OTHER_JOBS // scale:,} other jobs": (OTHER_JOBS // scale, 2),
-        f"{SUBMISSIONS // scale:,} submissions of the file": (0, SUBMISSIONS // scale),
+        f"{SUBMISSIONS // scale:,} submissions of the file": (FEW_JOBS, SUBMISSIONS // scale),
     }
     with ExitStack() as stack:
         postgres = Postgres(folder / "postgres")
@@ -54,7 +56,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
             url = create_database(postgres, f"duplicates_{number}")
             trials[label] = prepare(stack, simulator, url, folder / str(number), other_jobs, submissions)
         found = interleaved(rounds, trials, say)
-    growth = {label: ratio(found, label, NEW, "ms") for label in cases if label != NEW}
+    growth = {label: ratio(found, label, SMALL, "ms") for label in cases if label != SMALL}
     return Table(
         name="duplicates",
         columns=("database", "ms per lookup", "database pages read"),
@@ -92,6 +94,7 @@ def prepare(
     database.execute_sql("ANALYZE")
     lookup = partial(find_duplicates, job, world.services.settings, world.now())
     assert len(lookup().known) == 1
+    pages_read(lookup)  # The first time, it also reads the catalog.
 
     def trial() -> Mapping[str, float]:
         database.initialize(opened)

@@ -36,7 +36,7 @@ EXPECTED_OUTPUT = {
         "| a budget check |",
         "| a budget's balance |",
     ],
-    "duplicates": ["| a new database |", "| 10,000 other jobs |", "| 10 submissions of the file |"],
+    "duplicates": ["| 1,000 other jobs |", "| 10,000 other jobs |", "| 10 submissions of the file |"],
     "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
     "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
