@@ -90,6 +90,11 @@ def test_a_local_result_is_never_copied_but_the_providers_is(site):
     assert set(origins(site, copy)) == {("cached", "duplicate")}
 
 
+def test_a_repeat_saves_nothing_more_because_the_provider_would_serve_it_free(site):
+    assert [run(site, routed(site))["saved_credits"] for _ in range(2)] == [30, 0]
+    assert site.http.get("/v1/usage").json()["saved_credits"] == 30
+
+
 def test_the_retry_of_a_cancelled_job_keeps_the_whole_file(site):
     job_id = routed(site)
     site.http.post(f"/v1/documents/{job_id}/cancel").raise_for_status()

@@ -15,6 +15,7 @@ PACKAGES = ("actors", "domain", "gateway", "llamaparse", "models", "parsegate", 
 SOURCES = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
 LATE = {
     ("parsegate_local/child.py", "_run_task"),
+    ("parsegate_local/child.py", "_classify"),
     ("parsegate_local/parser.py", "parse_locally"),
     ("parsegate_local/pdf/dictionary.py", "_words"),
     ("actors/middleware/metrics.py", "exporters"),
