@@ -63,7 +63,7 @@ class ScannedPages:
     def read_if_text(self, picture: Image.Image, page: Box, number: int) -> Draft | None:
         """Read a picture that may be a mere background. None unless OCR finds real words."""
         try:
-            scan = self._scan(picture, number, "it has a picture")
+            scan = self._scan(picture, number, "it has a picture", may_be_photo=True)
         except Unreadable as error:
             if self.can_read:
                 self._warn(number, str(error))
@@ -74,7 +74,7 @@ class ScannedPages:
             self._warn(number, f"OCR could not read the text in its picture. {likely_cause(scan)}")
         return None
 
-    def _scan(self, picture: Image.Image, number: int, why: str) -> Scan:
+    def _scan(self, picture: Image.Image, number: int, why: str, *, may_be_photo: bool = False) -> Scan:
         languages = self._scanner.languages
         if languages.missing:
             warning = f"Scanned text may be missing on page {_PAGES}, because an OCR language is missing."
@@ -82,7 +82,7 @@ class ScannedPages:
         if not languages.available:
             raise Unreadable(f"{why}, and OCR is not available. {languages.advice}")
         try:
-            return self._scanner.scan(picture)
+            return self._scanner.scan(picture, may_be_photo=may_be_photo)
         except OcrFailed as error:
             raise Unreadable(f"{why}, and OCR failed. {error}") from error
 

@@ -36,6 +36,8 @@ _MAX_CLEAN_UNSURE_SHARE: Final = 0.03
 """What clean print usually has. More may be a name or an address in another script."""
 _MAX_UNREAD_SHARE: Final = 0.03
 """With more, the engine has probably taken a line for a figure."""
+_MAX_PHOTO_CONFIDENCE: Final = 0.3
+"""Made to read a photo as one block of text, the engine reports about 0.2."""
 _MIN_CONFIDENCE_GAIN: Final = 0.02
 """Two languages of one script differ by less on a text without accents."""
 
@@ -68,16 +70,24 @@ class Scanner:
         self._program = find_program()
         self._cpu_limit_s = 0.0
 
-    def scan(self, picture: Image.Image) -> Scan:
+    def scan(self, picture: Image.Image, *, may_be_photo: bool = False) -> Scan:
         """Read a grey picture. At least one language must be available.
+
+        Args:
+            may_be_photo: try no other language or view if the engine finds no lines and next to no letters.
 
         Raises:
             OcrFailed: the engine gave no result.
         """
         self._cpu_limit_s = used_cpu_s() + _PAGE_CPU_S * ceil(picture.height / _STRIP_PX)
-        scans = []
+        scans: list[Scan] = []
         for view in views_of(picture):
-            scans.append(self._scan_either_way_up(view))
+            reading = self._read(view.even, self._current)
+            if not reading.lines:
+                reading = self._read(view.even, self._current, as_one_block=True)
+                if may_be_photo and not scans and reading.confidence < _MAX_PHOTO_CONFIDENCE:
+                    return Scan(view, Reading([], self._current))
+            scans.append(self._scan_either_way_up(view, reading))
             if _is_upright_text(scans[-1].reading):
                 break
         best = self._improved(max(scans, key=_rank))
@@ -85,10 +95,7 @@ class Scanner:
             self._current = best.reading.languages
         return best
 
-    def _scan_either_way_up(self, view: View) -> Scan:
-        reading = self._read(view.even, self._current)
-        if not reading.lines:
-            reading = self._read(view.even, self._current, as_one_block=True)
+    def _scan_either_way_up(self, view: View, reading: Reading) -> Scan:
         if reading.is_sideways and reading.is_legible:
             return Scan(view, reading)
         scan = self._in_the_language_of_its_words(Scan(view, reading))

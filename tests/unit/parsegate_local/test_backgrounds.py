@@ -7,6 +7,8 @@ from math import cos, radians, sin
 import pytest
 from PIL import Image, ImageDraw, ImageFont
 
+from parsegate_local.pdf.ocr.reading import Reading
+from parsegate_local.pdf.ocr.scanner import Scanner
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, paragraph, pdf, reasons, text
 from tests.support.samples.local_parsing import parse
@@ -122,3 +124,11 @@ HIGHLIGHT = b"/Subtype/Highlight/Rect[60 596 200 610]/QuadPoints[60 610 200 610 
 )
 def test_an_annotation_counts_only_if_it_shows_or_says_something(annotation, reason):
     assert reasons(pdf(FIRST, page=b"/Annots[<</Type/Annot%b>>]" % annotation)) == [reason]
+
+
+def test_a_photo_with_a_caption_is_not_read_again_and_again(monkeypatch):
+    runs = []
+    monkeypatch.setattr(Scanner, "_read", lambda _, picture, languages, **__: runs.append(1) or Reading([], languages))
+    content = with_images([placed(0, 100, 500) + text(60, 640, "The old mill")], disc(level=60))
+    assert parse(content, "a.pdf").markdown == "The old mill"
+    assert len(runs) == 2

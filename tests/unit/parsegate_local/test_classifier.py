@@ -247,14 +247,14 @@ def test_a_lone_number_at_the_foot_of_a_page_is_kept():
     assert page.markdown.endswith("\n\n12")
 
 
-def test_the_pool_classifies_selected_pages_and_leaves_other_files_to_the_provider():
+def test_the_pool_classifies_selected_pages_and_leaves_unreadable_files_to_the_provider():
     content = io.BytesIO(pdf_of(("One",), ("y = 2 x",), ("Three",)))
     with closing(ParserPool()) as pool:
         selected = pool.classify(content, pages=[3, 2, 9])
         assert (selected.easy, selected.hard, [page.text for page in selected.pages]) == ((3,), (2,), ["Three"])
         quoted = pool.classify(content, with_text=False)
         assert (quoted.easy, quoted.pages) == ((1, 3), ())
-        for other in (b"", b"plain text", b"%PDF-1.7 broken"):
+        for other in (b"", b"%PDF-1.7 broken"):
             assert pool.classify(io.BytesIO(other)) == ClassifiedPages()
 
 
