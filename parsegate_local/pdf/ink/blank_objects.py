@@ -10,8 +10,10 @@ from parsegate_local.pdf.ink.glyphs import Glyph
 
 _MAX_BLANK_WIDTH: Final = 0.01
 """In the object's own units. PDFium skips an object whose ink is narrower."""
-_MIN_SPACE_EM: Final = 0.16
-"""The narrowest space of a font is wider, and the room beside a ligature's ink is not."""
+_MIN_SPACE_EM: Final = 0.1
+"""A space is wider, even where it is kerned."""
+_MIN_SPACE_AFTER_LIGATURE_EM: Final = 0.16
+"""A ligature's room may end with its ink, which leaves a narrower gap."""
 
 
 def mark_unlisted_spaces(glyphs: list[Glyph], text_objects: list[int]) -> None:
@@ -26,7 +28,8 @@ def mark_unlisted_spaces(glyphs: list[Glyph], text_objects: list[int]) -> None:
 
 def _are_apart(last: Glyph, glyph: Glyph) -> bool:
     """A soft hyphen or a joiner has no ink either, but takes no room."""
-    return glyph.follows_space or glyph.start - last.end > _MIN_SPACE_EM * last.style.size
+    least_em = _MIN_SPACE_EM if len(last.text) == 1 else _MIN_SPACE_AFTER_LIGATURE_EM
+    return glyph.follows_space or glyph.start - last.end > least_em * last.style.size
 
 
 def _is_space_after(before: int, skipped: int) -> bool:

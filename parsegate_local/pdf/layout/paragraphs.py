@@ -17,7 +17,7 @@ _END_CHARACTERS: Final = 12
 """The longest end of a sentence or clause. Searching only these keeps a long line cheap."""
 _INITIAL: Final = re.compile(r"[A-Z]\.")
 _CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$")
-_FIRST_WORD: Final = re.compile(rf"[{UNSPACED}].?|[^ {UNSPACED}]+")
+_FIRST_WORD: Final = re.compile(rf"(?:[{UNSPACED}].?)?[^ {UNSPACED}]*")
 """What has to fit on a line. Chinese and Japanese break anywhere, except before punctuation."""
 _DASHES: Final = frozenset("-–−")
 _SUPERSCRIPT_DIGITS: Final = "¹²³⁴⁵⁶⁷⁸⁹"

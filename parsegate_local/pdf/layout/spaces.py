@@ -28,8 +28,12 @@ _MAX_UNEVEN_SHARE: Final = 0.15
 """If more of a line's letters are off by more than rounding, a narrow gap in it says nothing."""
 _MIN_SHARE_OF_SPACE: Final = 0.6
 """The spaces of one line are about equally wide, so a gap below this share of them is something else."""
+_MIN_SHARE_OF_EQUAL_SPACE: Final = 0.85
+"""The same for a justified line of Korean, which has no kerning."""
+_PADDING_EM: Final = 0.26
+"""Word processors put up to a quarter of an em between East Asian and Latin letters, which is no space."""
 _MIN_UNSPACED_GAP_EM: Final = 0.45
-"""Word processors put a quarter of an em between East Asian and Latin letters, which is no space."""
+"""Justification seldom stretches that padding further. A wider gap is a tab or a space."""
 _HALF_BLANK_SIGNS: Final = frozenset("、。，．・：；「」『』（）【】《》")
 _BLANK_HALF_EM: Final = 0.5
 """These signs fill half of their square. Some programs draw only that half, and leave a gap for the other."""
@@ -39,6 +43,8 @@ _TRACKING_EM: Final = (0.05, 0.6)
 """Less room between all letters is rounding. With more, they are single letters, as in the head of a table."""
 _TRACKING_SAMPLE_GLYPHS: Final = 30
 _MIN_TRACKING_GAPS: Final = 3
+_MIN_TELLING_LETTERS: Final = 3
+"""The word list has almost every pair of letters, so it would divide the German "alle" at a kern."""
 _MAX_WORD_LETTERS: Final = 30
 _MAX_NUMBER_GLYPHS: Final = 10
 """The length of a clause number such as "10.12.3.1."."""
@@ -163,25 +169,36 @@ def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *,
     """Judge the gaps beside East Asian characters. Justification widens all of them, so the file's spaces decide."""
     pairs = (pair for pair in pairwise(run) if _has_east_asian(*pair) and not pair[0].precedes_space)
     tracking = _usual_gap([_gap_em(*pair) for pair in pairs])
-    has_gaps_for_spaces = not any(glyph.precedes_space for glyph in run[:-1]) and any(
-        run[index].follows_space and is_hangul(run[index - 1].text) and is_hangul(run[index].text) for index in indexes
-    )
-    for index in indexes:
+    gaps = {index: _gap_em(run[index - 1], run[index]) - tracking for index in indexes}
+    bare_spaces = [
+        gap
+        for index, gap in gaps.items()
+        if gap > MIN_SPACE_EM and not run[index - 1].precedes_space and _are_hangul(run[index - 1], run[index])
+    ]
+    for index, gap in gaps.items():
         last, glyph = run[index - 1], run[index]
-        gap = _gap_em(last, glyph) - tracking
         if last.precedes_space:
             is_space = not is_unspaced(last.text, glyph.text) or _has_room(last, glyph, gap, 0)
         elif is_unspaced(last.text, glyph.text) or (not has_only_gaps and _may_be_padded(last.text, glyph.text)):
             blank_em = _BLANK_HALF_EM * sum(side.text in _HALF_BLANK_SIGNS for side in (last, glyph))
             is_space = gap - blank_em >= _MIN_UNSPACED_GAP_EM
-            # Padding in Korean cannot be told from a space if it is stretched, or if the line has no space characters.
-            if gap > MIN_SPACE_EM and (is_hangul(last.text) or is_hangul(glyph.text)):
-                spacing.is_unsure |= has_gaps_for_spaces or (is_space and bool(spacing.spaces))
+            if gap > MIN_SPACE_EM and bare_spaces:
+                # This line of Korean has gaps for its spaces, so only its width tells padding from a space.
+                least = _MIN_SHARE_OF_EQUAL_SPACE * median(bare_spaces)
+                is_space = gap >= least
+                spacing.is_unsure |= least < _PADDING_EM
+            elif is_space and is_hangul(glyph.text):
+                spacing.is_unsure |= bool(spacing.spaces)  # Word stretches padding with the spaces of a loose line
         else:
             is_space = gap > MIN_SPACE_EM
-            spacing.is_unsure |= is_space != glyph.follows_space and is_hangul(last.text) and is_hangul(glyph.text)
+            is_narrow = gap < _PADDING_EM and _are_hangul(last, glyph)
+            spacing.is_unsure |= is_narrow and is_space != glyph.follows_space
         if is_space:
             spacing.spaces.add(index)
+
+
+def _are_hangul(last: Glyph, glyph: Glyph) -> bool:
+    return is_hangul(last.text) and is_hangul(glyph.text)
 
 
 def _may_be_padded(before: str, after: str) -> bool:
@@ -209,11 +226,7 @@ def _judge_unwritten(run: list[Glyph], gaps: dict[int, float], written: list[flo
         # It is as wide as the line's spaces; PDFium takes it for one; the file would not have written one.
         votes = [gap >= least, glyph.follows_space, not written]
         is_in_word = last.text.isalpha() and glyph.text.isalpha()
-        if last.style is not glyph.style or sum(votes) > 1:
-            spacing.spaces.add(index)
-        elif not any(votes):
-            continue
-        elif is_in_word:
+        if is_in_word and last.style is glyph.style and sum(votes) <= 1:
             disputed.add(index)
         else:
             spacing.spaces.add(index)
@@ -236,10 +249,13 @@ def _judge_by_words(run: list[Glyph], indexes: set[int], likely: set[int], spaci
         if all(len(part) == 1 for part in parts):
             continue  # variables, or initials
         are_words = all(is_word(part, "en") and (len(part) > 1 or part in "aAI") for part in parts)
-        if are_words or index in likely:
+        is_suggested = index in likely or glyph.follows_space
+        if are_words and (is_suggested or min(map(len, parts)) >= _MIN_TELLING_LETTERS):
             spacing.spaces.add(index)
-        if not are_words and last.text.isalpha():
-            spacing.is_unsure |= index in likely or last.precedes_space
+            continue
+        if index in likely:
+            spacing.spaces.add(index)
+        spacing.is_unsure |= last.text.isalpha() and (are_words or index in likely or last.precedes_space)
 
 
 def _ends_clause_number(run: list[Glyph], index: int) -> bool:

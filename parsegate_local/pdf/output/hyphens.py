@@ -44,6 +44,8 @@ _MIN_ADDED_HYPHENS: Final = 2
 _MIN_WORDS_OF_FULL_LINE: Final = 6
 _MIN_LETTERS_OF_REAL_WORD: Final = 4
 """The word lists have almost every shorter string of letters."""
+_MAX_GERMAN_PREFIX_LETTERS: Final = 6
+"""As in "zurück-geben" and "wider-sprechen", which never have a hyphen."""
 _MAX_WORD_LETTERS: Final = 40
 _MAX_ADDRESS_CHARACTERS: Final = 200
 _MAX_WORDS: Final = 100_000
@@ -147,14 +149,14 @@ class Vocabulary:
         if _changes_case(*parts):
             return Hyphen.KEPT
         if is_word(first + second, self._language):
-            return self._judge_listed(first, second)
+            return self._judge_listed(first, second, is_capitalized=parts[0].istitle())
         if after.rstrip(".") in _CONJUNCTIONS.get(self._language, ()):
             return Hyphen.SUSPENDED
         if after == "to":  # "five- to six-year", but "how-to"
             return Hyphen.SUSPENDED if has_space else Hyphen.LIKELY_KEPT
         return self._judge_unlisted(first, second, is_capitalized=parts[0].istitle())
 
-    def _judge_listed(self, first: str, second: str) -> Hyphen:
+    def _judge_listed(self, first: str, second: str, *, is_capitalized: bool) -> Hyphen:
         """The parts make a listed word, which some writers still spell with a hyphen."""
         if self._is_plainly_split(first, second):
             return Hyphen.DROPPED
@@ -162,8 +164,11 @@ class Vocabulary:
             return Hyphen.KEPT if first in _LOOSE_PREFIXES or self._never_splits_words else Hyphen.LIKELY_DROPPED
         if first in _LOOSE_PREFIXES:
             return Hyphen.LIKELY_KEPT
-        # Only the English list can be trusted with compounds. The French one has "rendezvous".
-        is_compound = self._language not in {"en", "de"} and min(len(first), len(second)) >= _MIN_LETTERS_OF_REAL_WORD
+        # Only the English list can be trusted with compounds. The others have "rendezvous" and "schwarzweiß".
+        if self._language == "de":
+            is_compound = not is_capitalized and len(first) > _MAX_GERMAN_PREFIX_LETTERS
+        else:
+            is_compound = self._language != "en" and min(len(first), len(second)) >= _MIN_LETTERS_OF_REAL_WORD
         return Hyphen.LIKELY_DROPPED if is_compound else Hyphen.DROPPED
 
     def _judge_unlisted(self, first: str, second: str, *, is_capitalized: bool) -> Hyphen:

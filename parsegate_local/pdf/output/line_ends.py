@@ -28,6 +28,7 @@ _NUMERALS: Final = frozenset("0123456789,.")
 _SIGN: Final = re.compile(rf"(?:^|[^\d\s] |[(\[{UNSPACED}])[-−–]$")
 """A dash that neither ends a word nor follows a number, and so may be the sign of the next one."""
 _CLOSES_PHRASE: Final = frozenset(",.;:?!")
+_PLAIN_WORD: Final = re.compile(r"“?[\w,.;:?!-]+")
 
 
 class Joint(Enum):
@@ -98,7 +99,9 @@ class Joiner:
     def _judge_east_asian(self, end: LineEnd) -> Joint:
         last, first = end.before[-1:], end.after[0]
         if is_hangul(last) or is_hangul(first):
-            if last in _CLOSES_PHRASE or (is_hangul(last) and first.isalnum() and self.habits.keeps_korean_words):
+            # A program that keeps words whole may still divide one that has a bracket or quotation mark in it.
+            is_between_words = is_hangul(last) and _PLAIN_WORD.fullmatch(end.after)
+            if last in _CLOSES_PHRASE or (is_between_words and self.habits.keeps_korean_words):
                 return Joint.SPACE
             return self._ask_file(end, guess=Joint.SPACE)
         wide, other = (last, first) if is_unspaced(last) else (first, last)
