@@ -90,7 +90,8 @@ class FontChecker:
         for font, key, indexes, shapes in unmatched:
             samples = [glyphs[index] for index in indexes]
             is_text_font = matches[font] >= _MIN_MATCHES_OF_TEXT_FONT
-            if _is_bullet(samples[0].text, shapes, is_text_font=is_text_font):
+            is_in_word = any(_is_in_word(glyphs, index) for index in indexes)
+            if not is_in_word and _is_bullet(samples[0].text, shapes, is_text_font=is_text_font):
                 _correct(samples, "•")
             elif is_text_font and _is_ligature(samples[0].text, shapes):
                 _correct(samples, _likeliest_ligature(glyphs, indexes, shapes))
@@ -187,6 +188,11 @@ def _distance(shapes: list[Shape], text: str) -> float:
     if text.islower():
         known = known + shapes_of(text.upper())
     return min((shape.distance(other) for shape in shapes for other in known), default=2 * _MAX_DISTANCE)
+
+
+def _is_in_word(glyphs: list[Glyph], index: int) -> bool:
+    """Whether a glyph directly follows a letter or digit, as an apostrophe or a decimal point does."""
+    return index > 0 and not glyphs[index].follows_space and glyphs[index - 1].text.isalnum()
 
 
 def _is_bullet(text: str, shapes: list[Shape], *, is_text_font: bool) -> bool:

@@ -84,7 +84,9 @@ def _has_marker_in_sentence(rows: list[Line]) -> bool:
         is_full = upper.width > _MIN_FULL_SHARE * (right - upper.left)
         is_marked |= bool(upper.marker or list_marker(upper))
         if lower.marker and not is_marked and is_close and is_full and not ends_clause(upper):
-            is_aligned = abs(upper.left - lower.text_left) < _MAX_MISALIGNMENT_EM * lower.size
+            # A number that begins a loose line of a paragraph looks like a marker too.
+            shift = min(abs(upper.left - lower.text_left), abs(upper.left - lower.left))
+            is_aligned = shift < _MAX_MISALIGNMENT_EM * lower.size
             if is_aligned and upper.size == lower.size and upper.is_bold == lower.is_bold:
                 return True
         is_marked &= is_close

@@ -234,7 +234,9 @@ def _divide_group(group: list[Line], rows: list[Line]) -> list[Block]:
 def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
     """Return the lines that were ended on purpose. In a block of mostly such lines, the longest was too."""
     pairs = [
-        (upper, lower) for upper, lower in pairwise(lines) if not lower.text[0].islower() and upper.text[-1] != "-"
+        (upper, lower)
+        for upper, lower in pairwise(lines)
+        if not lower.text[0].islower() and upper.text[-1] not in _DASHES
     ]
     broken = {
         upper
@@ -371,7 +373,7 @@ def continues(block: Block, following: Block) -> bool:
     # Without a small letter, it takes a full line, and nothing that sets the next one apart.
     is_next_column = line.top < last.top and line.left > last.right
     is_indented = any(line.left - other.left > _MIN_INDENT_EM * line.size for other in following.lines[1:2])
-    if not is_next_column or is_indented or last.is_bold != line.is_bold:
+    if not is_next_column or is_indented or last.words[-1].style.is_bold != line.words[0].style.is_bold:
         return False
     if len(block.lines) == 1:
         return _is_east_asian_wrap(last, line, last.left + max(other.width for other in following.lines))

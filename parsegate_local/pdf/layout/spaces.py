@@ -13,7 +13,7 @@ from typing import Final
 
 from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.ink.glyphs import Glyph
-from parsegate_local.pdf.layout.markers import is_number
+from parsegate_local.pdf.layout.markers import is_bullet, is_number
 from parsegate_local.pdf.writing_systems import is_east_asian, is_hangul, is_unspaced
 
 MIN_SPACE_EM: Final = 0.14
@@ -30,9 +30,9 @@ _MIN_SHARE_OF_SPACE: Final = 0.6
 """The spaces of one line are about equally wide, so a gap below this share of them is something else."""
 _MIN_SHARE_OF_EQUAL_SPACE: Final = 0.85
 """The same for a justified line of Korean, which has no kerning."""
-_PADDING_EM: Final = 0.26
+_PADDING_EM: Final = 0.28
 """Word processors put up to a quarter of an em between East Asian and Latin letters, which is no space."""
-_MIN_UNSPACED_GAP_EM: Final = 0.45
+_MIN_UNSPACED_GAP_EM: Final = 0.55
 """Justification seldom stretches that padding further. A wider gap is a tab or a space."""
 _HALF_BLANK_SIGNS: Final = frozenset("、。，．・：；「」『』（）【】《》")
 _BLANK_HALF_EM: Final = 0.5
@@ -181,14 +181,14 @@ def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *,
             is_space = not is_unspaced(last.text, glyph.text) or _has_room(last, glyph, gap, 0)
         elif is_unspaced(last.text, glyph.text) or (not has_only_gaps and _may_be_padded(last.text, glyph.text)):
             blank_em = _BLANK_HALF_EM * sum(side.text in _HALF_BLANK_SIGNS for side in (last, glyph))
-            is_space = gap - blank_em >= _MIN_UNSPACED_GAP_EM
+            is_space = gap - blank_em >= _MIN_UNSPACED_GAP_EM or (gap > _PADDING_EM and _follows_marker(run, index))
             if gap > MIN_SPACE_EM and bare_spaces:
                 # This line of Korean has gaps for its spaces, so only its width tells padding from a space.
                 least = _MIN_SHARE_OF_EQUAL_SPACE * median(bare_spaces)
                 is_space = gap >= least
                 spacing.is_unsure |= least < _PADDING_EM
-            elif is_space and is_hangul(glyph.text):
-                spacing.is_unsure |= bool(spacing.spaces)  # Word stretches padding with the spaces of a loose line
+            elif gap > _PADDING_EM and (is_hangul(last.text) or is_hangul(glyph.text)):
+                spacing.is_unsure = True  # In a loose line, Word stretches padding and LibreOffice omits spaces.
         else:
             is_space = gap > MIN_SPACE_EM
             is_narrow = gap < _PADDING_EM and _are_hangul(last, glyph)
@@ -230,6 +230,7 @@ def _judge_unwritten(run: list[Glyph], gaps: dict[int, float], written: list[flo
             disputed.add(index)
         else:
             spacing.spaces.add(index)
+            spacing.is_unsure |= not glyph.follows_space and (last.text + glyph.text).isdecimal()
     return disputed
 
 
@@ -259,10 +260,15 @@ def _judge_by_words(run: list[Glyph], indexes: set[int], likely: set[int], spaci
 
 
 def _ends_clause_number(run: list[Glyph], index: int) -> bool:
-    """Whether the gap follows the number that begins a line. A number that fills its tab stop leaves little room."""
-    if index > _MAX_NUMBER_GLYPHS or not run[index].text.isupper():
-        return False
-    return _gap_em(run[index - 1], run[index]) > _MAX_KERN_EM and is_number("".join(g.text for g in run[:index]))
+    """Whether a gap stands between a clause's number and its text. A number that fills its tab stop leaves little."""
+    is_apart = _gap_em(run[index - 1], run[index]) > _MAX_KERN_EM
+    return is_apart and run[index].text.isupper() and _follows_marker(run, index)
+
+
+def _follows_marker(run: list[Glyph], index: int) -> bool:
+    """Whether only a bullet or a number such as "2.1" comes before a glyph."""
+    before = "".join(glyph.text for glyph in run[:index]) if index <= _MAX_NUMBER_GLYPHS else ""
+    return is_number(before) or is_bullet(before)
 
 
 def _letters_around(run: list[Glyph], index: int, bounds: set[int]) -> tuple[str, str]:

@@ -19,6 +19,8 @@ _LAST_PART: Final = re.compile(r"[^\W\d_]+$")
 _FIRST_PART: Final = re.compile(r"[^\W\d_]+")
 _ADDRESS: Final = re.compile(r"@|\w\.\w+/")
 _CONJUNCTIONS: Final = {"en": {"and", "or"}, "de": {"und", "oder", "bzw", "sowie", "bis", "als"}}
+_HYPHENATING_LANGUAGES: Final = frozenset({"en", "fr", "pt"})
+"""They often join two words with a hyphen. Elsewhere, two words are as likely the parts of an unlisted one."""
 _GERMAN_ADJECTIVE: Final = re.compile(
     "(?:iert|isch|lich|ig|bar|los|frei|nah|weit|konform|end|zogen|recht|tern|eigen|[ae]nt|iv|al|ell)(?:e[mnrs]?)?$"
 )
@@ -180,8 +182,7 @@ class Vocabulary:
         if self._never_splits_words:
             return Hyphen.KEPT
         if self._are_words(first, second):
-            # German joins any two words, so its list cannot have them all.
-            is_sure = self._language not in {"", "de"} and not self._splits_words
+            is_sure = self._language in _HYPHENATING_LANGUAGES and not self._splits_words
             is_sure |= self._language == "en" and _is_usually_hyphenated(first, second)
             return Hyphen.KEPT if is_sure else Hyphen.LIKELY_KEPT
         has_word = any(len(part) >= _MIN_LETTERS_OF_REAL_WORD and self.knows(part) for part in (first, second))

@@ -76,6 +76,10 @@ def test_a_last_line_that_is_shorter_than_the_indent_stays_in_its_paragraph():
     assert written(first + glyphs_of("ん。", baseline=315))[0].endswith("ありません。")
 
 
+def test_a_marker_is_not_glued_to_chinese_text():
+    assert read("–~~修正软件包的问题。")[0] == "- 修正软件包的问题。"
+
+
 def test_radicals_become_the_ideographs_that_they_look_like():
     assert read("\u2f2f作\u2f08员把\u2f42件交给部\u2ed4和客\u2f3e。")[0] == "工作人员把文件交给部门和客户。"
 
