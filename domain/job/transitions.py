@@ -559,6 +559,8 @@ def _retire_earlier_parses(change: Change) -> None:
     job = change.snapshot.job
     if change.job.get("retired_key", job.retired_key) is not None:
         change.job |= offer_of_pages(PageSet.selected_by(job.options), change.now).columns(job.options)
+        # The lookup reads only the newest job for each key, and a later parse of the same pages must not hide this one.
+        change.job["offer_key"] += "-retired"
 
 
 def _unsent(change: Change, attempt_id: UUID) -> AttemptRow:

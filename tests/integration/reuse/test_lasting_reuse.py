@@ -148,6 +148,16 @@ def test_disable_cache_retires_only_its_own_pages_and_its_own_tenants(site, aske
     assert asked == [3, 3, "2", "2"]
 
 
+def test_a_parse_stays_retired_after_a_newer_one_of_the_same_selection(site, asked):
+    content = pdf(3)
+    undivided = {"output_options": {"markdown": {"tables": {"merge_continued_tables": True}}}}
+    run(site, submit(site, content, options=undivided))
+    for options in (undivided | NEW_PARSE, undivided):
+        run(site, select(site, content, "2", options))
+    run(site, submit(site, content, options=undivided))
+    assert asked == [3, "2", "2", "2"]
+
+
 def test_disable_cache_retires_a_parse_that_came_while_it_waited(site, asked):
     content = pdf(3)
     daily_budget(site, 3)
