@@ -20,6 +20,7 @@ from domain.money.prices import RateHistory
 from models.money.job_savings import saved_by_job
 from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
 from models.tables import Job
+from tests.simulation.documents import is_counted
 from tests.simulation.people import People
 from tests.simulation.provider import PAGE_CREDITS, Provider
 from tests.simulation.provider_cache import CACHE_PERIOD, ProviderCache, request_key
@@ -30,13 +31,13 @@ class _Bill:
     """One bill of the direct run, and what happened in the first run to the requests that it covers. In credits.
 
     Attributes:
-        served: the price of the pages that the provider's cache gave to the first of them.
+        uncertain: the price of the first request's free pages that need not be reported.
     """
 
     sent_at: datetime
     is_forced: bool
     direct: int
-    served: int
+    uncertain: int
     paid: int = 0
 
     @property
@@ -64,8 +65,7 @@ def misreported_savings(provider: Provider, people: People, *, is_calm: bool) ->
         difference = sum(bill.difference for bill in bills)
         if reported > difference:
             yield f"{reported} credits are reported as saved, but going direct cost {difference} more: {key}"
-        # Documented: a hit in the provider's cache saves nothing.
-        expected = sum(max(0, bill.difference - bill.served) for bill in bills)
+        expected = sum(max(0, bill.difference - bill.uncertain) for bill in bills)
         if is_calm and reported < expected and not _follows_a_forced_parse(bills):
             yield f"only {reported} credits are reported as saved, and going direct cost {expected} more: {key}"
 
@@ -88,8 +88,11 @@ def _send_directly(key: str, jobs: Sequence[Any], provider: Provider, people: Pe
         is_forced = people.disables_cache(job.document_id)
         if not cache.serves(key, job.created_at, is_disabled=is_forced):
             direct = page_price * len(people.wanted_pages(job.document_id))
-            served = page_price * sum(len(one.pages) for one in made if one.from_cache)
-            bills.append(_Bill(job.created_at, is_forced, direct, served))
+            # Documented: a hit in the provider's cache saves nothing, and a local file may count as its estimate.
+            uncertain = sum(len(one.pages) for one in made if one.from_cache)
+            if job.local_pages and not is_counted(people.texts[job.document_id]):
+                uncertain += job.local_pages - 1
+            bills.append(_Bill(job.created_at, is_forced, direct, page_price * uncertain))
         bills[-1].paid += sum(one.credits for one in made)
     return bills
 

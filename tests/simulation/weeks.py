@@ -12,7 +12,7 @@ from random import Random
 from typing import Any, Final
 
 from domain.settings import Mode
-from tests.simulation.documents import is_counted, length_of, random_selection, with_length
+from tests.simulation.documents import length_of, random_selection, with_length
 from tests.simulation.profile import Profile
 
 TICK: Final = timedelta(hours=7)
@@ -58,7 +58,7 @@ def repeated_submissions(random: Random, text: str, count: int) -> tuple[str, li
         options = dict(random.choice(selections))
         fields: dict[str, Any] = {"tenant": "t0", "tier": "cost_effective", "options": options}
         fields["split"] = random.random() < 0.2
-        if is_counted(text) and random.random() < 0.35:
+        if random.random() < 0.35:
             fields["routing"] = "auto"
         if random.random() < 0.1:
             options["disable_cache"] = True
