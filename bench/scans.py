@@ -7,9 +7,8 @@ import os
 import subprocess
 import unicodedata
 from collections.abc import Callable, Sequence
-from contextlib import closing
 from dataclasses import asdict, dataclass
-from itertools import product
+from itertools import cycle
 from pathlib import Path
 from statistics import mean
 from typing import Final
@@ -18,12 +17,11 @@ from unittest.mock import patch
 from bench.kit import Table, is_full
 from bench.scan_pages import CLEAN, DEGRADATIONS, Page, make_page
 from domain.errors import DocumentRefused
+from parsegate_local.parser import parse_locally
 from parsegate_local.pdf.tessdata import installed_languages
-from parsegate_local.pool import ParserPool
 
 CODES: Final = {"eng": "en", "deu": "de", "fra": "fr", "rus": "ru", "chi_sim": "ch_sim"}
 """The provider's code for each of Tesseract's names."""
-STRENGTHS: Final = (0.125, 0.375, 0.625, 0.875)
 UNNAMED: Final = "Clean, language not named"
 POOR_ERROR_RATE: Final = 0.1
 MIN_POOR_REPORTED: Final = 0.95
@@ -74,12 +72,11 @@ def _read_plainly(page: Page, language: str) -> str:
     return subprocess.run(command, input=page.content, capture_output=True, env=environment, check=True).stdout.decode()
 
 
-def _measure(pool: ParserPool, kind: str, language: str, strength: float) -> Outcome:
+def _measure(kind: str, language: str, strength: float) -> Outcome:
     page = make_page(language, CLEAN if kind == UNNAMED else kind, strength, seed=kind)
+    codes = [] if kind == UNNAMED else [CODES[language]]
     try:
-        document = pool.parse(
-            io.BytesIO(page.content), "page.png", languages=[] if kind == UNNAMED else [CODES[language]]
-        )
+        document = parse_locally(io.BytesIO(page.content), "page.png", languages=codes)
         text = document.text
         is_reported = bool(document.warnings)
     except DocumentRefused:
@@ -114,15 +111,16 @@ def _targets(outcomes: Sequence[Outcome]) -> list[tuple[str, bool]]:
 
 
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
-    """One round, whatever `rounds` is, because the result does not vary. A quick run has one page of each kind."""
+    """Each round adds a page of each kind in each language. A quick run has one English page of each kind."""
     for name in CODES:  # other installed languages must not change the result
         (folder / f"{name}.traineddata").symlink_to(installed_languages().folder / f"{name}.traineddata")
     kinds = [CLEAN, UNNAMED, *(kind for kind in DEGRADATIONS if kind != CLEAN)]
-    samples = list(product(CODES, STRENGTHS)) if is_full(seconds) else [("eng", STRENGTHS[1])]
+    count = rounds * len(CODES) if is_full(seconds) else 1
+    samples = [(language, (index + 0.5) / count) for index, language in zip(range(count), cycle(CODES))]
     outcomes: list[Outcome] = []
-    with patch.dict(os.environ, TESSDATA_PREFIX=str(folder)), closing(ParserPool()) as pool:
+    with patch.dict(os.environ, TESSDATA_PREFIX=str(folder)):
         for kind in kinds:
-            outcomes += (_measure(pool, kind, language, strength) for language, strength in samples)
+            outcomes += (_measure(kind, language, strength) for language, strength in samples)
             say(", ".join(_row(kind, outcomes[-len(samples) :])))
     rows = [_row(kind, [page for page in outcomes if page.kind == kind]) for kind in kinds]
     for language in dict(samples):

@@ -171,6 +171,7 @@ def test_dust_is_an_empty_page_and_one_unreadable_line_is_not() -> None:
     assert [(page.success, page.text) for page in pages[:2]] == [(True, ""), (False, "")]
 
 
+@pytest.mark.tier("full")
 @pytest.mark.parametrize(
     ("cause", "make"),
     [
