@@ -22,6 +22,7 @@ _UNCHECKED_LETTER: Final = re.compile(
 
 It covers Latin, Greek, Cyrillic, Chinese, Japanese and Korean. Right-to-left text has a doubt of its own.
 """
+_HANGUL_SYLLABLE: Final = re.compile("[\uac00-\ud7a3]")
 _BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
 _MIN_LETTERS_TO_JUDGE: Final = 100
 """In a shorter text, the share of vowels varies too much."""
@@ -57,6 +58,8 @@ def is_garbled(text: str) -> bool:
     """Whether characters have no Unicode values, are of an unchecked script, or do not add up to a language."""
     if not text.strip() or _UNDECODED.search(text) or _MIXED_SCRIPTS.search(text) or _UNCHECKED_LETTER.search(text):
         return True
+    if any(map(_is_rare_hangul, set(_HANGUL_SYLLABLE.findall(text)))):
+        return True
     counts = Counter(unicodedata.normalize("NFD", text.lower()))
     letters = sum(count for character, count in counts.items() if character.isalpha())
     latin = sum(count for character, count in counts.items() if "a" <= character <= "z")
@@ -90,6 +93,14 @@ def has_formula(parts: Sequence[Block | Table]) -> bool:
 def has_blanks(text: str) -> bool:
     """Whether the page is a printed form, with several lines to write on or boxes to tick."""
     return len(_BLANK.findall(text)) + len(_CHECKBOX.findall(text)) > 1
+
+
+def _is_rare_hangul(syllable: str) -> bool:
+    """Whether it is outside the 2,350 syllables of everyday Korean, which take two bytes each in EUC-KR.
+
+    Some versions of Word give common syllables the values of such neighbours, and no shape is compared for Korean.
+    """
+    return len(syllable.encode("euc_kr")) > 2
 
 
 def _is_symbol(character: str) -> bool:

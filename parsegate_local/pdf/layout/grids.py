@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box
@@ -19,9 +20,11 @@ _TOLERANCE_PT: Final = 3.0
 _MAX_CROSSINGS: Final = 60_000
 """Pairs of a level and an upright line. It bounds the work on a page of hatching."""
 _MIN_LINES: Final = 3
-"""In each direction, which makes two rows and two columns. Fewer are a frame."""
+"""Upright ones, which make two columns. Fewer are a frame."""
 _MIN_FILLED_CELLS: Final = 3
 """With fewer, no text has a neighbour in both its row and its column."""
+_MIN_EMPTY_LINE_EM: Final = 1.9
+"""Between the baselines above and below an empty line."""
 _MAX_CELLS: Final = 3000
 """Bounds the work. A finer grid is graph paper."""
 
@@ -55,7 +58,7 @@ class Grid:
 
 
 def find_grids(marks: list[Mark], words: list[Word]) -> list[Grid]:
-    """Return the ruled tables that have text in at least two rows and two columns."""
+    """Return the ruled tables that have text in at least two columns, and in two rows or several lines."""
     level, upright = _edges(marks)
     grids: list[Grid] = []
     for rows, columns in _connected(level, upright):
@@ -119,7 +122,7 @@ def _connected(level: list[_Edge], upright: list[_Edge]) -> Iterator[tuple[list[
 def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> Grid | None:
     xs = _places(upright, level)
     ys = _places(level, upright)
-    if min(len(xs), len(ys)) < _MIN_LINES or len(xs) * len(ys) > _MAX_CELLS:
+    if len(xs) < _MIN_LINES or len(ys) < 2 or len(xs) * len(ys) > _MAX_CELLS:
         return None
     box = Box(xs[0], ys[0], xs[-1], ys[-1])
     inside = [word for word in words if box.holds(word)]
@@ -136,7 +139,9 @@ def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> G
         cells[row][column].append(word)
     used = [column for column in range(len(xs) - 1) if any(row[column] for row in cells)]
     rows = [[cell_lines(row[column]) for column in used] for row in cells if any(row)]
-    if len(used) < 2 or len(rows) < 2 or any(map(_is_several_rows, rows)) or _has_unruled_columns(rows):
+    # Without its rules, one row of cells with several lines each would be read across.
+    is_table = len(rows) > 1 or sum(len(cell) > 1 for row in rows for cell in row) > 1
+    if len(used) < 2 or not is_table or any(map(_is_several_rows, rows)) or _has_unruled_columns(rows):
         return None
     has_all_rules = all(_is_drawn(upright, x, ys[0], ys[-1]) for x in xs[1:-1]) and all(
         _is_drawn(level, y, xs[0], xs[-1]) for y in ys
@@ -147,7 +152,19 @@ def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> G
         return None
     divided = divide_rows(rows)
     table = Table(box.left, box.top, box.right, box.bottom, divided)
-    return Grid(table, inside, is_verified=is_closed and has_all_rules and not has_gaps and len(divided) == len(rows))
+    has_unruled_rows = len(divided) > len(rows) or any(map(_has_level_paragraphs, rows))
+    return Grid(table, inside, is_verified=is_closed and has_all_rules and not has_gaps and not has_unruled_rows)
+
+
+def _has_level_paragraphs(row: list[list[Line]]) -> bool:
+    """Whether several cells go on at one height after an empty line, as a row without a rule above it does."""
+    starts = [
+        round(lower.baseline)
+        for cell in row
+        for upper, lower in pairwise(cell)
+        if lower.baseline - upper.baseline > _MIN_EMPTY_LINE_EM * lower.size
+    ]
+    return len(set(starts)) < len(starts)
 
 
 def divide_rows(rows: list[list[list[Line]]]) -> list[list[list[Line]]]:

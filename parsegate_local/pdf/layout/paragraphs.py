@@ -157,7 +157,9 @@ def _is_beneath(upper: Line, lower: Line) -> bool:
 
 
 def _is_split_word(upper: Line, lower: Line) -> bool:
-    is_hyphenated = upper.text.endswith("-") and upper.text[-2:-1].isalpha() and lower.text[0].islower()
+    """Whether a word goes on after a hyphen. Before a capital, as in "E-Mail", it takes a long line."""
+    goes_on = lower.text[0].islower() or (lower.text[0].isalpha() and upper.width > _MIN_FULL_WIDTH_EM * upper.size)
+    is_hyphenated = upper.text.endswith("-") and upper.text[-2:-1].isalpha() and goes_on and not list_marker(lower)
     return is_hyphenated and not lower.marker and _pitch_em(upper, lower) < _MAX_WRAP_PITCH_EM
 
 

@@ -80,10 +80,11 @@ class Joiner:
             return Joint.NOTHING
         if len(before) > 1 and before.endswith(HYPHENS):
             return self._judge_hyphen(end)
+        # Some programs end every line with a space character, so one after these signs says nothing.
+        if (len(before) > 1 and before[-1] in "–—/@") or (len(after) > 1 and after[0] == "—"):
+            return Joint.NOTHING
         if end.line.ends_with_space:
             return Joint.SPACE
-        if (len(before) > 1 and before[-1] in "–—/") or (len(after) > 1 and after[0] == "—"):
-            return Joint.NOTHING
         return self._judge_cut(end) if self._may_be_cut(end) else Joint.SPACE
 
     def _guess(self, joint: Joint) -> Joint:

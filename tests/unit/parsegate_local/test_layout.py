@@ -86,6 +86,8 @@ def test_the_numbers_of_a_list_are_not_taken_for_line_numbers():
         ("kept for the use of any third-", "party agent", "third-party agent"),
         ("the yearly inspec-", "tion of the rooms", "inspection of"),
         ("one flower, the crocus—", "and little else", "crocus—and"),
+        ("call the office on 206–231– ", "3500 at any time", "206–231–3500"),
+        ("write to the office at rent@ ", "example.org at any time", "rent@example.org"),
         ("from the years 1990–", "1995 onwards", "1990–1995"),
         ("is written in the anti-", "Jacobin style", "anti-Jacobin"),
         ("both the pre-", "and the post-war rules", "pre- and the"),
@@ -136,6 +138,28 @@ def test_a_word_that_is_cut_by_a_narrow_cell_is_paid_for_and_joined_in_local_mod
     content = pdf(paragraph(60, 200, LEASE) + cut.replace(text(64, 314, "Operatio"), text(64, 309, "Operatio", size=6)))
     assert reasons(content) == ["layout"]
     assert "| Operation | Limit |" in parse(content, "a.pdf").markdown
+
+
+def test_an_indent_does_not_divide_a_hyphenated_name():
+    drawing = lines(78, 200, [LEASE[:80] + ".", "The owner of the rooms and of the garden has signed the Anglo-"])
+    assert "Anglo-French" in kept(pdf(drawing + text(60, 228, "French lease."))).markdown
+
+
+def test_two_rows_without_a_rule_between_them_are_paid_for():
+    rules = b"".join(box(60, top, 320, 0.5) for top in (300, 320, 375))
+    rules += b"".join(box(left, 300, 0.5, 75) for left in (60, 220, 380))
+    first = text(64, 314, "Cover") + lines(64, 334, ["Fire", "Theft"], pitch=26)
+    second = text(224, 314, "Limit") + lines(224, 334, ["Up to 250 for", "each room", "Up to 40"], pitch=13)
+    third = text(384, 314, "Note") + lines(384, 334, ["None", "Keys"], pitch=26)
+    wider = b"".join(box(380, top, 100, 0.5) for top in (300, 320, 375)) + box(480, 300, 0.5, 75)
+    assert reasons(pdf(paragraph(60, 200, LEASE) + rules + wider + first + second + third)) == ["table"]
+
+
+def test_a_header_of_boxes_is_not_read_across():
+    rules = box(60, 30, 450, 0.5) + box(60, 62, 450, 0.5) + b"".join(box(x, 30, 0.5, 32) for x in (60, 210, 360, 510))
+    rows = [("", "Phase", "Page 4"), ("2000170", "Final", "of 4")]
+    cells = b"".join(text(64 + 150 * x, 43 + 14 * y, cell) for y, row in enumerate(rows) for x, cell in enumerate(row))
+    assert "Page 4 of 4" in parse(pdf(rules + cells + paragraph(60, 200, LEASE)), "a.pdf").text.replace("\n", " ")
 
 
 def test_a_blank_in_a_sentence_is_kept():

@@ -95,6 +95,10 @@ def test_korean_lines_without_them_are_a_doubt():
     assert read(*(line.strip() for line in KOREAN))[1] == {Doubt.LINE_END}
 
 
+def test_korean_with_syllables_that_no_word_has_is_not_kept():
+    assert (is_garbled("시간과 전문지식"), is_garbled("시갂과 젂문지식")) == (False, True)
+
+
 def test_readings_above_japanese_words_are_a_doubt():
     reading = glyphs_of("とうきょう", baseline=290, style=Style(STYLE.font, 5.0))
     assert Doubt.READING_ORDER in written(reading + glyphs_of("東京に行きます。"))[1]
