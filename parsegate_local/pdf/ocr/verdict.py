@@ -12,7 +12,7 @@ from parsegate_local.pdf.tessdata import DEFAULT_LANGUAGE, install_command, inst
 _MAX_UNSURE_SHARE: Final = 0.15
 """Clean pages have up to 0.1, and pages with a tenth of their characters wrong have more than 0.2."""
 _MAX_UNREAD_SHARE: Final = 0.08
-"""Figures and rules account for up to 0.06."""
+"""Figures and rules usually account for less, unless a large photo has only a caption."""
 _MIN_NONSENSE_UNSURE_SHARE: Final = 0.7
 """With less, a good part of the page is right, like the printed part of a form that was filled in by hand."""
 _MAX_NONSENSE_CONFIDENCE: Final = 0.6
