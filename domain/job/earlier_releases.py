@@ -74,9 +74,10 @@ def _stored_at(job: JobRow) -> datetime:
 
 def _offer(job: JobRow, selected: PageSet) -> Offer:
     bought = PageSet.parse(job.old_own_pages)
-    if job.old_absent_from is not None:
-        bought |= selected - selected.up_to(job.old_absent_from - 1)
-    offer = replace(offer_of_pages(bought, _stored_at(job)), absent_from=job.old_absent_from)
+    absent_from = _absent_from(job, selected)
+    if absent_from is not None:
+        bought |= selected - selected.up_to(absent_from - 1)
+    offer = replace(offer_of_pages(bought, _stored_at(job)), absent_from=absent_from)
     if not bought:
         offer = _offer_of_whole_result(job, selected)
     elif _has_copies(job):
@@ -84,6 +85,13 @@ def _offer(job: JobRow, selected: PageSet) -> Offer:
     # Release 0.1 stored only Markdown and text, and no warnings.
     lacks_files = job.warnings is None or has_missing_files(job.warnings)
     return replace(offer, failed=PageSet.of(job.failed_pages or ()) & offer.pages, lacks_files=lacks_files)
+
+
+def _absent_from(job: JobRow, selected: PageSet) -> int | None:
+    """Where an estimated document ends. None if the job has more pages than that, because a range was only blank."""
+    if job.old_absent_from is None or (job.parsed_pages or 0) > len(selected.up_to(job.old_absent_from - 1)):
+        return None
+    return job.old_absent_from
 
 
 def _offer_of_whole_result(job: JobRow, selected: PageSet) -> Offer:

@@ -102,7 +102,10 @@ def offer_with_part(job: JobRow, part: Part, *, from_provider: PageSet, is_trunc
     """A job's offer once it has stored a part. `from_provider` are the provider's pages in its result then."""
     earlier = offer_of(job)
     if part.offer.sharing is not Sharing.UNDIVIDED:
-        offer = earlier.joined(part.offer)
-        return offer.only(from_provider | offer.absent)
+        # An empty answer for a blank range looks like the document's end, until a later page disproves that.
+        absent = earlier.absent | part.offer.absent
+        absent -= absent.up_to(from_provider.last)
+        offer = earlier.joined(part.offer).only(from_provider | absent)
+        return replace(offer, absent_from=next(iter(absent), None))
     is_only_part = not job.parsed_pages and not is_truncated
     return part.offer if is_only_part else earlier

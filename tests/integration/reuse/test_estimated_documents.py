@@ -3,10 +3,15 @@
 import pytest
 
 from domain.job.documents import PageCount
+from models.tables import Job
 from parsegate_local.pool import ParserPool
+from tests.integration.ranges.test_provider_variations import omitting
 from tests.integration.reuse.test_reuse_by_page import select
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, page_numbers, run, submit
+
+WITHOUT_OFFER = {"done_pages": None, "offer": None, "offer_key": None, "newest_parse_at": None}
+"""As in the rows of earlier releases."""
 
 
 @pytest.fixture(autouse=True)
@@ -39,3 +44,28 @@ def test_a_continuation_copies_the_pages_that_another_job_has(site):
     job = run(site, submit(site, content))
     assert (job["truncated"], site.world.stats()["credits_billed"]) == (False, 8)
     assert page_numbers(site, job["job_id"]) == [*range(1, 9)]
+
+
+def test_an_empty_answer_for_a_page_in_the_middle_is_not_the_documents_end(site, hooks):
+    hooks.on_response = omitting(2)
+    content = pdf(4)
+    for _ in range(4):
+        assert page_numbers(site, run(site, submit(site, content))["job_id"]) == [1, 3, 4]
+
+
+def test_an_earlier_releases_empty_answer_in_the_middle_is_not_the_documents_end(site, hooks):
+    hooks.on_response = omitting(2)
+    content = pdf(4)
+    run(site, submit(site, content))
+    second = Job.job_id == run(site, submit(site, content))["job_id"]
+    Job.update(**WITHOUT_OFFER, old_remaining_pages="", old_absent_from=2).where(second).execute()
+    assert page_numbers(site, run(site, submit(site, content))["job_id"]) == [1, 3, 4]
+
+
+def test_the_end_of_an_earlier_releases_selection_is_not_the_documents_end(site):
+    content = pdf(6)
+    run(site, select(site, content, "1-2"))
+    Job.update(**WITHOUT_OFFER).execute()
+    run(site, select(site, content, "1-4"))
+    job = run(site, submit(site, content))
+    assert (page_numbers(site, job["job_id"]), site.world.stats()["credits_billed"]) == ([*range(1, 7)], 6)
