@@ -42,7 +42,7 @@ def record_job(job: Job, *, cost_change: int, prices: Prices | None, now: dateti
         prices: those of the day of the request if the job has just completed, and otherwise None.
     """
     earlier_jobs = _earlier_jobs(job)
-    if delivered := next(filter(_has_full_result, earlier_jobs), None):
+    if delivered := next(filter(_has_reported_saving, earlier_jobs), None):
         # A direct caller would also pay to parse failed pages again, but not for pages that were local at first.
         if cost_change and job.local_pages < delivered.local_pages:
             _enter(delivered, now, cost_change)
@@ -147,7 +147,7 @@ def _first_bill(request: Request, now: datetime, work_key: str | None) -> Direct
     """A request's first bill. It belongs to another job if an earlier release completed one for it recently."""
     released = [] if work_key is None else _RELEASED_JOBS.rows(work_key, request.sent_at - PROVIDER_CACHE)
     for other in released:
-        if _has_full_result(other) and _request_of(other).key == request.key:
+        if _has_reported_saving(other) and _request_of(other).key == request.key:
             bill = _new_bill(_request_of(other), other.finished_at or now)
             bill.job_id = other.job_id
             if _covers(bill, request):
@@ -221,6 +221,12 @@ def _has_full_result(job: Job) -> bool:
     return job.state == JobState.COMPLETED and not has_fallback and not job.truncated
 
 
+def _has_reported_saving(job: Job) -> bool:
+    """True if a job has had its turn to report a saving. Earlier releases stored one for any result."""
+    has_stored_saving = job.state == JobState.COMPLETED and job.reuse_saved + job.routing_saved > 0
+    return has_stored_saving or _has_full_result(job)
+
+
 def _earlier_jobs(job: Job) -> list[Job]:
     """The jobs that a retry or redo continues, oldest first."""
     if job.redoes is None:
@@ -232,6 +238,8 @@ def _earlier_jobs(job: Job) -> list[Job]:
 def _origins_of(job: Job, earlier_jobs: Sequence[Job]) -> PageOrigins:
     """Where a job's pages came from. A hit in the provider's own cache counts as bought, so it saves nothing."""
     copied = job.copied_pages
+    if copied and job.parsed_pages is None and not job.pages_guessed:
+        return PageOrigins(copied=job.pages or copied)  # The result is one text for all of the counted pages.
     if earlier_jobs:
         job_ids = [one.job_id for one in (job, *earlier_jobs)]
         delivered = Attempt.select(fn.coalesce(fn.sum(Attempt.parsed_pages), 0))

@@ -145,6 +145,20 @@ def test_a_job_of_an_earlier_release_counts_as_a_request(both, hours, saved):
     assert both.saved() == both.difference()
 
 
+def test_a_redo_does_not_repeat_the_saving_that_an_earlier_release_stored(both):
+    site = both.site
+    site.gateway.client(TokenScope.ADMIN)
+    site.world.mode = Mode.MOCK
+    run(site, submit(site, BOOK, tier="agentic", routing="auto"))
+    Job.update(routing_saved=20_000, done_pages=None).execute()
+    site.world.mode = Mode.REAL
+    [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+    assert run(site, redo["job_id"])["credits"] == 10
+    both.send_directly(BOOK)
+    assert both.usage().json()["saved_credits"] == both.difference() == 20
+    assert both.send(BOOK, routing="auto")["saved_credits"] == 0
+
+
 def test_the_dashboard_shows_a_jobs_saving_and_its_share_of_the_direct_bill(both):
     both.send(BOOK, options=pages("2"))
     job_id = both.send(BOOK)["job_id"]

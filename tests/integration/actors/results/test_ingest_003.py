@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import timedelta
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -21,12 +22,14 @@ from models.admin import rejected_webhooks
 from models.jobs import records
 from models.jobs.records import StoredFile
 from models.money import ledger_check
+from models.money.job_savings import saved_by_job
 from models.service_tables import RejectedWebhook
 from models.storage import erasures
 from models.storage.store import Writer
 from models.tables import Attempt, Job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support.database import KINDS, state_of
+from tests.support.money import pdf
 from tests.support.time_zone import noon_zone
 from tests.support.world import World, world_of
 
@@ -88,6 +91,16 @@ def test_ingested_result_is_reused(world: World) -> None:
     assert (again.provenance, again.parsed_pages, again.truncated) == (Provenance.CACHED, None, False)
     assert again.parsed_sha256 == sha256(MARKDOWN.encode()).hexdigest()
     assert world.stats()["jobs_created"] == 1
+
+
+def test_a_later_copy_of_one_text_saves_the_price_of_every_page(world: World) -> None:
+    path = world.folder / "book.pdf"
+    path.write_bytes(pdf(3))
+    first = world.run_until(world.submit_file(path), JobState.PARSING)
+    ingest_003(world.services, event(world, first))
+    world.ahead += timedelta(days=3)
+    again = world.run_until(world.submit_file(path))
+    assert saved_by_job([again])[again.job_id].total == first.estimate
 
 
 def test_staged_result_of_a_lost_message_is_deleted_with_its_document(world: World) -> None:
