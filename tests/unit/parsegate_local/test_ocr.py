@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageDraw, ImageFilter, ImageFont, ImageOps
 
-from bench.scan_pages import noise, shadow
+from bench.scan_pages import TEXTS, draw_text, noise, shadow
 from domain.errors import DocumentRefused
 from parsegate_local.page_image import draw_page
 from parsegate_local.pdf.ocr.leaders import restore_leaders
@@ -99,12 +99,13 @@ def test_a_scanned_table_keeps_its_rows() -> None:
 
 
 def test_a_line_that_bends_with_the_paper_stays_whole() -> None:
-    picture = photo(*(f"{ENGLISH[0]} {ENGLISH[1][:20]}" for _ in range(4)))
+    lines = [line.strip() for line in TEXTS["eng"].splitlines()[:7]]
+    picture = draw_text(lines, ImageFont.truetype("LiberationSans-Regular.ttf", 30))
     width, height = picture.size
     drops = {x: round(45 * (x / width) ** 3) for x in range(0, width, 10)}
     mesh = [((x, 0, x + 10, height), (x, y, x, height + y, x + 10, height + y, x + 10, y)) for x, y in drops.items()]
     page = one_page(encoded(picture.transform(picture.size, Image.Transform.MESH, mesh, fillcolor=245)), "a.png")
-    assert (page.text, "#" in page.markdown) == ("\n".join([f"{ENGLISH[0]} {ENGLISH[1][:20]}"] * 4), False)
+    assert (page.text, "#" in page.markdown) == ("\n".join(lines), False)
 
 
 def test_light_text_on_a_bar_is_read_with_faint_text_below_it() -> None:
