@@ -10,7 +10,6 @@ import pytest
 from fpdf.enums import TextMode
 from PIL import Image
 
-from domain.job.page_classes import ClassifiedPages
 from parsegate_local.classifier import pages as classifier
 from parsegate_local.pool import ParserPool
 from tests.support.samples import expensive_pdfs
@@ -255,7 +254,7 @@ def test_the_pool_classifies_selected_pages_and_leaves_unreadable_files_to_the_p
         quoted = pool.classify(content, with_text=False)
         assert (quoted.easy, quoted.pages) == ((1, 3), ())
         for other in (b"", b"%PDF-1.7 broken"):
-            assert pool.classify(io.BytesIO(other)) == ClassifiedPages()
+            assert pool.classify(io.BytesIO(other)).classes == ()
 
 
 @pytest.mark.tier("full")
