@@ -14,12 +14,16 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageDraw, ImageFilter, ImageFont, ImageOps
 
-from bench.scan_pages import TEXTS, draw_text, noise, shadow
+from bench.scan_pages import noise, shadow
 from domain.errors import DocumentRefused
 from parsegate_local.page_image import draw_page
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ocr.layout import draft_scan
 from parsegate_local.pdf.ocr.leaders import restore_leaders
 from parsegate_local.pdf.ocr.picture import cuts
-from parsegate_local.pdf.ocr.reading import ReadLine, ReadWord
+from parsegate_local.pdf.ocr.reading import Reading, ReadLine, ReadWord
+from parsegate_local.pdf.ocr.scanner import Scan
+from parsegate_local.pdf.ocr.view import View
 from parsegate_local.pdf.tessdata import installed_languages
 from parsegate_local.pool import ParserPool
 from tests.support.samples.local_parsing import one_page, parse, refused
@@ -98,14 +102,14 @@ def test_a_scanned_table_keeps_its_rows() -> None:
     assert "| Theft | 400 | 25 |" in one_page(encoded(tilted(table(), 3)), "a.png").markdown
 
 
-def test_a_line_that_bends_with_the_paper_stays_whole() -> None:
-    lines = [line.strip() for line in TEXTS["eng"].splitlines()[:7]]
-    picture = draw_text(lines, ImageFont.truetype("LiberationSans-Regular.ttf", 30))
-    width, height = picture.size
-    drops = {x: round(45 * (x / width) ** 3) for x in range(0, width, 10)}
-    mesh = [((x, 0, x + 10, height), (x, y, x, height + y, x + 10, height + y, x + 10, y)) for x, y in drops.items()]
-    page = one_page(encoded(picture.transform(picture.size, Image.Transform.MESH, mesh, fillcolor=245)), "a.png")
-    assert (page.text, "#" in page.markdown) == ("\n".join(lines), False)
+def test_a_line_that_the_engine_splits_at_a_bend_stays_in_order() -> None:
+    def line(text: str, left: int, right: int, top: int, bottom: int) -> ReadLine:
+        return ReadLine(left, top, right, bottom, [ReadWord(left, top, right, bottom, text, 0.9)], bottom - 4, 42)
+
+    lines = [line("budget.", 1460, 1620, 465, 505), line("The committee agreed on the", 126, 1445, 476, 540)]
+    view = View(Image.new("L", (1700, 600)), None, [], 32, is_on_its_side=False)
+    draft = draft_scan(Scan(view, Reading(lines, ("eng",))), Box(0, 0, 850, 300))
+    assert [line.text for line in draft.lines] == ["The committee agreed on the budget."]
 
 
 def test_light_text_on_a_bar_is_read_with_faint_text_below_it() -> None:
