@@ -136,8 +136,8 @@ def seed_activity(now: datetime = NOON) -> None:
             Job.update(routed).where(Job.job_id == attempt.job_id).execute()
         if number % 5 == 2 and number > 4:
             copy = create_job(attempt.created_at, tenant=attempt.job.tenant, tier=tier, filename="invoice-copy.pdf")
-            add_attempt(copy, 0, attempt.created_at, billed=0)
-            cached = {"provenance": "cached", "reused_from": attempt.job_id}
+            cached = {"provenance": "cached", "reused_from": attempt.job_id, "reuse_saved": attempt.billed}
+            cached |= dict.fromkeys(("parsed_pages", "paid_pages", "copied_pages"), columns["parsed_pages"])
             Job.update(ended | cached).where(Job.job_id == copy.job_id).execute()
     for minutes, name in ((2, "payroll.pdf"), (4, "contract-signed.pdf")):
         failed_job(now - timedelta(minutes=minutes), tenant="harbour-claims", filename=name)

@@ -55,6 +55,9 @@ INSERT INTO past_call SELECT job_id, 1, 'create', created_at, created_at, 'ok' F
 INSERT INTO past_message SELECT job_id, 'start_parse', 'done', 1, created_at, created_at FROM job;
 ANALYZE past_call, past_message"""
 """The timeline rows that worker middleware writes for each job."""
+INSERT_DIRECT_BILLS: Final = """
+INSERT INTO direct_bill SELECT job_id, 1, created_at, created_at, FALSE, 0, job_id, 0, 0, 0, 0, 0, 0 FROM job;
+ANALYZE direct_bill"""
 
 
 class Once(Event):
@@ -87,6 +90,7 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         parse_one(world)
         grow(url, FINISHED, WAITING)
         database.execute_sql(INSERT_TIMELINES)
+        database.execute_sql(INSERT_DIRECT_BILLS)
         prefix = Job.get().job_id.hex[:8]
         database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
         parse_one(world)
@@ -120,6 +124,7 @@ def test_overview_reads_only_its_period(simulator: RunningSimulator, tmp_path: P
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         parse_one(world)
         grow(url, FINISHED, 0)
+        database.execute_sql(INSERT_DIRECT_BILLS)
         catch_up()
         database.execute_sql("VACUUM ANALYZE")
         calendar, until = Calendar.from_settings(world.services.settings), world.now() + timedelta(minutes=1)
