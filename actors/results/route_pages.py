@@ -16,6 +16,7 @@ from actors.results.parse_locally import lease_renewer, with_items
 from actors.results.parts import store_part
 from actors.transitions import apply
 from domain.job import events
+from domain.job.columns import JobColumns
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageReason
 from domain.job.page_sets import PageSet
@@ -53,6 +54,12 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
         return _skip(context, snapshot, count, Unrouted.DUPLICATE)  # Another job has stored the pages meanwhile.
     easy, reasons = divide(classified)
     remaining = missing - plan.easy
+    columns: JobColumns = {
+        "blank_pages": len(easy) - classified.saved_pages,
+        "estimate": limits.amount(len(remaining)) if remaining else ZERO,
+    }
+    if classified.is_whole_file:
+        columns["pages"] = len(easy)  # It was a page limit for the provider, with headroom.
     with with_items(context, job, ParsedDocument(easy, warnings=classified.warnings)) as parsed:
         part = Part(
             parsed=parsed,
@@ -60,10 +67,7 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
             why=f"{len(easy):,} of {len(classified.classes):,} pages parsed locally",
             remaining=remaining,
             reasons=reasons,
-            job_columns={
-                "blank_pages": len(easy) - classified.saved_pages,
-                "estimate": limits.amount(len(remaining)) if remaining else ZERO,
-            },
+            job_columns=columns,
         )
         return store_part(context, snapshot, part)
 

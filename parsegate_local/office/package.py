@@ -81,6 +81,13 @@ class Package:
                 found.append(Relationship(link.get("Id", ""), link.get("Type", "").rpartition("/")[2], part))
         return found
 
+    def link_addresses(self, source: str) -> list[str]:
+        """Return the addresses of a part's hyperlinks that lead out of the document."""
+        name = relationships_part(source)
+        links = self.read(name) if name in self.parts else Element("Relationships")
+        addresses = (link.get("Target", "") for link in links if link.get("Type", "").endswith("/hyperlink"))
+        return [address for address in addresses if address and not address.startswith("#")]
+
     def main_part(self) -> str:
         """Return the name of the document, workbook or presentation, or "" if this is not Office Open XML."""
         return next(iter(self.related("", "officeDocument")), "")

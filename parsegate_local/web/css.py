@@ -1,4 +1,4 @@
-"""Finds the CSS properties of an element that decide whether its text is visible, raised or struck out."""
+"""Finds the CSS properties of an element that decide whether its text is visible, set apart, raised or struck out."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MAX_MATCHES: Final = 300_000
 """A few seconds of testing selectors. After that, only rules for a single tag name, class or id apply."""
 
 _PROPERTIES: Final = {
-    **{name: name for name in ("display", "visibility", "opacity", "color", "position", "vertical-align")},
+    **{name: name for name in ("display", "float", "visibility", "opacity", "color", "position", "vertical-align")},
     **{name: name for name in ("font-size", "overflow", "height", "max-height", "left", "top", "text-indent")},
     **dict.fromkeys(("text-decoration", "text-decoration-line"), "text-decoration"),
     **dict.fromkeys(("background", "background-color"), "background"),

@@ -7,7 +7,9 @@ import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
+from urllib.parse import unquote
 
+from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate_local.office.package import Package
 
@@ -19,6 +21,9 @@ MAX_WORDLESS_SHAPES: Final = 3
 _NOT_COMPARED: Final = re.compile(r"[\s~^_()\\\u00ad\u200b\u2060\ufeff]+")
 """Spacing, and the signs that the readers add to mark or escape text."""
 _SYMBOL_FONT: Final = re.compile(r"symbol|(?:wing|web)dings.*|.*dingbats|mt extra|marlett", re.I)
+_POSSIBLE_ADDRESS: Final = re.compile(r"[^\s()<>]+")
+_NOT_IN_ADDRESS: Final = re.compile(r"^(?:https?://|mailto:|tel:)|/?(?:#.*)?$")
+"""What people leave out when they write an address."""
 _PACKAGE_LINKS: Final = frozenset(
     {
         *("officeDocument", "core-properties", "extended-properties", "extendedProperties", "custom-properties"),
@@ -105,6 +110,21 @@ def check_nothing_lost(stories: Iterable[Sequence[str]], result: str) -> None:
             if position < 0:
                 raise NeedsProvider(PageReason.OMITTED_CONTENT)
             position += len(piece)
+
+
+def check_addresses(package: Package, parts: Iterable[str], pages: Iterable[ParsedPage]) -> None:
+    """Raise `NeedsProvider` unless the pages have the address of each hyperlink in these parts, linked or as text."""
+    missing = {_comparable_address(address) for part in parts for address in package.link_addresses(part)}
+    if not missing:
+        return
+    for page in pages:
+        missing.difference_update(_comparable_address(word[0]) for word in _POSSIBLE_ADDRESS.finditer(page.markdown))
+    if missing:
+        raise NeedsProvider(PageReason.OMITTED_CONTENT)
+
+
+def _comparable_address(address: str) -> str:
+    return unquote(_NOT_IN_ADDRESS.sub("", address.lower()))
 
 
 def _comparable(text: str) -> str:

@@ -16,6 +16,7 @@ from parsegate_local.classifier.files.checks import (
     MAX_WORDLESS_SHAPES,
     Elements,
     NeedsProvider,
+    check_addresses,
     check_font,
     check_links,
     check_nothing_lost,
@@ -87,17 +88,23 @@ def read_checked_slides(package: Package, main: str) -> list[ParsedPage]:
     pages = read_slides(package, main, dict(enumerate(ids, start=1)))
     for slide, page in zip(slides, pages, strict=True):
         check_nothing_lost(slide.stories(), page.text)
+        check_addresses(package, slide.parts, [page])
     return pages
 
 
 class _Slide:
-    """A slide with its notes, and with the layout and master that it is drawn on."""
+    """A slide with its notes, and with the layout and master that it is drawn on.
+
+    Attributes:
+        parts: the names of the slide's own part and of its notes.
+    """
 
     def __init__(self, package: Package, part: str, templates: dict[str, Element]) -> None:
         self._package = package
         self._root = package.read(part)
         notes = package.related(part, "notesSlide")
-        for name in (part, *notes):
+        self.parts = (part, *notes)
+        for name in self.parts:
             check_links(package, name, _SLIDE_LINKS)
         self._notes = [package.read(name) for name in notes]
         layouts = package.related(part, "slideLayout")

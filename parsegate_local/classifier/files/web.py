@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import BinaryIO, Final
 
-from bs4.element import NavigableString, PreformattedString, Tag
+from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
@@ -13,7 +13,8 @@ from parsegate_local.classifier.files.checks import Elements, NeedsProvider, che
 from parsegate_local.clean_text import text_page
 from parsegate_local.encoding import declared_encoding, decode_text
 from parsegate_local.text import read_html
-from parsegate_local.web.soup import DROPPED_TAGS, parse_html
+from parsegate_local.web.css import Stylesheet
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, parse_html
 
 _ELEMENTS: Final = Elements(
     content=names(
@@ -43,6 +44,10 @@ _CSS_REASONS: Final = {
     re.compile(r"font-family\s*:\s*[\"']?(?:symbol|wingdings|webdings)", re.I): PageReason.GARBLED,
 }
 """Styles that add a picture or words, number a list in other numerals, arrange text, or print other signs."""
+_SEPARATED_TAGS: Final = BLOCK_TAGS | CELL_TAGS | DROPPED_TAGS
+"""The reader never joins the text of these to that of their neighbours."""
+_JOINT: Final = re.compile(r"[^\s(\[][^\s)\].,;:!?]")
+"""Two characters that may have needed a space between them."""
 
 
 def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage]:
@@ -51,10 +56,13 @@ def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage
     content.seek(0)
     raw = content.read()
     soup = parse_html(decode_text(raw, charset, declared_encoding(raw)))
+    stylesheet = Stylesheet([style.get_text() for style in soup.find_all("style")], soup)
     for tag in soup.find_all(True):
         _ELEMENTS.check(tag.name)
         _check_behaviour(tag)
         _check_structure(tag)
+        if tag.name not in _SEPARATED_TAGS and _is_set_apart(tag, stylesheet) and _touches_neighbour(tag):
+            raise NeedsProvider(PageReason.LAYOUT)  # "Room 1" and "20" would read as "Room 120".
         css = tag.get_text() if tag.name == "style" else str(tag.get("style", ""))
         for pattern, reason in _CSS_REASONS.items() if css else ():
             if pattern.search(css):
@@ -89,6 +97,26 @@ def _check_structure(tag: Tag) -> None:
         is_spanning = tag.get("colspan", "1") != "1" and _has_neighbour(tag)
         if is_spanning or tag.get("rowspan", "1") != "1":
             raise NeedsProvider(PageReason.TABLE)
+
+
+def _touches_neighbour(tag: Tag) -> bool:
+    """Whether the reader joins an element's text to the text before or after it, other than a space or punctuation."""
+    before, own, after = map(_inline_text, (tag.previous_sibling, tag, tag.next_sibling))
+    return any(_JOINT.fullmatch(left[-1:] + right[:1]) for left, right in ((before, own), (own, after)))
+
+
+def _inline_text(element: PageElement | None) -> str:
+    if element is None or (isinstance(element, Tag) and element.name in _SEPARATED_TAGS):
+        return ""
+    return element.get_text()
+
+
+def _is_set_apart(tag: Tag, stylesheet: Stylesheet) -> bool:
+    """Whether a style gives an inline element a line or a box of its own."""
+    own = stylesheet.properties(tag)
+    outer = {} if tag.parent is None else stylesheet.properties(tag.parent)
+    is_box = own.get("display", "inline") not in {"inline", "none"} or own.get("float", "none") != "none"
+    return is_box or "flex" in outer.get("display", "")
 
 
 def _has_neighbour(cell: Tag) -> bool:

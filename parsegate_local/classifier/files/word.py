@@ -12,14 +12,15 @@ from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import (
     Elements,
     NeedsProvider,
+    check_addresses,
     check_font,
     check_links,
     check_nothing_lost,
     names,
 )
 from parsegate_local.classifier.files.word_drawings import Drawings
+from parsegate_local.classifier.files.word_margins import check_margins, running_margins
 from parsegate_local.classifier.files.word_numbers import ClauseNumbers
-from parsegate_local.estimates.layout import MAX_PAGE_CHARACTERS
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word import symbol_text
 from parsegate_local.office.word_fields import fields_in
@@ -71,9 +72,9 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
         for style in descendants(package.read(name), "style")
     }
     numbering = next(map(package.read, package.related(main, "numbering")), Element("numbering"))
-    running = _running_margins(package, main, roots[main])
+    running = running_margins(package, main, roots[main])
     stories: list[list[str]] = []
-    has_logo = False
+    texts: dict[str, str] = {}
     for name, root in roots.items():
         if descendants(root, *_TRACKED_CHANGES):
             raise NeedsProvider(PageReason.COMMENT)
@@ -82,13 +83,12 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
         drawings = Drawings(may_have_logo=name in running)
         part = _Part(root, styles, ClauseNumbers(numbering, styles), drawings, is_margin=name in margins)
         stories += part.stories
-        has_logo |= drawings.has_logo
+        texts[name] = "".join(piece for story in part.stories for piece in story)
+    check_margins(package, main, roots[main], texts)
 
     pages = read_word_pages(package, main)
-    text = "\n".join(page.text for page in pages)
-    if has_logo and len(pages) == 1 and len(text) <= MAX_PAGE_CHARACTERS:
-        raise NeedsProvider(PageReason.PICTURE)  # On a single page it is a letterhead, whose words are nowhere else.
-    check_nothing_lost(stories, text)
+    check_nothing_lost(stories, "\n".join(page.text for page in pages))
+    check_addresses(package, roots, pages)
     return pages
 
 
@@ -186,13 +186,6 @@ def _check_bound_texts(package: Package, root: Element) -> None:
         shown = "".join("".join(text.text or "" for text in descendants(control, "t")).split())
         if any(values) and shown not in values:
             raise NeedsProvider(PageReason.OMITTED_CONTENT)
-
-
-def _running_margins(package: Package, main: str, body: Element) -> set[str]:
-    """Return the headers and footers that repeat, unlike those of a first page."""
-    references = descendants(body, "headerReference", "footerReference")
-    ids = {attribute(reference, "id") for reference in references if attribute(reference, "type") != "first"}
-    return {link.part for link in package.relationships(main) if link.id in ids}
 
 
 def _style_chain(styles: dict[str, Element], style_id: str) -> list[Element]:

@@ -20,14 +20,9 @@ _VML_TEXT_BOX: Final = "#_x0000_t202"
 
 
 class Drawings:
-    """Checks the drawings of one part.
-
-    Attributes:
-        has_logo: the part has a small picture, which is left out.
-    """
+    """Checks the drawings of one part. In a running header or footer, a small picture is a logo and is left out."""
 
     def __init__(self, *, may_have_logo: bool) -> None:
-        self.has_logo = False
         self._may_have_logo = may_have_logo
         self._logo_area = 0
         self._text_boxes = 0
@@ -51,7 +46,6 @@ class Drawings:
             raise NeedsProvider(PageReason.PICTURE)
         graphic = graphics[0][0]
         if local_name(graphic) == "pic" and self._may_have_logo:
-            self.has_logo = True
             self._logo_area += area_of(child(drawing[0], "extent"))
             is_understood = self._logo_area <= MAX_LOGO_SHARE * PAGE_AREA_EMU
         else:

@@ -13,6 +13,7 @@ from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import (
     Elements,
     NeedsProvider,
+    check_addresses,
     check_links,
     is_symbol_font,
     names,
@@ -66,7 +67,9 @@ def read_checked_workbook(package: Package, main: str) -> list[ParsedPage]:
             raise NeedsProvider(PageReason.PICTURE)
     for part in (*package.related(main, "sharedStrings"), *(part for _, part in sheets)):
         read_xml(io.BytesIO(package.parts[part]), _SheetChecker(styles, is_stale=is_stale))
-    return read_sheets(package, main, dict(enumerate(sheets, start=1)))
+    pages = read_sheets(package, main, dict(enumerate(sheets, start=1)))
+    check_addresses(package, (part for _, part in sheets), pages)
+    return pages
 
 
 class _Styles:
@@ -138,6 +141,8 @@ class _SheetChecker(XmlReader):
     def text(self, text: str) -> None:
         if self._element in {"v", "t"}:
             self._value = self._value or text.strip()
+        elif self._element == "f" and "HYPERLINK(" in text.upper():
+            raise NeedsProvider(PageReason.OMITTED_CONTENT)  # The stored result is the link's label.
         elif self._element in _MARGINS and any(map(str.isalnum, _MARGIN_CODE.sub(" ", _MARGIN_CODE.sub(" ", text)))):
             raise NeedsProvider(PageReason.OMITTED_CONTENT)
 

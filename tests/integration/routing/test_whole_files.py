@@ -3,8 +3,12 @@
 import pytest
 from llama_cloud import APIStatusError
 
+from domain.job.local_version import FIRST_LOCAL_VERSION
+from domain.job.page_classes import ClassifiedPages, PageReason
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
+from models.tables import Job
+from parsegate_local.pool import ParserPool
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.routed_files import presentation, word_pages, workbook
@@ -51,7 +55,7 @@ def test_an_understood_file_is_free_and_saves_the_lower_figure_as_quoted(site, n
     job = run(site, job_id)
     assert (job["state"], job["provenance"], job["credits"]) == ("completed", "local", 0)
     assert (job["truncated"], job["remaining_pages"], job["warnings"]) == (False, None, [])
-    assert job["local_pages"] == len(origins(site, job_id)) == pages
+    assert job["pages"] == job["local_pages"] == len(origins(site, job_id)) == pages
     usage = site.http.get("/v1/usage").json()
     assert job["saved_credits"] == quoted["saved_credits"] == usage["saved_credits"] == saved_credits
     assert site.world.stats()["files"] == 0
@@ -101,6 +105,20 @@ def test_the_retry_of_a_cancelled_job_keeps_the_whole_file(site):
     again = retry(site, job_id)
     run(site, again)
     assert origins(site, again) == [("local", "plain_text")] * 3
+
+
+@pytest.mark.parametrize("is_still_easy", [True, False])
+def test_the_retry_of_an_outdated_file_replaces_all_of_it(site, monkeypatch, is_still_easy):
+    job_id = routed(site)
+    run(site, job_id)
+    Job.update(local_version=FIRST_LOCAL_VERSION).execute()
+    if not is_still_easy:
+        monkeypatch.setattr(ParserPool, "classify", lambda *_, **__: ClassifiedPages(file_reason=PageReason.TABLE))
+    again = retry(site, job_id)
+    job = run(site, again)
+    assert (job["state"], job["truncated"]) == ("completed", False)
+    assert set(origins(site, again)) == {("local", "plain_text") if is_still_easy else ("real", "table")}
+    assert "The notice" in result(site, again)["pages"][-1]["text"]
 
 
 def test_a_redo_replaces_all_of_a_file_that_fell_back(site):

@@ -122,6 +122,11 @@ def test_text_stays_local_if_its_type_and_encoding_are_certain(name, content, re
         ("<ol style='list-style-type: upper-roman'><li>one</ol>", "number_format"),
         ("<style>p::before { content: 'Not ' }</style>", "omitted_content"),
         ("<p hidden>The deposit</p>", "omitted_content"),
+        ("<div style='display: flex'><span>Room 1</span><span>20</span></div>", "layout"),
+        ("<style>p b { display: block }</style><p><b>Room 1</b>20", "layout"),
+        ("<p>Room 1<span style='float: right'>20</span>", "layout"),
+        ("<div style='display: flex'><span>Room 1</span> <span>20</span><p>a<p>b</div>", "plain_text"),
+        ("<style>a { display: inline-block }</style><p>See (<a>this</a>), <b>R</b>ent", "plain_text"),
     ],
 )
 def test_a_web_page_stays_local_if_every_element_is_understood(body, reason):
@@ -198,7 +203,7 @@ def test_a_content_control_must_show_the_data_that_it_is_bound_to(shown, reason)
     [
         ("header", 1, 2, "plain_text"),
         ("header", 6, 2, "picture"),
-        ("header", 1, 1, "picture"),
+        ("header", 1, 1, "plain_text"),
         ("first_page_header", 1, 2, "picture"),
         ("body", 1, 2, "picture"),
     ],
@@ -207,6 +212,26 @@ def test_the_only_picture_that_a_word_file_may_have_is_a_running_logo(place, wid
     document = word_document(*[paragraph(run("Text"), INSERTED)] * pages)
     holder = document if place == "body" else getattr(document.sections[0], place)
     holder.add_paragraph().add_run().add_picture(picture(), width=Inches(width_in))
+    assert reason_of(saved(document), "a.docx") == reason
+
+
+@pytest.mark.parametrize("kind", ["first_page_header", "even_page_footer"])
+@pytest.mark.parametrize(("is_shown", "reason"), [(True, "plain_text"), (False, "omitted_content")])
+def test_a_word_file_is_never_kept_with_a_header_that_is_switched_off(kind, is_shown, reason):
+    document = word_document(TEXT)
+    getattr(document.sections[0], kind).paragraphs[0].text = "Draft"
+    document.sections[0].different_first_page_header_footer = is_shown
+    document.settings.odd_and_even_pages_header_footer = is_shown
+    assert reason_of(saved(document), "a.docx") == reason
+
+
+@pytest.mark.parametrize(("second", "reason"), [("Annex 1", "plain_text"), ("", "plain_text"), ("Annex 2", "layout")])
+def test_a_word_file_is_never_kept_with_a_header_over_another_section(second, reason):
+    document = word_document(TEXT)
+    document.sections[0].header.paragraphs[0].text = "Annex 1"
+    header = document.add_section().header
+    header.is_linked_to_previous = False
+    header.paragraphs[0].text = second
     assert reason_of(saved(document), "a.docx") == reason
 
 
@@ -301,6 +326,39 @@ def test_a_negative_number_is_never_kept_without_its_sign(code, reason):
     book = workbook([-5])
     book.active["A1"].number_format = code
     assert reason_of(saved(book), "a.xlsx") == reason
+
+
+@pytest.mark.parametrize(
+    ("shown", "address", "reason"),
+    [
+        ("Tea", "https://example.org/tea", "omitted_content"),
+        ("example.org", "https://example.org/tea", "omitted_content"),
+        ("www.example.org", "http://www.example.org/", "plain_text"),
+        ("Ann@example.org", "mailto:ann@example.org", "plain_text"),
+    ],
+)
+def test_a_workbook_is_never_kept_without_the_address_of_a_link(shown, address, reason):
+    book = workbook([shown])
+    book.active["A1"].hyperlink = address
+    assert reason_of(saved(book), "a.xlsx") == reason
+
+
+def test_a_workbook_is_never_kept_without_the_address_in_a_formula():
+    content = saved(workbook(['=HYPERLINK("https://example.org/tea",7)']))
+    assert reason_of(edited(content, "xl/worksheets/sheet1.xml", "</f>", "</f><v>7</v>"), "a.xlsx") == "omitted_content"
+
+
+@pytest.mark.parametrize(
+    ("address", "reason"), [("https://example.org/Tea (green)#price", "plain_text"), ("Tea.pdf", "omitted_content")]
+)
+def test_word_files_and_slides_are_never_kept_without_the_address_of_a_link(address, reason):
+    document = word_document(TEXT)
+    link = document.add_paragraph().part.relate_to(address, f"{office.TRANSITIONAL}/hyperlink", is_external=True)
+    reference = f'xmlns:r="{office.TRANSITIONAL}" r:id="{link}"'
+    append(document.paragraphs[-1]._p, f"<w:hyperlink {reference}>{run('Tea')}</w:hyperlink>")
+    deck = presentation()
+    deck.slides[0].placeholders[1].text_frame.paragraphs[0].runs[0].hyperlink.address = address
+    assert reason_of(saved(document), "a.docx") == reason_of(saved(deck), "a.pptx") == reason
 
 
 def test_a_formula_with_a_stored_result_stays_local():
