@@ -14,16 +14,18 @@ from parsegate_local.classifier.files.text import read_checked_text
 from parsegate_local.classifier.files.web import read_checked_html
 from parsegate_local.classifier.files.word import read_checked_word
 from parsegate_local.classifier.files.workbook import read_checked_workbook
+from parsegate_local.estimates.layout import parse_number
 from parsegate_local.file_kind import FileKind, file_kind, file_suffix
 from parsegate_local.office.expansion import check_expansion
+from parsegate_local.office.package import child
 from parsegate_local.office.reader import load_package, translated_errors
 from parsegate_local.text_kind import text_kind
 
 MAX_WORD_PAGE_CHARACTERS: Final = 12_000
 """Twice what a page of small print holds. A longer one stands for several pages whose breaks were not recorded."""
 NO_BREAKS_WARNING: Final = (
-    "The Word file does not record where all of its pages begin, so its page numbers differ from the printed ones. "
-    "For those, save it again in Word, or submit it without routing."
+    "The Word file does not record where all of its pages begin, so its page numbers may differ from the printed "
+    "ones. For those, save it again in Word, or submit it without routing."
 )
 
 _OFFICE_READERS: Final = {"docx": read_checked_word, "xlsx": read_checked_workbook, "pptx": read_checked_slides}
@@ -69,9 +71,18 @@ def classify_file(
     classes = tuple(
         PageClass(page.page_number, PageReason.PLAIN_TEXT if page.text.strip() else PageReason.BLANK) for page in pages
     )
-    lacks_breaks = kind == "docx" and any(len(page.text) > MAX_WORD_PAGE_CHARACTERS for page in pages)
-    warnings = (NO_BREAKS_WARNING,) if lacks_breaks else ()
+    warnings = (NO_BREAKS_WARNING,) if kind == "docx" and _lacks_breaks(content, pages) else ()
     return ClassifiedPages(classes, tuple(pages) if with_text else (), PageReason.PLAIN_TEXT, warnings)
+
+
+def _lacks_breaks(content: BinaryIO, pages: list[ParsedPage]) -> bool:
+    """Whether a Word file has a page that is far too long, or states that it has more pages than these."""
+    if any(len(page.text) > MAX_WORD_PAGE_CHARACTERS for page in pages):
+        return True
+    package = load_package(content, "docx")
+    properties = map(package.read_optional, package.related("", "extended-properties", "extendedProperties"))
+    stated = (child(root, "Pages") for root in properties)
+    return any(parse_number(count.text, 0) > len(pages) for count in stated if count is not None)
 
 
 def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:

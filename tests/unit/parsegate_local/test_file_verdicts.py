@@ -251,6 +251,12 @@ def test_a_long_word_file_without_recorded_breaks_has_a_warning():
     assert not classify(word_file(*[TEXT] * 100), "a.docx").warnings
 
 
+@pytest.mark.parametrize(("stated", "warnings"), [("2", 0), ("5", 1), ("", 0)])
+def test_a_word_file_that_states_more_pages_than_it_records_has_a_warning(stated, warnings):
+    content = edited(word_pages("one", "two"), "docProps/app.xml", "<Pages>1<", f"<Pages>{stated}<")
+    assert len(classify(content, "a.docx").warnings) == warnings
+
+
 def test_a_page_break_leaves_the_markdown_of_both_pages_whole():
     numbered = '<w:pStyle w:val="ListNumber"/>'
     assert markdown_pages(
