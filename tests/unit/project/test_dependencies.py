@@ -22,7 +22,10 @@ REQUIRED, OPTIONAL = (
         [line for extra, lines in EXTRAS.items() if extra not in {"test", "bench"} for line in lines],
     )
 )
-LOADED_INDIRECTLY = {"httptools"}  # by uvicorn's HTTP protocol
+LOADED_INDIRECTLY = {
+    "httptools",  # by uvicorn's HTTP protocol
+    "pyspellchecker",  # its word lists are read as files
+}
 PRIVATE_APIS_USED = ("dramatiq", "peewee", "pika", "uvicorn")
 
 
