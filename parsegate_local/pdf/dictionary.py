@@ -8,6 +8,8 @@ from functools import lru_cache
 from importlib.resources import files
 from typing import Final
 
+import spellchecker
+
 _COMMON_WORDS: Final = {
     "en": ("the", "of", "and", "is", "that", "with", "for", "any"),
     "fr": ("les", "des", "et", "est", "une", "dans", "pour", "du"),
@@ -35,5 +37,5 @@ def is_word(word: str, language: str) -> bool:
 @lru_cache(maxsize=2)  # English, and the document's own language
 def _words(language: str) -> frozenset[bytes]:
     """Read the keys of pyspellchecker's list, a JSON object. Its own loader takes four times as long."""
-    listed = gzip.decompress(files("spellchecker").joinpath(f"resources/{language}.json.gz").read_bytes())
+    listed = gzip.decompress(files(spellchecker).joinpath(f"resources/{language}.json.gz").read_bytes())
     return frozenset(listed.split(b'"')[1::2])
