@@ -11,6 +11,7 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.lines import Line, bands
+from parsegate_local.pdf.layout.paragraphs import ends_sentence
 
 _MAX_SHARE: Final = 0.2
 """Of the page's height. The header block of a controlled document reaches this far."""
@@ -22,6 +23,8 @@ _MIN_INNER_SHARE: Final = 0.8
 """Of the pages that have the outer rows of a header. A row on fewer is a heading that often begins a page."""
 _MIN_CLEARANCE_EM: Final = 0.5
 """Single-spaced lines stand closer, so rows that repeat with less room after them begin the text."""
+_MAX_LINE_GAP_EM: Final = 1.2
+"""Lines with one and a half times the usual spacing stand closer than this."""
 _MAX_VARYING_LINES: Final = 1
 """The title of the current section. More would be the values of a form."""
 _PLACE_STEP_PT: Final = 3.0
@@ -109,4 +112,9 @@ def _heads_columns(row: list[Line], following: list[Line]) -> bool:
 
 
 def _is_clear(row: list[Line], following: list[Line]) -> bool:
-    return around(row).gap_down(around(following)) >= _MIN_CLEARANCE_EM * min(line.size for line in (*row, *following))
+    """Whether a gap parts two rows, and they are not lines of one loosely spaced sentence."""
+    gap_em = around(row).gap_down(around(following)) / min(line.size for line in (*row, *following))
+    upper, lower = sorted((row[0], following[0]), key=lambda line: line.top)
+    is_alike = len(row) == len(following) == 1 and upper.size == lower.size and upper.shares_column(lower)
+    runs_on = is_alike and lower.text[0].islower() and not ends_sentence(upper) and gap_em < _MAX_LINE_GAP_EM
+    return gap_em >= _MIN_CLEARANCE_EM and not runs_on

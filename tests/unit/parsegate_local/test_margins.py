@@ -78,3 +78,8 @@ def test_the_repeated_titles_of_two_columns_are_not_parted_from_them():
 def test_a_running_header_in_large_type_is_no_heading():
     content = pages_with(lambda number: text(60, 70, "Northlight Mutual", font="B", size=18))
     assert [page.markdown.partition("\n")[0] for page in parse(content, "a.pdf").pages] == ["**Northlight Mutual**"] * 3
+
+
+def test_a_first_line_that_repeats_stays_in_its_sentence():
+    pages = [text(60, 80, LEASE[:72]) + text(60, 97, f"owner of the {part}.") for part in ("house", "garage")]
+    assert parse(pdf(*pages), "a.pdf").pages[0].markdown == f"{LEASE[:72].strip()} owner of the house."
