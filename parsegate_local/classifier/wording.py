@@ -22,6 +22,8 @@ _UNCHECKED_LETTER: Final = re.compile(
 
 It covers Latin, Greek, Cyrillic, Chinese, Japanese and Korean. Right-to-left text has a doubt of its own.
 """
+_RARE_IDEOGRAPH: Final = re.compile("[\u3400-\u4dbf]")
+"""Extension A, which everyday text does not use. Some Japanese files give their kana these values."""
 _HANGUL_SYLLABLE: Final = re.compile("[\uac00-\ud7a3]")
 _BULLET: Final = re.compile(r"^ *\S(?=\s)", re.M)
 _MIN_LETTERS_TO_JUDGE: Final = 100
@@ -58,7 +60,7 @@ def is_garbled(text: str) -> bool:
     """Whether characters have no Unicode values, are of an unchecked script, or do not add up to a language."""
     if not text.strip() or _UNDECODED.search(text) or _MIXED_SCRIPTS.search(text) or _UNCHECKED_LETTER.search(text):
         return True
-    if any(map(_is_rare_hangul, set(_HANGUL_SYLLABLE.findall(text)))):
+    if _RARE_IDEOGRAPH.search(text) or any(map(_is_rare_hangul, set(_HANGUL_SYLLABLE.findall(text)))):
         return True
     counts = Counter(unicodedata.normalize("NFD", text.lower()))
     letters = sum(count for character, count in counts.items() if character.isalpha())

@@ -124,6 +124,8 @@ class Joiner:
         return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE
 
     def _judge_hyphen(self, end: LineEnd) -> Joint:
+        if end.before.endswith("_-"):
+            return self._guess(Joint.SPLIT_WORD)
         hyphen = self.vocabulary.judge(end.before[:-1], end.after, end.line)
         self.has_guessed |= hyphen in {Hyphen.LIKELY_DROPPED, Hyphen.LIKELY_KEPT}
         if hyphen in {Hyphen.DROPPED, Hyphen.LIKELY_DROPPED}:

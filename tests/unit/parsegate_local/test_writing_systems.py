@@ -99,6 +99,10 @@ def test_korean_with_syllables_that_no_word_has_is_not_kept():
     assert (is_garbled("시간과 전문지식"), is_garbled("시갂과 젂문지식")) == (False, True)
 
 
+def test_japanese_with_rare_ideographs_for_its_kana_is_not_kept():
+    assert (is_garbled("組織の活動は重要です"), is_garbled("組織\u4701活動\u4702重要です")) == (False, True)
+
+
 def test_readings_above_japanese_words_are_a_doubt():
     reading = glyphs_of("とうきょう", baseline=290, style=Style(STYLE.font, 5.0))
     assert Doubt.READING_ORDER in written(reading + glyphs_of("東京に行きます。"))[1]
