@@ -46,15 +46,15 @@ def plan_job(context: Context, job: Job, *, easy: PageSet | None = None) -> Plan
     return plan(coverage_of(job), known, inherited=inherited_pages(job), easy=easy, engine=context.engine_for(job))
 
 
-def plan_before_paying(context: Context, job: Job) -> tuple[Plan, bool]:
+def plan_before_paying(context: Context, job: Job) -> tuple[Plan, duplicates.Duplicates]:
     """Plan a job under its work key's lock, so that two jobs cannot both decide to buy a page.
 
     Admission's plan is not enough, because a restored database adopts provider jobs without admitting them. Also
-    returns whether other jobs may have abandoned attempts.
+    returns what the plan is based on.
     """
     duplicates.lock_work_key(job)
     found = duplicates.find_duplicates(job, context.settings, context.clock())
-    return plan(coverage_of(job), found.known), found.may_have_abandoned
+    return plan(coverage_of(job), found.known), found
 
 
 def step_aside(context: Context, snapshot: Snapshot, job_plan: Plan) -> Outcome | None:

@@ -1,12 +1,15 @@
-"""Whether the provider's cache can explain a bill of 0. The provider does not label its cache hits."""
+"""What the provider's cache holds, judging by this installation's requests. The provider does not label its hits."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Any
 
 from domain.job.coverage import requested_pages_of
+from domain.job.page_sets import EMPTY
 from domain.job.provider_options import to_provider_options
+from domain.job.sharing import Freshness
 from domain.job.states import AttemptState
 from domain.money.savings import PROVIDER_CACHE
 from models.jobs.provider_history import sent_with_same_bytes
@@ -16,16 +19,38 @@ from models.tables import Attempt, Job
 
 def is_expected_hit(attempt: Attempt) -> bool:
     """True if this installation recently got a result for the same request. Any other option misses the cache."""
-    snapshot = get_snapshot(attempt.job_id)
-    return any(
-        _had_result(earlier, attempt) and _is_same_request(snapshot.job, attempt, earlier)
-        for earlier in _earlier_attempts(snapshot, attempt)
-    )
+    return bool(_same_requests(get_snapshot(attempt.job_id), attempt))
 
 
 def is_possible_hit(attempt: Attempt) -> bool:
     """True if this installation recently sent the same bytes, in whatever request."""
     return bool(_earlier_attempts(get_snapshot(attempt.job_id), attempt))
+
+
+def would_return_retired_pages(snapshot: Snapshot, attempt: Attempt, freshness: Freshness) -> bool:
+    """True if the cache would answer an attempt with a parse that `disable_cache` has retired.
+
+    The provider forgets only an identical request, and routing or reuse may have sent the same pages in another.
+    """
+    if not freshness.retirements:
+        return False
+    last = max(_same_requests(snapshot, attempt), key=_sent_at, default=None)
+    if last is None or last.job.retired_key is not None:
+        return False
+    return bool(freshness.retired_since(_sent_at(last)) & (requested_pages_of(snapshot.job, attempt) or EMPTY))
+
+
+def _sent_at(attempt: Attempt) -> datetime:
+    return attempt.submitted_at or attempt.created_at
+
+
+def _same_requests(snapshot: Snapshot, attempt: Attempt) -> list[Attempt]:
+    """The recent attempts that made the same request, and had a result when this one was sent."""
+    return [
+        earlier
+        for earlier in _earlier_attempts(snapshot, attempt)
+        if _had_result(earlier, attempt) and _is_same_request(snapshot.job, attempt, earlier)
+    ]
 
 
 def _earlier_attempts(snapshot: Snapshot, attempt: Attempt) -> Sequence[Attempt]:

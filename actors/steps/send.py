@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 from actors.admission.admit import admit_after, admit_if_waiting
@@ -24,6 +24,7 @@ from actors.recovery.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_
 from actors.recovery.salvage import salvage_paid_result
 from actors.recovery.search import MAX_CREATE_CALL_S
 from actors.results.parse_locally import parse_locally
+from actors.results.provider_cache import would_return_retired_pages
 from actors.transitions import apply, continue_with
 from domain.clock import boot_seconds
 from domain.errors import (
@@ -115,7 +116,9 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
     # If an earlier attempt got an unusable job from the provider's cache, this one would get it again.
     request = build_request(context, job, attempt, bypass_cache=any(other.borrowed for other in snapshot.recent))
     if (claimed := _claim(context, snapshot, attempt, provider.key_id, abandoned)) is not None:
-        _create_job(context, provider, claimed, claimed.get(attempt.attempt_id), request)
+        if claimed.must_bypass_cache:
+            request = replace(request, bypass_cache=True)
+        _create_job(context, provider, claimed.snapshot, claimed.snapshot.get(attempt.attempt_id), request)
         admit_after(context, job)
 
 
@@ -204,9 +207,14 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
     )
 
 
+class _Claim(NamedTuple):
+    snapshot: Snapshot
+    must_bypass_cache: bool
+
+
 def _claim(
     context: Context, snapshot: Snapshot, attempt: Attempt, key_id: str, checked: Sequence[Attempt]
-) -> Snapshot | None:
+) -> _Claim | None:
     """Commit the intent to make the create call. Return None if this worker must not make it.
 
     Args:
@@ -216,17 +224,20 @@ def _claim(
         job = current.job
         if job.state != JobState.RESERVED or not current.is_active(attempt.attempt_id):
             return None
-        plan, may_have_abandoned = plan_before_paying(context, job)
+        plan, found = plan_before_paying(context, job)
         wanted = wanted_pages(job)
         if ((requested_pages_of(job, attempt) or wanted) & wanted) - plan.buy:
             _give_way(context, current, attempt, plan)
             return None
-        if may_have_abandoned and _identities(_find_abandoned(context, job)) - _identities(checked):
+        if found.may_have_abandoned and _identities(_find_abandoned(context, job)) - _identities(checked):
             # A duplicate was just cancelled, or its provider job just found. Check its result before paying.
             records.postpone(current.job, context.clock(), counts=False)
             return None
         outcome = begin_submission(context, current, attempt, key_id, context.after(MAX_CREATE_CALL_S))
-    return outcome.snapshot if outcome else None
+        if not outcome:
+            return None
+        claimed = outcome.snapshot
+        return _Claim(claimed, would_return_retired_pages(claimed, claimed.get(attempt.attempt_id), found.freshness))
 
 
 def _identities(abandoned: Sequence[Attempt]) -> set[tuple[UUID, str | None]]:

@@ -137,6 +137,15 @@ def test_disable_cache_retires_the_older_parse_and_shares_nothing(site, asked, i
     assert run(site, submit(site, content))["reused_from"] == after["job_id"]
 
 
+@pytest.mark.parametrize(("ordinary", "fresh"), [("auto", "provider"), ("provider", "auto")])
+def test_a_retired_parse_does_not_come_back_from_the_providers_cache(site, ordinary, fresh):
+    content = mixed_pdf("pTp")
+    first = run(site, submit(site, content, tier="agentic", routing=ordinary))
+    run(site, submit(site, content, tier="agentic", options=NEW_PARSE, routing=fresh))
+    after = [run(site, submit(site, content, tier="agentic", routing=ordinary)) for _ in range(2)]
+    assert [job["credits"] for job in after] == [first["credits"], 0]
+
+
 def test_disable_cache_retires_only_its_own_pages_and_its_own_tenants(site, asked):
     content = pdf(3)
     run(site, submit(site, content))
