@@ -51,7 +51,7 @@ class EmbeddedDatabase(SqliteDatabase):
 
     def rollback(self) -> None:
         """Roll back, unless SQLite has done so itself, as on a full disk. A second error would hide the first."""
-        if self.connection().in_transaction:
+        if self.connection().in_transaction:  # type: ignore[no-untyped-call]
             super().rollback()
 
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
