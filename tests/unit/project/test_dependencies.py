@@ -22,10 +22,7 @@ REQUIRED, OPTIONAL = (
         [line for extra, lines in EXTRAS.items() if extra not in {"test", "bench"} for line in lines],
     )
 )
-LOADED_INDIRECTLY = {
-    "httptools",  # by uvicorn's HTTP protocol
-    "pyspellchecker",  # its word lists are read as files
-}
+LOADED_INDIRECTLY = {"httptools"}  # by uvicorn's HTTP protocol
 PRIVATE_APIS_USED = ("dramatiq", "peewee", "pika", "uvicorn")
 
 
