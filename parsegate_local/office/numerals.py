@@ -183,12 +183,22 @@ def use_stored_rtf_numbers(data: bytes) -> bytes:
 def write_numeral(name: str, number: int) -> str:
     """Write a number in numerals that anydoc does not know. Unknown ones stay digits, and get a caveat."""
     if name not in _WRITERS:
-        note_caveat(
-            Caveat.UNKNOWN_NUMBER_FORMAT,
-            f"Some clause numbers are shown as digits, because the local parser does not know their numerals ({name}).",
-        )
+        note_unknown_numerals(name)
         return str(number)
     return _WRITERS[name](number) if 0 < number <= MAX_NUMBER else str(number)
+
+
+def note_unknown_numerals(name: str) -> None:
+    """Note the caveat that clause numbers have lost their numerals."""
+    note_caveat(
+        Caveat.UNKNOWN_NUMBER_FORMAT,
+        f"Some clause numbers are shown as digits, because the local parser does not know their numerals ({name}).",
+    )
+
+
+def marks_of(name: str) -> tuple[str, str]:
+    """Return what goes before and after a number, so that `replace_numerals` writes it in these numerals."""
+    return f"{_OPENING}{name}:", _CLOSING
 
 
 def _formats(holder: Element) -> dict[int, str]:
@@ -207,7 +217,7 @@ def _mark_level(level: Element, formats: dict[int, str]) -> None:
         name = formats.get(int(placeholder[1]), "decimal")
         if name in _KNOWN_TO_ANYDOC or not _NAME.fullmatch(name):
             return placeholder[0]
-        return f"{_OPENING}{name}:{placeholder[0]}{_CLOSING}"
+        return placeholder[0].join(marks_of(name))
 
     pattern.attrib = {key: _PLACEHOLDER.sub(mark, value) for key, value in pattern.items()}
 

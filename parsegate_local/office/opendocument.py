@@ -9,6 +9,7 @@ from anydoc import Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import render_page
+from parsegate_local.office.opendocument_numerals import mark_list_styles
 from parsegate_local.office.opendocument_styles import apply_styles
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.slides import SEPARATOR, slide_pages
@@ -20,6 +21,9 @@ _NAMESPACE: Final = "urn:oasis:names:tc:opendocument:xmlns:{}:1.0"
 
 def read_odt(package: Package) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
+    for name in (_CONTENT, _STYLES):
+        if (root := package.read_optional(name)) is not None and mark_list_styles(root):
+            package.write(name, root)
     document = convert_odt(package, with_margins=True)
     return render_page(1, document.blocks, document.notes)
 

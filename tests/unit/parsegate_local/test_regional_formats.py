@@ -10,6 +10,7 @@ import pytest
 from parsegate_local.office.package import relationships_xml
 from tests.support.samples.local_parsing import one_page, parse, saved
 from tests.support.samples.office import archive, docx, ole, word_text
+from tests.unit.parsegate_local.test_content import ODF, opendocument
 from tests.unit.parsegate_local.test_formatting import epub
 
 MARCH_15 = 45366
@@ -190,6 +191,46 @@ def test_rtf_list_keeps_its_numerals():
         r"{\*\listoverridetable{\listoverride\listid7\listoverridecount0\ls1}}\pard{\listtext\u9312?\tab}\ls1 Item\par}"
     )
     assert one_page(rtf, "a.rtf").text == "① Item"
+
+
+def odt_level(tag, number, numerals, more=""):
+    return f'<text:{tag} text:level="{number}" style:num-format="{numerals}" {more}/>'
+
+
+def odt_list(*levels):
+    """Parse a list with one item on each level. A level is its numerals and its other attributes."""
+    definitions = "".join(odt_level("list-level-style-number", number, *each) for number, each in enumerate(levels, 1))
+    style = f'<text:list-style style:name="L">{definitions}</text:list-style>'
+    body = '<text:list text:style-name="L"><text:list-item><text:p>Item</text:p>' * len(levels)
+    body += "</text:list-item></text:list>" * len(levels)
+    return parse(opendocument("text", body, f"<office:automatic-styles>{style}</office:automatic-styles>"), "a.odt")
+
+
+@pytest.mark.parametrize(
+    ("levels", "text", "warnings"),
+    [
+        (
+            [("一, 二, 三, ...", 'style:num-prefix="第" style:num-suffix="条" text:start-value="12"')],
+            "第十二条 Item",
+            0,
+        ),
+        ([("1", 'style:num-suffix="."'), ("①, ②, ③, ...",)], "1. Item\n① Item", 0),
+        ([("а, б, .., аа, аб, ... (ru)", 'style:num-suffix=")"')], "а) Item", 0),
+        ([("ཀ, ཁ, ག, ...", 'style:num-suffix="."')], "1. Item", 1),
+        ([("가, 나, 다, ...",), ("1", 'text:display-levels="2"')], "가 Item\n1.1 Item", 1),
+    ],
+)
+def test_odt_list_keeps_its_numerals_or_gets_a_warning(levels, text, warnings):
+    parsed = odt_list(*levels)
+    assert (parsed.text, len(parsed.warnings)) == (text, warnings)
+
+
+def test_odt_heading_keeps_its_numerals():
+    first = odt_level("outline-level-style", 1, "一, 二, 三, ...", 'style:num-prefix="第" style:num-suffix="章"')
+    outline = f'<office:styles><text:outline-style style:name="Outline">{first}</text:outline-style></office:styles>'
+    parts = {"styles.xml": f"<office:document-styles {ODF}>{outline}</office:document-styles>"}
+    content = opendocument("text", '<text:h text:outline-level="1">总则</text:h>', **parts)
+    assert one_page(content, "a.odt").markdown == "# 第一章 总则"
 
 
 def doc(text, numerals=0):
