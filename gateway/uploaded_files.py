@@ -32,6 +32,7 @@ class UploadedFiles(Service):
             external_file_id=external_file_id,
             sha256=upload.content.sha256,
             bytes=upload.content.size,
+            charset=upload.content.charset,
             path=f"files/uploads/{file_id}",
             created_at=self._clock(),
         )
@@ -53,6 +54,6 @@ class UploadedFiles(Service):
         path = f"{STAGING}/{uuid4()}"
         await run_in(self._pool, self._store.link, file.path, path)
         try:
-            yield Upload({}, file.name, path, StoredFile(file.sha256, file.bytes))
+            yield Upload({}, file.name, path, StoredFile(file.sha256, file.bytes, file.charset))
         finally:
             await run_in(self._pool, self._store.discard, path)

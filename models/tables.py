@@ -52,7 +52,7 @@ class Document(Base):
 
     `external_id` and `external_user_id` are the caller's ids if they are not UUIDs (`domain.ids`).
 
-    `charset` is the encoding that the upload's `Content-Type` stated.
+    `charset` is the encoding that the `Content-Type` of the upload or the source stated.
     """
 
     document_id = UUIDField(primary_key=True)
@@ -467,6 +467,7 @@ class UploadFile(Base):
     external_file_id = TextField(null=True)
     sha256 = TextField()
     bytes = BigIntegerField()
+    charset = TextField(null=True)
     path = TextField()
     created_at = UtcField()
 

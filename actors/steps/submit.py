@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
@@ -78,7 +79,7 @@ def _is_source_corrected(context: Context, job: Job) -> bool:
         return False
     staged = staged_path(job.job_id)
     try:
-        content = context.store.write(staged, _read(context, job.document), max_bytes=context.settings.max_file_bytes)
+        content = _download(context, job.document, staged)
     except (RequestRejected, SourceUnavailable, Waiting):
         return False
     context.store.discard(staged)
@@ -121,8 +122,7 @@ def _fetch(context: Context, snapshot: Snapshot) -> Snapshot | None:
     try:
         if not job.document.pending_bytes:
             check_not_full(settings.storage_quotas, job.tenant)
-        chunks = _read(context, job.document)
-        content = context.store.write(staged, chunks, max_bytes=settings.max_file_bytes)
+        content = _download(context, job.document, staged)
     except (RequestRejected, SourceUnavailable) as error:
         if isinstance(error, RequestRejected) or job.tries + 1 >= MAX_FETCH_TRIES:
             apply(context, snapshot, events.SourceFailed(error=error))
@@ -144,14 +144,21 @@ def _fetch(context: Context, snapshot: Snapshot) -> Snapshot | None:
     return stored
 
 
-def _read(context: Context, document: Document) -> Iterator[bytes]:
+def _download(context: Context, document: Document, staged: str) -> records.StoredFile:
+    charsets: list[str] = []
+    chunks = _read(context, document, charsets.append)
+    content = context.store.write(staged, chunks, max_bytes=context.settings.max_file_bytes)
+    return replace(content, charset=charsets[0] if charsets else None)
+
+
+def _read(context: Context, document: Document, on_charset: Callable[[str], None]) -> Iterator[bytes]:
     source = document.source
     if source is None:
         return _read_corrected_upload(context, document)
     if split_s3_url(source) is not None:
         return read_s3_source(source, context.settings, document.raw_path)
     allowed = allowed_paths(context.settings, context.store.folder, document.raw_path)
-    return read_source(source, allowed=allowed, http=context.http)
+    return read_source(source, allowed=allowed, http=context.http, on_charset=on_charset)
 
 
 def _read_corrected_upload(context: Context, document: Document) -> Iterator[bytes]:
@@ -176,7 +183,9 @@ def _store(context: Context, snapshot: Snapshot, staged: str, content: records.S
         document = records.lock_document(job.document_id)
         if document.raw_sha256 is not None or document.deleted_at is not None:
             return get_snapshot(job.job_id)
-        outcome = apply(context, snapshot, events.FileStored(sha256=content.sha256, size=content.size))
+        outcome = apply(
+            context, snapshot, events.FileStored(sha256=content.sha256, size=content.size, charset=content.charset)
+        )
         if outcome:
             clear_pending_bytes(document)
             if content.size > document.pending_bytes:

@@ -15,6 +15,7 @@ class DocumentColumns(TypedDict, total=False):
 
     raw_sha256: str
     raw_bytes: int
+    charset: str
 
 
 class JobColumns(TypedDict, total=False):

@@ -84,6 +84,7 @@ class FileStored(Event):
 
     sha256: str
     size: int
+    charset: str | None = None
 
 
 class SourceFailed(Event):

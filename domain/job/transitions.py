@@ -64,6 +64,8 @@ def _file_stored(event: events.FileStored, change: Change) -> None:
     # A fetch may have outlasted a cancellation and a correction.
     _require(change.snapshot.job.replaced_by is None)
     change.document = {"raw_sha256": event.sha256, "raw_bytes": event.size}
+    if event.charset is not None:  # A corrected upload has its own already.
+        change.document["charset"] = event.charset
     if change.state is JobState.RECEIVED:
         change.job |= {"due_at": change.now + RECHECK_AFTER, "tries": 0, "message": None}
 

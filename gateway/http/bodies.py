@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterable, AsyncIterator
 from typing import Any, Final, TypeVar
 
@@ -28,12 +27,10 @@ __all__ = [
     "read_body",
     "read_json",
     "read_json_body",
-    "stated_charset",
     "validate_object",
 ]
 
 _Model = TypeVar("_Model", bound=BaseModel)
-_CHARSET: Final = re.compile(r"[a-z0-9_.:-]{1,40}")
 
 SMALL_BODY_BYTES: Final = 16 * 1024
 """Bodies up to this size need no quota: the connection limit bounds them, and large ones cannot crowd them out."""
@@ -172,12 +169,6 @@ def declared_length(req: falcon.asgi.Request) -> int | None:
 def media_type(req: falcon.asgi.Request) -> str:
     """Return the `Content-Type` in lower case without parameters, or an empty string."""
     return (header_text(req, "Content-Type") or "").split(";", 1)[0].strip().lower()
-
-
-def stated_charset(content_type: str | None) -> str | None:
-    """Return the `charset` parameter of a media type in lower case, or None if it has no well-formed one."""
-    charset = falcon.parse_header(content_type or "")[1].get("charset", "").lower()
-    return charset if _CHARSET.fullmatch(charset) else None
 
 
 def _too_large(max_bytes: int) -> Problem:

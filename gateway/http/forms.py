@@ -11,7 +11,8 @@ from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
 
 from domain.errors import RequestRejected
 from domain.job.submission import safe_filename
-from gateway.http.bodies import check_text, media_type, stated_charset
+from domain.wire.charsets import stated_charset
+from gateway.http.bodies import check_text, media_type
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.openapi.description import FORM

@@ -11,9 +11,10 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.job.submission import safe_filename
+from domain.wire.charsets import stated_charset
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import in_chunks, media_type, stated_charset
+from gateway.http.bodies import in_chunks, media_type
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload

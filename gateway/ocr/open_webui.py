@@ -11,9 +11,10 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import RequestRejected
+from domain.wire.charsets import stated_charset
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import media_type, stated_charset
+from gateway.http.bodies import media_type
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.responses import JobId, ResponseModel, ResultProvenance

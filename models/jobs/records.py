@@ -25,7 +25,7 @@ from models.tables import Document, History, Job
 
 @dataclass(frozen=True)
 class StoredFile:
-    """The hash and size of a document's file in the store, and the charset that its upload stated."""
+    """The hash and size of a document's file in the store, and the charset that its upload or source stated."""
 
     sha256: str
     size: int

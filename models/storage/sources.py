@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, cached_property
@@ -20,6 +20,7 @@ from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.config.trial_locations import TRIAL_FOLDER, trial_file
 from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
+from domain.wire.charsets import stated_charset
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 from models.trial.open_data import is_aside
@@ -29,6 +30,8 @@ DEADLINE_S: Final = 600.0
 """The time limit for fetching one document."""
 MIN_BYTES_PER_S: Final = 10 * 1024
 """The minimum transfer rate of a source, enforced after a grace period."""
+_SERVER_DEFAULT_CHARSET: Final = "iso-8859-1"
+"""Apache and Java servlets state this one for files of any encoding."""
 
 _Prefixes = tuple[str, ...]
 
@@ -88,18 +91,21 @@ def is_remote(source: str) -> bool:
     return _scheme(source) in {"http", "https", "s3"}
 
 
-def read_source(source: str, *, allowed: AllowedPaths, http: httpx.Client) -> Iterator[bytes]:
+def read_source(
+    source: str, *, allowed: AllowedPaths, http: httpx.Client, on_charset: Callable[[str], None] | None = None
+) -> Iterator[bytes]:
     """Stream the bytes at a ``file://``, ``http://`` or ``https://`` URL.
 
     Args:
         http: a client that refuses private addresses. It is also used for each redirect.
+        on_charset: gets the charset that the server states, if any.
 
     Raises:
         RequestRejected: the source can never be read: a missing file, a folder, a forbidden path or host, or a 4xx.
         SourceUnavailable: the source cannot be read now.
     """
     if _scheme(source) in {"http", "https"}:
-        return _read_http(source, http)
+        return _read_http(source, http, on_charset)
     if _scheme(source) == "file":
         return _read_file(source, allowed)
     raise RequestRejected("The source must begin with file://, http://, https:// or s3://.", reason="source_refused")
@@ -185,7 +191,7 @@ def _secret_paths(settings: Settings) -> Sequence[Path]:
     return [*private, *database_files, *settings.secret_files, folder / ".env", Path(".env").absolute()]
 
 
-def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:
+def _read_http(source: str, http: httpx.Client, on_charset: Callable[[str], None] | None) -> Iterator[bytes]:
     host = urlsplit(source).hostname
     # `until` makes all redirects share one deadline, which the job's lease relies on.
     limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": MIN_BYTES_PER_S}
@@ -208,6 +214,9 @@ def _read_http(source: str, http: httpx.Client) -> Iterator[bytes]:
                     f"The source at {host} sent an unsupported compressed response. Upload the file instead.",
                     reason="source_refused",
                 )
+            charset = stated_charset(response.headers.get("Content-Type"))
+            if on_charset and charset and charset != _SERVER_DEFAULT_CHARSET:
+                on_charset(charset)
             yield from response.iter_raw(CHUNK_BYTES)
     except httpx.TransportError as error:
         raise SourceUnavailable(f"Could not reach {host}: {str(error) or type(error).__name__}") from error

@@ -54,3 +54,10 @@ def test_text_past_the_limit_is_refused_without_a_job(site, monkeypatch):
     monkeypatch.setattr(open_webui, "MAX_TEXT_BYTES", 10)
     assert error_of(site.process(b"a,b\n" * 5, "a.csv")) == (422, "DOCUMENT_TOO_LARGE")
     assert not Job.select().exists()
+
+
+def test_charset_of_an_earlier_upload_wins(site):
+    file = ("a.txt", b"a \xe8", "text/plain; charset=windows-1251")
+    file_id = site.http.post("/v1/files", files={"file": file}, data={"purpose": "ocr"}).json()["id"]
+    for document in ({"type": "file", "file_id": file_id}, site.link(file_id)):
+        assert [page["markdown"] for page in pages_of(site.ocr(document, model="local"))] == ["a и"]

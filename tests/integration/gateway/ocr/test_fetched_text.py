@@ -1,0 +1,20 @@
+"""A text that is fetched by URL is read in the charset that its server states."""
+
+import pytest
+
+from tests.support.ocr import ocr_site, pages_of
+from tests.support.system.raw_server import RawServer, answering, reply
+
+CSV = "КОД,ТОВАР,ЦЕНА\n1,МОЛОКО,89\n2,ХЛЕБ РЖАНОЙ,45\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "charset"),
+    [("a и", "Windows-1251"), (CSV, "ISO-8859-1"), (CSV, "x" * 5000)],
+    ids=["stated", "a server's default", "malformed"],
+)
+def test_fetched_text_is_read_in_its_charset(simulator, tmp_path, text, charset):
+    answer = answering(reply(200, text.encode("cp1251"), f"text/plain; charset={charset}"))
+    with RawServer(answer) as server, ocr_site(simulator, tmp_path, PARSEGATE_PRIVATE_HOSTS="127.0.0.1") as site:
+        (page,) = pages_of(site.ocr({"document_url": f"http://127.0.0.1:{server.port}/a.txt"}, model="local"))
+    assert page["markdown"] == text.strip()
