@@ -23,6 +23,7 @@ from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.running import find_bodies
 from parsegate_local.pdf.layout.words import Word, build_words
+from parsegate_local.pdf.output.breaks import has_unsure_break
 from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.output.line_ends import Joiner
@@ -106,7 +107,7 @@ class Draft:
         """Return the page of the result. This may add a doubt."""
         joiner = Joiner(vocabulary, Habits(self.parts))
         page = write_page(number, self.parts, self.page, joiner, list(filter(None, [*self.notes, self.watermark])))
-        if joiner.has_guessed:
+        if joiner.has_guessed or has_unsure_break(self.parts, self.body or self.page):
             self.doubts.add(Doubt.LINE_END)
         return page
 

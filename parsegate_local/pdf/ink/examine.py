@@ -31,7 +31,7 @@ from parsegate_local.pdf.ink.picture import (
 )
 from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.visibility import visible_text
-from parsegate_local.pdf.ink.watermarks import find_watermark
+from parsegate_local.pdf.ink.watermarks import centre_of, find_watermark, read_margins
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 _MIN_FIGURE_SHARE: Final = 0.03
@@ -145,6 +145,10 @@ def _compare_with_picture(
     for mark in evidence.marks:
         if mark.kind is Kind.IMAGE and not mark.is_rule:
             mark.is_detailed = mark in figures or _is_detailed(mark, picture)
+    marginal = read_margins(evidence.page, evidence.marks, picture) if text.glyphs and not text.is_ocr_layer else []
+    evidence.watermark = " ".join(filter(None, dict.fromkeys([evidence.watermark, *marginal])))
+    if None in marginal:
+        evidence.doubts.add(Doubt.UNCLEAR_TEXT)
     if not text.glyphs and not watermark.objects and all(mark.kind is Kind.RECTANGLE for mark in marks):
         evidence.is_blank = contrast(picture.backdrop) == contrast(picture.text_ink) == 0
     if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
@@ -165,14 +169,14 @@ def _on_page(glyphs: list[Glyph], page: Box) -> list[Glyph]:
 
 
 def _is_figure(mark: Mark, glyphs: list[Glyph], page: Box) -> bool:
-    """Whether a mark is a large image that touches no text.
+    """Whether a mark is a large image that reaches out of the margins and touches no text.
 
     It cannot hide or show a glyph, and drawing it takes longer than all else, so it is taken to be visible unseen.
     """
     if mark.checksum is None or mark.is_rule or mark.area < _MIN_FIGURE_SHARE * page.area:
         return False
     near = mark.grown(_FIGURE_CLEARANCE_PT)
-    return not any(map(near.overlaps, glyphs))
+    return mark.overlaps(centre_of(page)) and not any(map(near.overlaps, glyphs))
 
 
 def _artwork(page: Box, marks: list[Mark]) -> list[Box]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
@@ -16,7 +17,7 @@ from parsegate_local.pdf.ink.glyphs import Glyph
 from parsegate_local.pdf.ink.lettering import read_lettering
 from parsegate_local.pdf.ink.mapping import has_claimed_outline
 from parsegate_local.pdf.ink.marks import Kind, Mark, PageObjects
-from parsegate_local.pdf.ink.picture import MAX_UNSEEN_CONTRAST, busy_rows, draw, levels
+from parsegate_local.pdf.ink.picture import MAX_UNSEEN_CONTRAST, PagePicture, busy_rows, draw, levels
 
 _MAX_CONTRAST: Final = 110
 """In grey levels. Word's silver has 63, and its red, half transparent, has 90."""
@@ -34,7 +35,7 @@ _PICTURE_PX: Final = 1000
 """The longer side of the page, as the watermark is drawn. Letters of 8 points keep their strokes."""
 _SIDE_MARGIN_SHARE: Final = 0.12
 _END_MARGIN_SHARE: Final = 0.2
-"""Of the page's width and height. A background may have a letterhead there, which counts as a running logo."""
+"""Of the page's width and height. A background may have a dark letterhead there, which counts as a running logo."""
 _LEVEL_STEP: Final = 12
 """In grey levels. Words are looked for at every such step, since they may be fainter than the shape around them."""
 _WORD_ROWS: Final = bytes([True] * 3)
@@ -60,6 +61,39 @@ def find_watermark(page: pdfium.PdfPage, glyphs: list[Glyph], objects: PageObjec
     return _typed_watermark(page, glyphs, objects, text_size) or _drawn_watermark(page, glyphs, objects) or Watermark()
 
 
+def centre_of(page: Box) -> Box:
+    """Return the part of a page in which no artwork is taken for a running logo."""
+    across = _SIDE_MARGIN_SHARE * page.width
+    down = _END_MARGIN_SHARE * page.height
+    return Box(across, down, page.right - across, page.bottom - down)
+
+
+def read_margins(page: Box, marks: list[Mark], picture: PagePicture) -> list[str | None]:
+    """Return the words of each pale image or shape in the margins. None stands for words that cannot be read."""
+    centre = centre_of(page)
+    pale = [mark for mark in marks if not mark.is_rule and not mark.overlaps(centre) and _may_be_pale(mark)]
+    # An image stands alone. Letters that are drawn as outlines share a tone and an end of the page.
+    groups: defaultdict[object, list[Mark]] = defaultdict(list)
+    for mark in pale:
+        groups[mark if mark.kind is Kind.IMAGE else (mark.tone, mark.middle < page.middle)].append(mark)
+    places = [around(group) for group in groups.values() if any(mark.kind is not Kind.RECTANGLE for mark in group)]
+    large = (place for place in places if max(place.width, place.height) >= _MIN_SIDE_PT)
+    images = (picture.crop(picture.backdrop, place) for place in large)
+    found = (_pale_words(image.size, image.tobytes()) for image in images if _is_pale(image))
+    return [text for text in found if text != ""]
+
+
+def _is_pale(picture: Image.Image) -> bool:
+    return MAX_UNSEEN_CONTRAST < 255 - levels(picture)[0] <= _MAX_CONTRAST
+
+
+@lru_cache(maxsize=8)
+def _pale_words(size: tuple[int, int], pixels: bytes) -> str | None:
+    """Return the words in a pale picture, which may be none. None if it may have unread words."""
+    picture = Image.frombytes("L", size, pixels)
+    return read_lettering(ImageChops.invert(picture)) or (None if _may_have_words(picture) else "")
+
+
 def _typed_watermark(
     page: pdfium.PdfPage, glyphs: list[Glyph], objects: PageObjects, text_size: float
 ) -> Watermark | None:
@@ -74,9 +108,8 @@ def _typed_watermark(
     if not 1 < len(letters) < len(glyphs) or not all(map(whole.holds, letters)):
         return None
     sources = frozenset(glyph.source for glyph in letters)
-    darkest = levels(_draw_alone(page, sources, objects))[0]
     text = _phrase(letters)
-    is_pale = MAX_UNSEEN_CONTRAST < 255 - darkest <= _MAX_CONTRAST
+    is_pale = _is_pale(_draw_alone(page, sources, objects))
     has_words = sum(len(word) == 1 for word in text.split()) <= _MAX_LONE_LETTERS
     distinct = {(glyph.style, glyph.text): glyph for glyph in letters if glyph.text != " "}.values()
     return Watermark(sources, text) if is_pale and has_words and all(map(has_claimed_outline, distinct)) else None
@@ -94,10 +127,7 @@ def _text(letters: Iterable[Glyph]) -> str:
 
 
 def _drawn_watermark(page: pdfium.PdfPage, glyphs: list[Glyph], objects: PageObjects) -> Watermark | None:
-    whole = Box(0, 0, *page.get_size())
-    across = _SIDE_MARGIN_SHARE * whole.width
-    down = _END_MARGIN_SHARE * whole.height
-    centre = Box(across, down, whole.right - across, whole.bottom - down)
+    centre = centre_of(Box(0, 0, *page.get_size()))
     large = [mark for mark in objects.marks if not mark.is_rule and max(mark.width, mark.height) >= _MIN_SIDE_PT]
     marks = [mark for mark in large if mark.kind is not Kind.RECTANGLE and mark.overlaps(centre)]
     has_printed_text = bool(glyphs) and not any(glyph.style.is_invisible for glyph in glyphs)
@@ -145,7 +175,7 @@ def _words_in(size: tuple[int, int], pixels: bytes) -> str | None:
         return None
     if text := read_lettering(ImageChops.invert(picture)):
         return text
-    return None if _may_have_words(centre) else ""
+    return None if _may_have_words(picture if _is_pale(picture) else centre) else ""
 
 
 def _may_have_words(picture: Image.Image) -> bool:

@@ -22,7 +22,7 @@ from parsegate_local.pdf.layout.headings import (
 )
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.margins import margin_columns, split_margins, without_line_numbers
-from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
+from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, ends_sentence, have_one_size, runs_into
 from parsegate_local.pdf.layout.words import Word
 
 _MAX_FOOTNOTE_RATIO: Final = 0.93
@@ -65,6 +65,8 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) 
     else:
         order = reading_order(body)
         result.doubts = order.doubts
+        if _may_end_in_header(header, body):
+            result.doubts.add(Doubt.READING_ORDER)
         main = _parts(order.columns, stand_ins, is_typewritten=is_typewritten)
         mark_headings([part for part in main if isinstance(part, Block)], every_line)
 
@@ -93,6 +95,15 @@ def _with_whole_sentences(
         body = [*body, *footer]
         footer = []
     return header, body, footer
+
+
+def _may_end_in_header(header: list[Line], body: list[Line]) -> bool:
+    """Whether a line of the header may be the top of a last column: it ends the sentence that the body leaves open."""
+    if not header or not body:
+        return False
+    last = max(body, key=lambda line: line.words[-1].order)
+    beside = (line for line in header if line.left > last.right and line.words[0].order > last.words[-1].order)
+    return not ends_sentence(last) and any(ends_sentence(line) and have_one_size(last, line) for line in beside)
 
 
 def _baseline(line: Line) -> float:

@@ -40,14 +40,17 @@ _MAX_SENTENCE_WORDS: Final = 8
 _MAX_SHORT_LINE_CHARACTERS: Final = 30
 _SHORT_LINE_DIVISOR: Final = 4
 """Short lines are mostly cells and labels, so their letters count this much less towards the main size."""
+_MAX_SIGNATURE_CHARACTERS: Final = 60
+"""The job title under a name is shorter than a line of prose."""
 _MAX_ADDRESS_CHARACTERS: Final = 120
 """A letterhead may have its whole address in one line."""
 _ADDRESS: Final = re.compile(
     r"\b(?:tel|phone|fax|telefon|tél)\b\W{0,3}[+(\d]|www\.|\(\d{3}\) ?\d{3}-\d{4}|\bP\.? ?O\.? Box\b|〒"
-    r"|\b(?-i:[A-Z]{2}) \d{5}\b|\b(?-i:[A-Z]{1,2}\d[A-Z\d]? \d[A-Z]{2})\b",
+    r"|\b(?-i:[A-Z]{2}) \d{5}\b|\b(?-i:[A-Z]{1,2}\d[A-Z\d]? \d[A-Z]{2})\b"
+    r"|^\d{1,5}[A-Z]?,? (?:\w+ ){1,3}(?:Street|Road|Avenue|Lane|Drive|Square|Boulevard)\b",
     re.I,
 )
-"""A telephone number, a web site, a post box or a postcode. Authors give an email address too, so that is no sign."""
+"""A telephone number, a web site, a post box, a postcode or a street. An email address is no sign: authors give one."""
 _PAGE_NUMBER: Final = re.compile(r"(?:page|seite|página|стр\.) ?\d+(?: ?\S{1,3} ?\d+)?", re.I)
 _MAX_LIST_DEPTH: Final = 3
 """Deeper indents are more often a table's columns than levels of a list."""
@@ -97,18 +100,28 @@ def possible_titles(header: list[Block], page: Box, size: float) -> list[Block]:
 
 
 def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:
-    """Make paragraphs of the headings that are letterheads or footers, or lie outside `body` and so are running."""
+    """Make paragraphs of the headings that are letterheads, signatures or footers, or lie outside `body`."""
     lowest = max((block.lines[-1].bottom for block in blocks), default=0.0)
-    for block, following in zip_longest(blocks, blocks[1:]):
+    for index, (block, following) in enumerate(zip_longest(blocks, blocks[1:])):
         if block.kind is not Kind.HEADING:
             continue
         line = block.lines[-1]
         is_footer = line.bottom == lowest and line.top > _MIN_FOOTER_SHARE * page.height
         is_letterhead = block is blocks[0] and following is not None and _is_letterhead(following, page)
         is_page_number = _PAGE_NUMBER.fullmatch(line.text) is not None
-        if is_footer or is_letterhead or is_page_number or not body.holds(line):
+        is_signature = index > 0 and _is_signature(blocks[index - 1], blocks[index + 1 :])
+        if is_footer or is_letterhead or is_signature or is_page_number or not body.holds(line):
             block.kind = Kind.LIST_ITEM if list_marker(block.lines[0]) else Kind.PARAGRAPH
             block.level = 0
+
+
+def _is_signature(before: Block, after: list[Block]) -> bool:
+    """Whether a name stands under a closing such as "Yours sincerely,". After a salutation, long lines follow."""
+    closing = before.lines[0].text
+    if len(before.lines) > 1 or len(closing) > _MAX_SHORT_LINE_CHARACTERS or not closing.endswith(","):
+        return False
+    below = after[0].lines if after else []
+    return not any(ends_sentence(line) or len(line.text) > _MAX_SIGNATURE_CHARACTERS for line in below)
 
 
 def _is_letterhead(below_name: Block, page: Box) -> bool:

@@ -140,11 +140,7 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
         usual = _usual_pitch(upper, wraps, rows)
         is_spaced = _pitch_em(upper, lower) > _PITCH_TOLERANCE * usual + _PITCH_SLACK_EM
         is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < _MAX_NUMBER_PITCH_EM
-        if (
-            (is_spaced and not is_numbered_by_upper)
-            or not _have_one_size(upper, lower)
-            or not _is_beneath(upper, lower)
-        ):
+        if (is_spaced and not is_numbered_by_upper) or not have_one_size(upper, lower) or not _is_beneath(upper, lower):
             groups.append([])
         groups[-1].append(lower)
     return groups
@@ -167,7 +163,8 @@ def _pitch_em(upper: Line, lower: Line) -> float:
     return (lower.baseline - upper.baseline) / max(upper.size, lower.size)
 
 
-def _have_one_size(upper: Line, lower: Line) -> bool:
+def have_one_size(upper: Line, lower: Line) -> bool:
+    """Whether two lines are in type of the same size."""
     if abs(upper.size - lower.size) <= _MAX_SIZE_CHANGE * upper.size:
         return True
     # A line may be mostly in small capitals or another font.
@@ -183,7 +180,7 @@ def _right_edge(rows: list[Line]) -> float:
 
 def _wraps(upper: Line, lower: Line, right: float) -> bool:
     """Whether a sentence plainly runs from one line into the next."""
-    if _pitch_em(upper, lower) > _MAX_WRAP_PITCH_EM or not _have_one_size(upper, lower) or list_marker(lower):
+    if _pitch_em(upper, lower) > _MAX_WRAP_PITCH_EM or not have_one_size(upper, lower) or list_marker(lower):
         return False
     if ends_sentence(upper) or not _is_beneath(upper, lower):
         return False
@@ -198,7 +195,7 @@ def _is_east_asian_wrap(upper: Line, lower: Line, right: float) -> bool:
     """Whether a sentence runs on in a script without capitals. There, only a full line shows it."""
     if not (is_east_asian(upper.text[-1]) or is_east_asian(lower.text[0])) or ends_sentence(upper):
         return False
-    is_full = right - upper.right < _MAX_FULL_SLACK_EM * upper.size or not _would_have_fitted(upper, lower, right)
+    is_full = right - upper.right < _MAX_FULL_SLACK_EM * upper.size or not would_have_fitted(upper, lower, right)
     return is_full and upper.width > _MIN_EAST_ASIAN_WIDTH_EM * upper.size and not _is_row(upper)
 
 
@@ -219,7 +216,7 @@ def _divide_group(group: list[Line], rows: list[Line]) -> list[Block]:
     short = {
         upper
         for index, (upper, lower) in enumerate(pairwise(group))
-        if _would_have_fitted(upper, lower, right) and not _is_flush(upper, group[max(index - 1, 0) : index + 2])
+        if would_have_fitted(upper, lower, right) and not _is_flush(upper, group[max(index - 1, 0) : index + 2])
     }
     blocks = [_begin(group[0])]
     for index, (upper, lower) in enumerate(pairwise(group), 2):
@@ -263,7 +260,7 @@ def _begin(line: Line) -> Block:
     return Block(Kind.LIST_ITEM if list_marker(line) else Kind.PARAGRAPH, [line])
 
 
-def _would_have_fitted(upper: Line, lower: Line, right: float) -> bool:
+def would_have_fitted(upper: Line, lower: Line, right: float) -> bool:
     """Whether the upper line had room for the lower one's first word, so that it was ended on purpose."""
     word = _FIRST_WORD.match(lower.text)
     length = len(word[0]) if word else 0
@@ -366,7 +363,7 @@ def continues(block: Block, following: Block) -> bool:
     if block.kind not in {Kind.PARAGRAPH, Kind.LIST_ITEM} or following.kind is not Kind.PARAGRAPH:
         return False
     last, line = block.lines[-1], following.lines[0]
-    if ends_sentence(last) or not _have_one_size(last, line):
+    if ends_sentence(last) or not have_one_size(last, line):
         return False
     if line.text[0].islower():
         return len(last.words) > 2 or _is_split_word(last, line)
@@ -380,11 +377,11 @@ def continues(block: Block, following: Block) -> bool:
     if len(block.lines) == 1:
         return _is_east_asian_wrap(last, line, last.left + max(other.width for other in following.lines))
     right = max(other.right for other in block.lines[:-1])
-    is_full = last.width > _MIN_FULL_WIDTH_EM * last.size and not _would_have_fitted(last, line, right)
+    is_full = last.width > _MIN_FULL_WIDTH_EM * last.size and not would_have_fitted(last, line, right)
     return is_full or _is_east_asian_wrap(last, line, right)
 
 
 def runs_into(upper: Line, lower: Line, right: float) -> bool:
     """Whether East Asian text runs on into the next line. It is spaced so widely that it may look like a header."""
-    is_close = 0 < _pitch_em(upper, lower) <= _MAX_EAST_ASIAN_PITCH_EM and _have_one_size(upper, lower)
+    is_close = 0 < _pitch_em(upper, lower) <= _MAX_EAST_ASIAN_PITCH_EM and have_one_size(upper, lower)
     return is_close and _is_beneath(upper, lower) and _is_east_asian_wrap(upper, lower, right)

@@ -6,7 +6,8 @@ import unicodedata
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import filterfalse, pairwise
+from math import isclose
 from statistics import median
 from typing import Final
 
@@ -15,7 +16,7 @@ from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
 from parsegate_local.pdf.layout.spaces import find_spaces, omits_space_characters
 from parsegate_local.pdf.style import Font, Style
-from parsegate_local.pdf.writing_systems import is_unspaced, without_radicals
+from parsegate_local.pdf.writing_systems import is_east_asian, is_unspaced, without_radicals
 
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15
@@ -35,6 +36,8 @@ _MAX_ACCENT_SHIFT_EM: Final = 0.4
 _MIN_MONOSPACED_WIDTH_EM: Final = 0.45
 _MAX_MONOSPACED_NOISE_EM: Final = 0.02
 """The letters of a monospaced font are 0.5 to 0.6 em wide, and equal up to rounding."""
+_MAX_WIDTH_ERROR: Final = 0.005
+"""As a share of a glyph's width. Programs round it by less."""
 _MIN_SLANT_EXCESS_EM: Final = 0.08
 """If most glyphs overlap the next by more than this, that is their slant. Kerning affects only a few."""
 _MAX_SPREAD_EM: Final = 3.0
@@ -136,8 +139,13 @@ def _remove_slant(glyphs: list[Glyph]) -> None:
     for (_, size), own in slanted.items():
         overlaps = [last.end - glyph.start for last, glyph in pairwise(own) if last.start < glyph.start < last.end]
         if 2 * len(overlaps) > len(own) and (excess := median(overlaps)) > _MIN_SLANT_EXCESS_EM * size:
-            for glyph in own:
+            for glyph in filterfalse(_fills_its_square, own):
                 glyph.end = max(glyph.end - excess, (glyph.start + glyph.end) / 2)
+
+
+def _fills_its_square(glyph: Glyph) -> bool:
+    """Whether an East Asian letter is exactly an em wide, which shows that its room was not widened."""
+    return is_east_asian(glyph.text) and isclose(glyph.end - glyph.start, glyph.style.size, rel_tol=_MAX_WIDTH_ERROR)
 
 
 def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:

@@ -28,6 +28,8 @@ _MIN_ROOMY_SHARE: Final = 0.25
 _LETTER: Final = f"[{HAN}{KANA}]"
 _SPACED_LATIN: Final = re.compile(rf"{_LETTER} (?=-?[A-Za-z0-9])|[A-Za-z0-9] (?={_LETTER})")
 _TIGHT_LATIN: Final = re.compile(rf"{_LETTER}(?=-?[A-Za-z0-9])|[A-Za-z0-9](?={_LETTER})")
+_EXTENSION: Final = re.compile(r"(?<=\w\w\.)[A-Za-z]{2,}")
+"""What follows the full stop in the name of a file or a host."""
 _EAST_ASIAN_LETTER: Final = re.compile(f"[{HAN}{KANA}{HANGUL}]")
 
 
@@ -46,6 +48,15 @@ class Habits:
         return self._marks_spaces and any(
             upper.ends_with_space and upper.right >= reach and upper.shares_column(line) for upper, _, _ in self._wraps
         )
+
+    def may_be_dotted_name(self, before: str, after: str) -> bool:
+        """Whether two words may be one name, like "NEWS.Debian", because another name on the page ends that way."""
+        extension = _EXTENSION.match(before + after, len(before))
+        return extension is not None and extension[0] in self._extensions
+
+    @cached_property
+    def _extensions(self) -> set[str]:
+        return set(_EXTENSION.findall(self._text))
 
     @cached_property
     def keeps_korean_words(self) -> bool:

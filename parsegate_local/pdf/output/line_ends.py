@@ -14,7 +14,12 @@ from typing import Final
 from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.words import HYPHENS
-from parsegate_local.pdf.output.addresses import Continuation, begins_address, continues_address, is_address
+from parsegate_local.pdf.output.addresses import (
+    Continuation,
+    begins_address,
+    continues_address,
+    is_address,
+)
 from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Hyphen, Vocabulary
 from parsegate_local.pdf.writing_systems import HANGUL, UNSPACED, is_east_asian, is_hangul, is_unspaced
@@ -85,6 +90,8 @@ class Joiner:
             return Joint.NOTHING
         if end.line.ends_with_space:
             return Joint.SPACE
+        if end.is_full and self.habits.may_be_dotted_name(before, after):
+            return self._guess(Joint.NOTHING)
         return self._judge_cut(end) if self._may_be_cut(end) else Joint.SPACE
 
     def _guess(self, joint: Joint) -> Joint:
@@ -121,6 +128,10 @@ class Joiner:
         verdict = continues_address(end.before, end.after, is_line_full=end.is_full)
         if verdict is Continuation.UNSURE:
             return Joint.SPACE if end.line.ends_with_space else self._guess(Joint.SPACE)
+        # An address that fills its line may have been cut after any letter, even where it looks complete.
+        may_be_cut = end.is_full and " " not in end.line.text and not end.line.ends_with_space
+        if verdict is Continuation.NO and may_be_cut and end.before[-1].isalnum() and end.after[0].islower():
+            return self._guess(Joint.SPACE)
         return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE
 
     def _judge_hyphen(self, end: LineEnd) -> Joint:

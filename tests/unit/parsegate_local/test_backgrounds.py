@@ -77,6 +77,24 @@ def test_a_drawn_watermark_that_cannot_be_read_is_paid_for_on_every_page(words):
     assert "plain_text" not in reasons(with_images([placed() + FIRST, placed() + SECOND], lettered(words)))
 
 
+def at_the_foot(words, height):
+    picture = lettered(words, degrees=0).crop((0, 350, 600, 450))
+    drawing = b"q %d 0 0 %d 100 40 cm /I0 Do Q\n" % (6 * height, height)
+    return with_images([drawing + FIRST, drawing + SECOND], picture)
+
+
+@pytest.mark.parametrize("height", [45, 80], ids=["as small as a logo", "as large as a letterhead"])
+def test_a_watermark_at_the_foot_of_every_page_is_read_or_paid_for(height):
+    assert kept(at_the_foot("DRAFT", height)).markdown == f"{PLAIN}\n\nDRAFT"
+    assert "plain_text" not in reasons(at_the_foot("UTKAST 2", height))
+
+
+def test_unread_words_at_the_foot_of_a_pale_background_are_paid_for():
+    picture = disc()
+    ImageDraw.Draw(picture).text((300, 730), "UTKAST 2", fill=200, font=ImageFont.load_default(50), anchor="mm")
+    assert "plain_text" not in reasons(with_images([placed() + FIRST, placed() + SECOND], picture))
+
+
 def test_faint_words_inside_a_pale_shape_are_paid_for():
     picture = disc(level=200)
     ImageDraw.Draw(picture).text((300, 400), "SAMPLE", fill=180, font=ImageFont.load_default(40), anchor="mm")

@@ -39,6 +39,13 @@ def test_a_letterhead_is_no_heading(address):
     assert headings(letterhead + sections(("Your claim", 11))) == ["### Your claim"]
 
 
+def test_the_only_heading_of_a_letter_is_its_subject():
+    letterhead = text(60, 60, "Northlight Mutual", font="B", size=20) + text(60, 80, "4 Mill Road, Leeds", size=9)
+    opening = text(60, 170, "Dear Ms Lee,") + text(60, 200, "Your claim", font="B") + paragraph(60, 230, LEASE)
+    closing = text(60, 300, "Yours sincerely,") + text(60, 330, "Ann Smith", font="B") + text(60, 344, "Director")
+    assert headings(letterhead + opening + closing) == ["### Your claim"]
+
+
 def test_a_bold_footer_close_to_the_text_is_no_heading():
     page = paragraph(60, 300, LEASE) + paragraph(60, 708, RENT) + text(60, 752, "Company confidential", font="B")
     assert headings(page) == []

@@ -67,6 +67,47 @@ def test_a_widely_spaced_chinese_paragraph_stays_whole(top):
     assert read(*lines, top=top) == ("".join(lines), set())
 
 
+def test_a_paragraph_break_that_may_divide_a_japanese_word_is_a_doubt():
+    first = glyphs_of("会合で集中的に議論を行い、ガイドラインのドラ")
+    assert written(first + glyphs_of("フト版はほぼ完成しました。", baseline=336))[1] == {Doubt.LINE_END}
+    assert written(glyphs_of("説明") + glyphs_of("ドラフト版はほぼ完成しました。", baseline=336))[1] == set()
+
+
+def test_a_join_that_may_fuse_two_japanese_names_is_a_doubt():
+    assert read("北山ソフトウェア株式会社", "高西香代子")[1] == {Doubt.LINE_END}
+
+
+def test_the_top_of_a_last_column_is_not_taken_for_a_header():
+    heading = glyphs_of("委員会の役割", baseline=50, style=Style(Font("Sample"), 16.0))
+    column = [glyph for row in range(30) for glyph in glyphs_of("業者はこれを通常配送と呼び、", baseline=90 + 18 * row)]
+    rest = glyphs_of("別料金になります。", left=230, baseline=46)
+    assert Doubt.READING_ORDER in written(heading + column + rest)[1]
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ("Changes are listed in README.Debian and also in NEWS.", "Debian for every release."),
+        ("https://example.org/garden/club/timetable.htm", "l every spring."),
+    ],
+    ids=["file name", "address"],
+)
+def test_a_name_that_may_go_on_in_the_next_line_is_a_doubt(lines):
+    glyphs = glyphs_of(lines[0]) + glyphs_of(lines[1], baseline=312)
+    assert written(glyphs)[1] == {Doubt.LINE_END}
+
+
+def test_a_break_after_a_hyphen_is_a_doubt():
+    assert written(glyphs_of("The sample went to a labora-") + glyphs_of("tory.", baseline=350))[1] == {Doubt.LINE_END}
+
+
+def test_a_full_stop_gets_no_space_after_slanted_korean():
+    glyphs = glyphs_of("도구를 빌릴 수 있습니다.", style=Style(Font("Sample"), 10.0, is_italic=True))
+    for glyph in glyphs[:-2]:
+        glyph.end += 2  # PDFium widens the room of most slanted letters, but not of all
+    assert written(glyphs) == ("*도구를 빌릴 수 있습니다.*", set())
+
+
 def test_letters_that_are_spread_over_a_line_stay_together():
     assert read("通~~~知~~~书")[0] == "通知书"
 
