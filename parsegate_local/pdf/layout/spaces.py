@@ -187,8 +187,9 @@ def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *,
                 least = _MIN_SHARE_OF_EQUAL_SPACE * median(bare_spaces)
                 is_space = gap >= least
                 spacing.is_unsure |= least < _PADDING_EM
-            elif gap > _PADDING_EM and (is_hangul(last.text) or is_hangul(glyph.text)):
-                spacing.is_unsure = True  # In a loose line, Word stretches padding and LibreOffice omits spaces.
+            elif gap > _PADDING_EM and _may_be_spaced(last.text, glyph.text):
+                # In a loose line, Word stretches padding and LibreOffice omits spaces.
+                spacing.is_unsure |= not is_space or is_hangul(last.text) or is_hangul(glyph.text)
         else:
             is_space = gap > MIN_SPACE_EM
             is_narrow = gap < _PADDING_EM and _are_hangul(last, glyph)
@@ -199,6 +200,13 @@ def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *,
 
 def _are_hangul(last: Glyph, glyph: Glyph) -> bool:
     return is_hangul(last.text) and is_hangul(glyph.text)
+
+
+def _may_be_spaced(before: str, after: str) -> bool:
+    """Whether a writer may have typed a space between two characters, of which at least one is East Asian."""
+    if is_hangul(before) or is_hangul(after):
+        return True
+    return (before + after).isalnum() and not is_unspaced(before, after)
 
 
 def _may_be_padded(before: str, after: str) -> bool:

@@ -60,7 +60,9 @@ def _may_fuse_words(upper: Line, lower: Line, block: Block, body: Box) -> bool:
 def _is_open(upper: Line, lower: Line) -> bool:
     """Whether a line ends beside Chinese or Japanese text, and without closing punctuation."""
     is_letter_next = lower.text[0].isalpha() and is_unspaced(lower.text[0])
-    return (is_unspaced(upper.text[-1]) or is_letter_next) and not ends_clause(upper)
+    # The end of "9.37" looks like a full stop and the mark of a footnote.
+    is_closed = ends_clause(upper) and not upper.text[-1].isdecimal()
+    return (is_unspaced(upper.text[-1]) or is_letter_next) and not is_closed
 
 
 def _right_edge(line: Line, lines: list[Line]) -> float:

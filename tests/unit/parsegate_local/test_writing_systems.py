@@ -73,6 +73,11 @@ def test_a_paragraph_break_that_may_divide_a_japanese_word_is_a_doubt():
     assert written(glyphs_of("説明") + glyphs_of("ドラフト版はほぼ完成しました。", baseline=336))[1] == set()
 
 
+def test_a_decimal_point_does_not_close_a_chinese_paragraph():
+    first = glyphs_of("每块菜地每米需要很多升水和9.37")
+    assert written(first + glyphs_of("公斤肥料。", baseline=336))[1] == {Doubt.LINE_END}
+
+
 def test_a_join_that_may_fuse_two_japanese_names_is_a_doubt():
     assert read("北山ソフトウェア株式会社", "高西香代子")[1] == {Doubt.LINE_END}
 
@@ -106,6 +111,10 @@ def test_a_full_stop_gets_no_space_after_slanted_korean():
     for glyph in glyphs[:-2]:
         glyph.end += 2  # PDFium widens the room of most slanted letters, but not of all
     assert written(glyphs) == ("*도구를 빌릴 수 있습니다.*", set())
+
+
+def test_a_gap_beside_a_number_that_is_wider_than_padding_is_a_doubt():
+    assert read("手続きの期限は~~12~~月の末日です。")[1] == {Doubt.SPACING}
 
 
 def test_letters_that_are_spread_over_a_line_stay_together():
