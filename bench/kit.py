@@ -220,9 +220,9 @@ def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
     Raises:
         ValueError: the report has no place for it.
     """
-    mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(\n<!-- end -->)", re.DOTALL)
+    mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(<!-- end -->)", re.DOTALL)
     where = "{cores} cores of {processor}; load average {load_before} before the first round.".format_map(before)
-    text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{where}\n{found[2]}", REPORT.read_text())
+    text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{where}\n\n{found[2]}", REPORT.read_text())
     if places != 1:
         raise ValueError(f"{REPORT.name} has {places} places for {table.name}")
     REPORT.write_text(text)

@@ -32,8 +32,6 @@ def would_return_retired_pages(snapshot: Snapshot, attempt: Attempt, freshness: 
 
     The provider forgets only an identical request, and routing or reuse may have sent the same pages in another.
     """
-    if not freshness.retirements:
-        return False
     last = max(_same_requests(snapshot, attempt), key=_sent_at, default=None)
     if last is None or last.job.retired_key is not None:
         return False

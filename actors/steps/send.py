@@ -237,6 +237,8 @@ def _claim(
         if not outcome:
             return None
         claimed = outcome.snapshot
+        if not found.freshness.retirements:
+            return _Claim(claimed, must_bypass_cache=False)
         return _Claim(claimed, would_return_retired_pages(claimed, claimed.get(attempt.attempt_id), found.freshness))
 
 

@@ -87,7 +87,7 @@ def test_parts_add_up_to_their_total_as_shown(serve):
     _, spent, allowed, left, reserved = dollars(section(page, "spent"))
     assert spent + reserved + left == allowed == 6
     assert Decimal("0.015") in dollars(section(page, "recent"))
-    *rows, total = dollars(usage.partition("Cached")[0])
+    *rows, total = dollars(usage.partition("Reuse")[0])
     assert sum(rows) == total == spent
     left, spent, reserved, limit, extra = map(Decimal, re.findall(r">([\d.]+) credits", budgets.replace(",", ""))[:5])
     assert (left + spent + reserved, limit, extra) == (limit + extra, 3333, 666)

@@ -7,6 +7,8 @@ import pytest
 
 from actors.steps.erase import erase_document
 from domain.errors import Permanent
+from domain.job.coverage import offer_of
+from domain.job.page_sets import PageSet
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from models.jobs import attempts
@@ -110,7 +112,8 @@ def test_archived_result_is_a_permanent_error_that_says_to_restore_it(world, ama
 
 def test_retry_does_not_pay_again_for_archived_pages(world, amazon, tmp_path):
     job = world.run_until(world.submit_file(make_pdf(tmp_path / "a.pdf", ["One.", "Two.", "Three."])))
-    Job.update(failed_pages=[2]).where(Job.job_id == job.job_id).execute()
+    offer = offer_of(job).only(PageSet.parse("1,3"))
+    Job.update(failed_pages=[2], **offer.columns(job.options)).where(Job.job_id == job.job_id).execute()
     amazon.archived.update(amazon.objects.keys() - {job.document.raw_path})
     failed = retry(world, get_job(job.job_id))
     assert (failed.state, failed.reason) == (JobState.FAILED, "file_archived")

@@ -14,6 +14,8 @@ from llama_cloud import LlamaCloud
 
 from domain.job.documents import ParsedPage
 from domain.job.duplicates import work_key_for
+from domain.job.offers import offer_of_pages
+from domain.job.page_sets import PageSet
 from domain.job.states import JobState, Provenance
 from domain.money.budgets import GLOBAL_DAY
 from models.admin.tokens import TokenScope
@@ -78,6 +80,7 @@ def test_duplicate_job_needs_no_budget(tmp_path: Path, is_done: bool) -> None:
         job = get_job(UUID(first.id))
         if is_done:
             complete(gateway, first.id, [ParsedPage(1, "some words", "some words")])
+            Job.update(**offer_of_pages(PageSet.parse("1"), job.created_at).columns(job.options)).execute()
         else:
             walk(job, JobState.RESERVED, JobState.SUBMITTING, JobState.PARSING)
             arrange.open_attempt(job, provenance=Provenance.REAL, estimate=0, now=job.created_at)
