@@ -11,7 +11,7 @@ validation:
     anchors: warn
     absolute_links: warn
     unrecognized_links: warn
-not_in_nav: decisions/0*.md
+not_in_nav: contributors/decisions/0*.md
 plugins: []
 markdown_extensions: [tables, fenced_code, toc]
 nav:
@@ -70,10 +70,10 @@ nav:
       - upgrade.md
       - secrets.md
   - For contributors:
-      - architecture.md
-      - failure-modes.md
-      - benchmarks.md
-      - decisions/README.md
+      - contributors/architecture.md
+      - contributors/failure-modes.md
+      - contributors/benchmarks.md
+      - contributors/decisions/README.md
   - Phase 3 papers:
       - Implementation notes: phase3/TODOTVDb001_phase3_notes.md
       - Technical decisions: phase3/TODOTVDb001_phase3_decisions.md

@@ -15,8 +15,8 @@ from statistics import median
 from typing import Any, Final, Self
 
 ROOT: Final = Path(__file__).parents[1]
-REPORT: Final = ROOT / "docs" / "benchmarks.md"
-FIGURES: Final = ROOT / "docs" / "benchmarks"
+REPORT: Final = ROOT / "docs" / "contributors" / "benchmarks.md"
+FIGURES: Final = ROOT / "docs" / "contributors" / "benchmarks"
 QUIET: Final = 0.9
 """Of its time that a quiet machine is idle."""
 QUICK_S: Final = 1.0

@@ -1,1 +1,4 @@
-"""Keeps trial data, which the simulator produced, apart from live data. See docs/decisions/0061-trial-data.md."""
+"""Keeps trial data, which the simulator produced, apart from live data.
+
+See docs/contributors/decisions/0061-trial-data.md.
+"""

@@ -49,7 +49,7 @@ def cells(row: Row) -> tuple[str, ...]:
 
 
 def markdown(rows: Sequence[Row]) -> str:
-    """The table as it stands in `docs/benchmarks.md`."""
+    """The table as it stands in `docs/contributors/benchmarks.md`."""
     lines = [COLUMNS, ["---"] * len(COLUMNS), *map(cells, rows)]
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 

@@ -31,7 +31,7 @@ from tests.simulation.provider import Provider, ProviderJob
 from tests.simulation.reuse_rules import ReuseRules
 
 MAX_DROPPED: Final = 6
-"""A job may fail after the provider drops this many create calls (docs/failure-modes.md)."""
+"""A job may fail after the provider drops this many create calls (docs/contributors/failure-modes.md)."""
 
 
 class InvariantViolation(AssertionError):

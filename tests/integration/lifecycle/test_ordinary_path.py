@@ -50,7 +50,7 @@ def test_the_architecture_page_names_every_file_that_an_ordinary_document_enters
         for spec in ACTORS.values():
             pkgutil.resolve_name(spec.function)  # Importing a module is not entering it.
         entered = files_entered(parse_one_document)
-    page = (ROOT / "docs" / "architecture.md").read_text()
+    page = (ROOT / "docs" / "contributors" / "architecture.md").read_text()
     section = page.partition("## One document through the code")[2].partition("\n## ")[0]
     assert entered == set(re.findall(r"`(actors/[\w/]+\.py)`", section))
     assert len(entered) <= MAX_FILES

@@ -82,7 +82,7 @@ def test_any_violation_fails_the_scenario() -> None:
 
 
 def test_table_format_matches_the_documentation() -> None:
-    page = (Path(__file__).parents[3] / "docs" / "benchmarks.md").read_text()
+    page = (Path(__file__).parents[3] / "docs" / "contributors" / "benchmarks.md").read_text()
     head, _, row = markdown([CLEAN]).splitlines()
     assert head in page
     assert row == "| a scenario | 40 | 3 | 0 | 0 | 0 | 0 | 1.2 s |"

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[3]
-PAGE = ROOT / "docs" / "failure-modes.md"
+PAGE = ROOT / "docs" / "contributors" / "failure-modes.md"
 PAGES = [PAGE, ROOT / "docs" / "security.md", ROOT / "docs" / "phase3" / "TODOTVDb001_phase3_notes.md"]
 _NAMED = re.compile(r"`(test_\w+\.py)(?:::(test_\w+))?`")
 
