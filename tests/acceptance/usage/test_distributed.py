@@ -17,7 +17,7 @@ import psycopg
 import pytest
 
 from domain.wire.messages import QUEUES, SUBMIT_EXCHANGE
-from tests.support.docs.markdown import blocks_of
+from tests.support.docs.markdown import examples_with
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.fifty_documents import (
     billed,
@@ -123,9 +123,9 @@ def one_document(folder: Path) -> TestDocument:
 def test_a_message_published_as_from_the_management_page(
     system: Installation, management_url: str, tmp_path: Path
 ) -> None:
-    """With the payload of docs/rabbitmq.md, but for the document."""
+    """With the manual's payload, but for the document."""
     document, document_id = one_document(tmp_path), uuid4()
-    [shown] = [text for _, kind, text in blocks_of(Path("docs/rabbitmq.md")) if kind == "json" and "kwargs" in text]
+    shown, *_ = examples_with("json", '"actor_name": "submit_document"')
     submission = json.loads(shown)
     submission["kwargs"] |= json.loads(submit_message(document, "fast", document_id))["kwargs"]
     vhost = urlsplit(system.settings["PARSEGATE_AMQP_URL"]).path[1:]

@@ -20,6 +20,7 @@ from domain.wire.messages import Message
 from gateway.dependencies import host_now
 from tests.support.database import state_of
 from tests.support.dead_letters import dead_letter_queues
+from tests.support.docs.markdown import examples_with, manual
 from tests.support.gateway_harness import running_gateway
 from tests.support.system.processes import Program
 from tests.support.system.servers import RabbitMQ, free_port
@@ -84,8 +85,7 @@ def test_every_queried_metric_exists(tmp_path: Path, fresh_amqp_url: str) -> Non
 
 
 def test_every_queried_metric_is_in_the_reference() -> None:
-    reference = (DEPLOY.parent / "docs" / "reference" / "metrics.md").read_text()
-    documented = set(re.findall(r"^\| `(\w+)`", reference, re.MULTILINE))
+    documented = set(re.findall(r"^\| `(\w+)`", manual(), re.MULTILINE))
     assert {name.removesuffix("_bucket") for name in queried_metrics()} - documented - EXTERNAL_METRICS == set()
 
 
@@ -146,7 +146,7 @@ def test_label_values_used_by_rules_exist(tmp_path: Path) -> None:
 
 def test_the_runbook_has_every_alert() -> None:
     rules = yaml.safe_load((DEPLOY / "prometheus" / "alerts.yml").read_text())["groups"][0]["rules"]
-    runbook = (DEPLOY.parent / "docs" / "runbook.md").read_text()
+    runbook = manual()
     assert [rule["alert"] for rule in rules if f"`{rule['alert']}`" not in runbook] == []
 
 
@@ -170,8 +170,8 @@ def test_alert_rules_are_complete_and_valid(tmp_path: Path) -> None:
 
 def test_alertmanager_example_is_consistent() -> None:
     """It matches the rules' severities and defines every receiver that it uses."""
-    text = (DEPLOY.parent / "docs" / "monitoring.md").read_text()
-    prometheus, alertmanager = map(yaml.safe_load, re.findall("```yaml\n(.*?)```", text, re.DOTALL))
+    [prometheus] = map(yaml.safe_load, examples_with("yaml", "alertmanagers:"))
+    [alertmanager] = map(yaml.safe_load, examples_with("yaml", "receivers:"))
     assert set(prometheus) == {"alerting"}
     route = alertmanager["route"]
     assert route["routes"][0]["matchers"] == ['severity="page"']

@@ -1,16 +1,15 @@
-"""The tables of docs/compatibility.md, for the tests that check them against the code and the real clients."""
+"""The manual's compatibility tables, for the tests that check them against the code and the real clients."""
 
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
-PAGE = Path(__file__).parents[3] / "docs" / "compatibility.md"
+from tests.support.docs.markdown import manual
 
 
 def listed(heading):
     """The rows under a heading: the cells from the status on, by each name in the first cell."""
-    section = PAGE.read_text().split(f"\n### {heading}\n")[1].split("\n#")[0]
+    [section] = re.findall(rf"^#+ {re.escape(heading)}\n(.*?)(?=^#|\Z)", manual(), re.MULTILINE | re.DOTALL)
     rows = {}
     for line in section.splitlines():
         if line.startswith("| `"):

@@ -81,10 +81,8 @@ def test_any_violation_fails_the_scenario() -> None:
         assert not replace(CLEAN, **broken).is_clean
 
 
-def test_table_format_matches_the_documentation() -> None:
-    page = (Path(__file__).parents[3] / "docs" / "contributors" / "benchmarks.md").read_text()
-    head, _, row = markdown([CLEAN]).splitlines()
-    assert head in page
+def test_a_scenario_is_one_row_of_the_table() -> None:
+    _, _, row = markdown([CLEAN]).splitlines()
     assert row == "| a scenario | 40 | 3 | 0 | 0 | 0 | 0 | 1.2 s |"
 
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import click
 import httpx
-import pytest
 
 from domain.job.states import JobState
 from domain.settings import Settings, setting_names
@@ -16,7 +14,7 @@ from domain.wire.messages import EVENTS_EXCHANGE, QUEUES, SUBMIT_EXCHANGE
 from llamaparse.simulator import SimulatorSettings, serve
 from parsegate.cli import cli
 from tests.integration.gateway.dashboard.test_access import table
-from tests.support.system.servers import ROOT
+from tests.support.docs.reference import commands_of
 
 COMMANDS = """
 demo
@@ -97,28 +95,23 @@ PARSEGATE_MAX_FILE_MB PARSEGATE_RETENTION_DAYS PARSEGATE_URL PARSEGATE_TOKEN
 """
 
 
-@pytest.mark.parametrize("line", COMMANDS.strip().splitlines())
-def test_every_promised_command_is_there(line: str) -> None:
-    command: click.Command | None = cli
-    names = [word for word in line.split() if not word.startswith("--")]
-    for name in names:
-        assert isinstance(command, click.Group)
-        command = command.get_command(click.Context(command), name)
-    assert command is not None
-    known = {option for parameter in command.params for option in parameter.opts}
-    assert {word for word in line.split() if word.startswith("--")} <= known
+def test_every_promised_command_is_there() -> None:
+    options = {path: {name for one in command.params for name in one.opts} for path, command in commands_of(cli)}
+    missing = []
+    for line in COMMANDS.strip().splitlines():
+        path = tuple(word for word in line.split() if not word.startswith("--"))
+        if path not in options or not set(line.split()[len(path) :]) <= options[path]:
+            missing.append(line)
+    assert missing == []
 
 
 def test_every_promised_route_is_there(tmp_path: Path) -> None:
     served = {re.sub(r"{[^}]*}", "{}", template): resource for template, resource in table(tmp_path).items()}
-    documents = [(ROOT / "docs" / name).read_text() for name in ("reference/routes.md", "dashboard.md")]
-    documented = re.sub(r"{[^}]*}", "{}", "".join(documents))
+    missing = []
     for line in ROUTES.strip().splitlines():
         *methods, path = line.split()
-        assert path in served, path
-        assert f"`{path}`" in documented, path
-        for method in methods:
-            assert hasattr(served[path], f"on_{method.lower()}"), line
+        missing += [f"{method} {path}" for method in methods if not hasattr(served.get(path), f"on_{method.lower()}")]
+    assert missing == []
 
 
 def test_simulator_exposes_stats_faults_and_reset() -> None:

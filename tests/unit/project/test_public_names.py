@@ -1,4 +1,4 @@
-"""Programs written against the public Python names of release 0.1.0 keep working (docs/public-interface.md).
+"""Programs written against the public Python names of release 0.1.0 keep working.
 
 `public_names_0_1.txt` lists each name with the parameters it had. `=` marks a default, and `*` the start of the
 keyword-only ones. Never remove or change a line.
@@ -8,13 +8,21 @@ import inspect
 import pkgutil
 from pathlib import Path
 
-import pytest
-
 LINES = Path(__file__).with_name("public_names_0_1.txt").read_text().splitlines()
 
 
-@pytest.mark.parametrize("line", LINES, ids=lambda line: line.partition("(")[0])
-def test_a_released_name_exists_and_accepts_its_released_arguments(line):
+def test_released_names_exist_and_accept_their_released_arguments():
+    broken = []
+    for line in LINES:
+        try:
+            check_name(line)
+        except (AssertionError, AttributeError, ImportError, TypeError) as error:
+            broken.append(f"{line}: {error}")
+    assert not broken, "\n".join(broken)
+
+
+def check_name(line):
+    """Raise if the name in a line is gone, or no longer accepts the parameters listed with it."""
     name, is_callable, parameters = line.partition("(")
     found = pkgutil.resolve_name(name)
     if not is_callable:

@@ -14,14 +14,17 @@ from tests.support.docs.error_reference import ADVICE_BY_CLASS, DESCRIPTIONS, WE
 from tests.support.docs.message_reference import EVENTS
 from tests.support.docs.reasons import reasons
 from tests.support.docs.reference import FOLDER, pages
+from tests.support.docs.reference_tables import NOTE
 from tests.support.system.servers import ROOT
 
 
 def test_generated_reference_is_up_to_date() -> None:
-    """If this fails, run scripts/reference."""
     written = pages()
-    assert {name: (FOLDER / name).read_text() for name in written} == written
-    assert {path.name for path in FOLDER.iterdir()} <= {*written, "ocr.md"}  # That one is written by hand.
+    assert [name for name, text in written.items() if (FOLDER / name).read_text() != text] == [], (
+        "run scripts/reference"
+    )
+    generated = {path for path in FOLDER.glob("*.md") if path.read_text().startswith(NOTE)}
+    assert generated <= {FOLDER / name for name in written}, "delete the pages that are no longer generated"
     assert set(EVENTS) == set(EventType)
     roots = {kind.__name__ for kind in ParsegateError.__subclasses__() if kind.__module__ == "domain.errors"}
     assert roots <= set(ADVICE_BY_CLASS) <= set(vars(errors))
@@ -44,4 +47,4 @@ def test_the_site_is_built_and_every_link_leads_somewhere(tmp_path: Path) -> Non
     build = [sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", str(tmp_path)]
     done = subprocess.run(build, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    assert (tmp_path / "guides" / "tutorial" / "index.html").exists()
+    assert (tmp_path / "index.html").exists()

@@ -56,14 +56,10 @@ def ordinary_user(tmp_path: Path) -> str:
     return f"{tools}:{os.environ['PATH']}"
 
 
-@pytest.mark.parametrize("script", [*SCRIPTS, "scripts/lib.sh"])
-def test_every_script_is_valid_bash(script: str) -> None:
-    subprocess.run(["bash", "-n", ROOT / script], check=True)
-
-
-@pytest.mark.parametrize("script", SCRIPTS)
-def test_every_script_can_be_run(script: str) -> None:
-    assert os.access(ROOT / script, os.X_OK)
+def test_every_script_is_valid_bash_and_executable() -> None:
+    checked = {script: subprocess.run(["bash", "-n", ROOT / script]) for script in [*SCRIPTS, "scripts/lib.sh"]}
+    assert [script for script, done in checked.items() if done.returncode != 0] == []
+    assert [script for script in SCRIPTS if not os.access(ROOT / script, os.X_OK)] == []
 
 
 def test_a_finished_set_up_is_recognised_and_serves_the_smaller_one_too(checkout: Path) -> None:
