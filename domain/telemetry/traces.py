@@ -21,7 +21,7 @@ from domain.errors import BadSetting
 ENDPOINT_VARIABLES: Final = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
 
 tracer: Final = trace.get_tracer("parsegate")
-trace_correlation_id: Final[ContextVar[str | None]] = ContextVar("in_hand", default=None)
+trace_correlation_id: Final[ContextVar[str | None]] = ContextVar("trace_correlation_id", default=None)
 """The correlation id to use as the id of a new trace."""
 
 
@@ -44,7 +44,7 @@ def configure_traces(component: str) -> Callable[[], None]:
     except ImportError as error:
         message = f"{ENDPOINT_VARIABLES[0]} is set, but {error.name} is not installed; install the 'otel' extra"
         raise BadSetting(message) from None
-    return export_spans(component)
+    return export_spans(component, trace_correlation_id.get)
 
 
 def is_traced() -> bool:

@@ -136,8 +136,8 @@ def _serve_stored_data(settings: Settings, choice: DataChoice) -> str | None:
     """Serve the chosen data until the command ends, and return the URL. Return None if there is no database."""
     from models.db.startup import database_url
     from models.trial.marker import DataSet, read_marker
-    from parsegate.cli.commands.state import existing_database
     from parsegate.runtime.data_folder import database_exists
+    from parsegate.runtime.database import existing_database
     from parsegate.runtime.reader import running_reader
 
     if not database_exists(database_url(settings)):

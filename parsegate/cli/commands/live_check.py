@@ -17,9 +17,9 @@ from domain.money.amounts import format_credits_with_unit, format_usd, to_credit
 from domain.money.pricing import pricing_terms
 from domain.settings import DEFAULT_BASE_URL, read_settings
 from domain.telemetry.logs import configure_logs
-from parsegate.cli.commands.state import existing_database
 from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import read_secret_keys
+from parsegate.runtime.database import existing_database
 
 if TYPE_CHECKING:
     from parsegate.doctor.live_check import LiveFinding

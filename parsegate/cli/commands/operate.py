@@ -26,11 +26,12 @@ from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
 from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import CALLER_ID, NAME, USD, Choice, confirm
-from parsegate.cli.commands.state import database_to_read, existing_database
+from parsegate.cli.commands.state import database_to_read
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json
 from parsegate.runtime.data_folder import lock_data_dir
+from parsegate.runtime.database import existing_database
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
 

@@ -28,11 +28,12 @@ from models.outbox.service_events import OPERATOR_TENANT
 from models.trial.databases import Databases
 from models.trial.marker import DataSet
 from parsegate.cli.commands.parameters import NAME
-from parsegate.cli.commands.state import existing_database, wanted_data
+from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.job_ids import JOB_ID
 from parsegate.cli.output import json_option, print_result
 from parsegate.runtime.data_folder import database_exists, read_secret_keys, write_private
+from parsegate.runtime.database import existing_database
 
 MAX_KEYS: Final = 3
 """Each key adds a signature computation to every incoming and outgoing event."""
