@@ -184,6 +184,8 @@ class Job(Base):
     waits_for = TextField(null=True)
     parsed_pages = IntegerField(null=True)
     mode = TextField(null=True)
+    in_local_mode = BooleanField(default=False)
+    """The job was parsed in local mode, so its result is no fallback."""
     work_key = TextField(null=True)
     leader_job_id = UUIDField(null=True, column_name="twin_of")
     reused_from = UUIDField(null=True)

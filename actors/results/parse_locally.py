@@ -20,6 +20,7 @@ from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
 from domain.ratelimit.parser_bulkhead import retry_delay_s
 from domain.result.items import encode_items
+from domain.settings import Mode
 from models.jobs import records
 from models.jobs.snapshot import Snapshot, find_snapshot
 from models.storage.merging import NO_PAGES
@@ -40,6 +41,7 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
         who="parse_here",
         why=why,
         due_at=context.after(PARSE_LEASE_S),
+        in_local_mode=context.mode_of(snapshot.job) is Mode.MOCK,
     )
     if started := apply(context, snapshot, event):
         finish_local_parse(context, started.snapshot)

@@ -57,6 +57,7 @@ class JobColumns(TypedDict, total=False):
     blank_pages: int
     local_version: int
     fallback_pages: str | None
+    in_local_mode: bool
     archive_bytes: int | None
     warnings: Sequence[str] | None
     done_pages: str

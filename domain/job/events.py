@@ -270,6 +270,7 @@ class IngestStarted(Event):
     why: str
     due_at: datetime
     pages: int | None = None
+    in_local_mode: bool = False
 
 
 class ResultStored(Event):

@@ -28,6 +28,7 @@ class JobRow(Protocol):
     state: JobState
     tier: str
     options: Mapping[str, Any]
+    tags: Sequence[str]
     pages: int | None
     pages_guessed: bool
     page_count: Mapping[str, Any] | None
@@ -48,6 +49,7 @@ class JobRow(Protocol):
     waits_for: str | None
     parsed_pages: int | None
     mode: str | None
+    in_local_mode: bool
     work_key: str | None
     leader_job_id: UUID | None
     reused_from: UUID | None

@@ -288,6 +288,8 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     change.job["message"] = None
     change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
     _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
+    if event.in_local_mode:
+        change.job["in_local_mode"] = True
     if event.pages is not None:
         change.job["pages"] = event.pages
 

@@ -8,6 +8,7 @@ from typing import Final
 from uuid import UUID
 
 from domain.job.coverage import remaining_pages, shows_result
+from domain.job.fallback import is_fallback
 from domain.job.states import JobState, Provenance
 from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
@@ -28,7 +29,7 @@ class JobView:
     filename: str
     tenant: str
     state: JobState
-    provenance: Provenance | None
+    is_fallback: bool
     source: str | None
     tier: str
     pages: str
@@ -47,7 +48,7 @@ class JobView:
             job.replaced_filename or job.document.filename,
             job.tenant,
             job.state,
-            job.provenance if shows_result(job) else None,
+            is_fallback(job),
             _describe_source(job),
             job.tier,
             _describe_pages(job),
@@ -68,15 +69,20 @@ def job_views(jobs: Sequence[Job], formatter: Formatter) -> list[JobView]:
 
 def _describe_source(job: Job) -> str | None:
     """Say where a result came from, unless the provider parsed all of it for this job."""
-    if not shows_result(job) or job.provenance in (None, Provenance.REAL):
+    if not shows_result(job) or job.provenance is None or job.provenance == Provenance.REAL:
         return None
     if job.provenance == Provenance.MIXED:
-        if job.fallback_pages is not None:
+        if is_fallback(job):
             return "Partly fallback"
-        if job.local_pages:
+        if job.local_pages or job.fallback_pages is not None:
             return "Partly local"
         return "Partly reused"
-    return words(str(job.provenance), "provenance")
+    return words(shown_provenance(job.provenance, job), "provenance")
+
+
+def shown_provenance(provenance: Provenance, job: Job) -> Provenance:
+    """The provenance to show for a job or one of its pages: `local` for the local parser, unless it was a fallback."""
+    return Provenance.LOCAL if provenance == Provenance.MOCK and not is_fallback(job) else provenance
 
 
 def _describe_pages(job: Job) -> str:

@@ -11,6 +11,7 @@ from uuid import UUID, uuid4
 
 import falcon.asgi
 
+from domain.job.fallback import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
@@ -31,7 +32,7 @@ from models.admin.tokens import Bearer
 from models.jobs.duplicates import has_fresh_pages
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.records import accept_submission, get_job, latest_job
-from models.jobs.redo import LOCAL_ONLY_TAG, create_retry
+from models.jobs.redo import create_retry
 from models.jobs.snapshot import get_snapshot
 from models.jobs.waiting_callers import NO_BUDGET
 from models.tables import Job

@@ -11,6 +11,7 @@ from peewee import fn
 
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
+from domain.job.fallback import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
@@ -41,8 +42,6 @@ _INHERITED: Final = (
 )
 WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
-LOCAL_ONLY_TAG: Final = "local-only"
-"""Marks a job in mode mock whose result is what its caller wanted, and not a stand-in for LlamaParse's."""
 
 
 def find_fallback_jobs(limit: int) -> Sequence[Job]:

@@ -22,7 +22,7 @@ from gateway.dashboard.html import HEADERS
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.job.viewer import load_view
-from gateway.dashboard.job_view import JOBS_PATH, JobView
+from gateway.dashboard.job_view import JOBS_PATH, JobView, shown_provenance
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
@@ -109,6 +109,7 @@ class JobPage(Page):
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
             "provenance": source.provenance if shows_result(source) else None,
+            "shown_provenance": partial(shown_provenance, job=source),
             "saved": formatter.priced_for(job).amount(saving.total) if saving.total else None,
             "saved_by": " and ".join(name for name, amount in saving._asdict().items() if amount),
             "remaining": remaining_pages(job).describe() if has_readable_result(job) else "",

@@ -1,0 +1,30 @@
+"""A local result is shown as a fallback only if the job was meant for the provider."""
+
+import pytest
+
+from domain.job.fallback import is_fallback
+from domain.settings import Mode
+from gateway.dashboard.job_view import job_views
+from gateway.dashboard.money import Formatter
+from tests.support.database import state_of
+from tests.support.world import world_of
+
+NO_MONEY = {"PARSEGATE_DAILY_BUDGET_USD": "0", "PARSEGATE_ON_BUDGET_EXHAUSTED": "mock"}
+
+
+@pytest.mark.parametrize(
+    ("server_mode", "fields", "source"),
+    [
+        (Mode.MOCK, {}, "Local parser"),
+        (Mode.REAL, {"mode": "mock"}, "Local parser"),
+        (Mode.REAL, {"tags": ["local-only"]}, "Local parser"),
+        (Mode.REAL, {}, "Local fallback"),
+    ],
+)
+def test_only_a_job_that_was_meant_for_the_provider_is_a_fallback(simulator, tmp_path, server_mode, fields, source):
+    with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, mode=server_mode, **NO_MONEY) as world:
+        job = world.run_until(world.submit_sample(**fields))
+        [view] = job_views([job], Formatter.at(world.now(), world.services.settings))
+
+    assert (job.provenance, view.source) == ("mock", source)
+    assert is_fallback(job) == view.is_fallback == (source == "Local fallback")
