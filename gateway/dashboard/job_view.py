@@ -77,7 +77,7 @@ def _describe_source(job: Job) -> str | None:
         if job.local_pages or job.fallback_pages is not None:
             return "Partly local"
         return "Partly reused"
-    return words(shown_provenance(job.provenance, job), "provenance")
+    return words(shown_provenance(job.provenance, job).value, "provenance")
 
 
 def shown_provenance(provenance: Provenance, job: Job) -> Provenance:
