@@ -17,25 +17,19 @@ import structlog
 
 from bench import (
     ceilings,
-    database,
-    duplicates,
     flight,
     folder,
     growth,
-    images,
     latency,
     local,
     memory,
-    ocr,
     pace,
     page_changes,
     path,
     quality,
-    ranges,
     reports,
     scale,
     scans,
-    start,
     store,
     webhooks,
 )
@@ -46,32 +40,24 @@ Comparison = Callable[[Path, int, float, Callable[[str], None]], Table]
 COMPARISONS: Final[Mapping[str, Comparison]] = {
     "webhooks": webhooks.run,
     "path": path.run,
-    "database": database.run,
     "pace": pace.run,
     "latency": latency.run,
     "growth": growth.run,
-    "duplicates": duplicates.run,
     "scale": scale.run,
     "ceilings": ceilings.run,
-    "start": start.run,
     "memory": memory.run,
-    "images": images.run,
-    "ocr": ocr.run,
     "store": store.run,
     "flight": flight.run,
     "folder": folder.run,
-    "ranges": ranges.run,
     "reports": reports.run,
     "scans": scans.run,
     "local-folder": local.run_folder,
     "local-long": local.run_long,
-    "local-tenants": local.run_tenants,
 }
-USUAL: Final = tuple(
-    name for name in COMPARISONS if name not in {"duplicates", "flight", "folder", "ranges", "reports", "scans"}
-)
-"""What fits in half an hour."""
-ROUNDS: Final = 5
+SLOW: Final = frozenset({"flight", "folder", "reports", "scans"})
+"""Each of these takes up to half an hour, so it runs only when it is named."""
+USUAL: Final = tuple(name for name in COMPARISONS if name not in SLOW)
+ROUNDS: Final = 3
 SECONDS: Final = 4.0
 
 
@@ -104,9 +90,9 @@ def show_page_changes(parser: argparse.ArgumentParser, args: argparse.Namespace)
 
 
 def main(arguments: Sequence[str]) -> int:
-    """The exit status: 0 if all ran; whether targets were reached stands in the tables."""
+    """Run the named benchmarks. Return 0 if all of them ran, whatever their figures."""
     parser = argparse.ArgumentParser(
-        prog="scripts/bench", description="Measure Parsegate beside what people would use instead, in one run."
+        prog="scripts/bench", description="Run benchmarks, and write their tables into the benchmarks page."
     )
     parser.add_argument(
         "names",

@@ -140,6 +140,4 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]]) -> Table:
         columns=("step", "per second", "p50 ms"),
         rows=[(label, spread.shown(), Spread.of(found[label]["p50_ms"]).shown(1)) for label, spread in rate.items()],
         data=found,
-        bars=list(rate.items()),
-        unit="per second",
     )

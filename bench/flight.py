@@ -17,7 +17,7 @@ import httpx
 import pika
 import psycopg
 
-from bench.kit import Spread, Table, cpu_s, is_full, resident_mb, threads
+from bench.kit import Table, cpu_s, is_full, resident_mb, threads
 from bench.path import PROVIDER_LIMITS, Subject, installed, new_submissions, starter
 from bench.scale import IN_FLIGHT, PARSE_S, QUICK
 from domain.job.states import JobState
@@ -94,18 +94,18 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
 
 
 def table(found: Mapping[str, Mapping[str, float]], paid_twice: int) -> Table:
-    """Build the result table."""
+    """Show the first step, the last one and the end. The raw data has every step."""
     first, *_ = flying = list(found.values())[:-1]
     most = {name: max(each[name] for each in flying) for name in FIGURES}
     more_threads = most["worker's threads"] - first["worker's threads"]
     growth = max(most[f"{name} MB"] / first[f"{name} MB"] for name in PROCESSES) - 1
+    labels = list(found)
+    shown = dict.fromkeys([labels[0], *labels[-2:]])
     return Table(
         name="flight",
         columns=("documents", *FIGURES),
-        rows=[(label, *(f"{value:,.0f}" for value in each.values())) for label, each in found.items()],
+        rows=[(label, *(f"{value:,.0f}" for value in found[label].values())) for label in shown],
         data=found,
-        bars=[(label, Spread.of([each["worker MB"]])) for label, each in found.items()],
-        unit="resident MB of the worker and its children",
         targets=[
             (f"ten times as many in flight cost no thread: {more_threads:+.0f}", more_threads <= 0),
             (f"and no process grows by more than 5 % with them: {100 * growth:.1f} %", growth <= 0.05),

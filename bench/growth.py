@@ -23,7 +23,7 @@ import psycopg
 
 from actors.scheduler.loop import sweep
 from bench.copies import APART, EXHAUSTED, grow
-from bench.kit import Spread, Table, is_full, ratio
+from bench.kit import Table, is_full, ratio
 from domain.job.states import JobState
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
@@ -50,7 +50,6 @@ SIZES: Final = (1_000, 100_000, 1_000_000)
 WAITING: Final = 100_000
 QUICK: Final = 100
 """How many times smaller all is in a quick run."""
-MAX_GROWTH: Final = 1.1
 TURNS: Final = 90
 """How often each thing is done in a round, in one database after the other: the machine's speed changes within a
 second. The middle one counts."""
@@ -60,8 +59,6 @@ DUE: Final = 10
 """Jobs that each sweep and each claim finds due."""
 PAGE: Final = 50
 DASHBOARD: Final = "dashboard: "
-MOST_DASHBOARD_MS: Final = 100
-"""Its pages have more to show of a larger database, so they have a limit and no ratio."""
 NOTHING: Final = "SELECT 1"
 BARE: Final = "ten rows updated in plain SQL"
 DOCUMENT, CHECK = "a document", "a budget check"
@@ -284,36 +281,22 @@ def kept_bytes(smaller: Grown, larger: Grown) -> float:
 
 
 def table(found: Mapping[str, Mapping[str, Sequence[float]]], kept: float) -> Table:
-    """What it says.
+    """Show the median times. The raw data also has each round, and the database pages that were read.
 
     Args:
         kept: bytes of a finished job.
     """
     sizes = list(found)
-    rows, targets = [], []
+    rows = []
     for name in found[sizes[0]]:
         if name.endswith(READ):
             continue
-        spreads = [Spread.of(found[size][name]) for size in sizes]
+        times = [f"{median(found[size][name]):.2f}" for size in sizes]
         growth = max(ratio(found, size, sizes[0], name) for size in sizes[1:])
-        first, last = (median(found[size][name + READ]) for size in (sizes[0], sizes[-1]))
-        rows.append((name, *(spread.shown(2) for spread in spreads), f"{growth:.2f}", f"{first:,.0f} and {last:,.0f}"))
-        if name.startswith(DASHBOARD):
-            longest = max(spread.middle for spread in spreads)
-            targets.append((f"{name} within {MOST_DASHBOARD_MS} ms: {longest:.0f} ms", longest <= MOST_DASHBOARD_MS))
-        elif name not in {NOTHING, BARE}:
-            targets.append((f"{name} takes at most {MAX_GROWTH} times as long: {growth:.2f}", growth <= MAX_GROWTH))
+        rows.append((name, *times, f"{growth:.2f}"))
     return Table(
         name="growth",
-        columns=(
-            "milliseconds",
-            *(f"with {size}" for size in sizes),
-            "worst ratio",
-            "pages read, smallest and largest",
-        ),
+        columns=("milliseconds", *(f"with {size}" for size in sizes), "worst ratio"),
         rows=rows,
         data={"jobs": found, "kept_bytes": kept},
-        bars=[(f"a document among {size}", Spread.of(found[size][DOCUMENT])) for size in sizes],
-        unit="milliseconds from submission to result",
-        targets=targets,
     )

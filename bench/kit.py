@@ -8,7 +8,7 @@ import platform
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
 from statistics import median
@@ -51,17 +51,13 @@ class Table:
         name: of the comparison.
         rows: a cell for each of `columns`.
         data: every figure of every round, for the JSON file.
-        bars: what is drawn: a label and a spread for each bar.
-        unit: of the bars.
-        targets: what was to be reached, and whether it was: words, and True or False.
+        targets: the checks that the terminal shows below the table, each with whether it passed.
     """
 
     name: str
     columns: Sequence[str]
     rows: Sequence[Sequence[str]]
     data: Mapping[str, Any]
-    bars: Sequence[tuple[str, Spread]] = ()
-    unit: str = ""
     targets: Sequence[tuple[str, bool]] = ()
 
     @property
@@ -190,27 +186,20 @@ def _said(session: int, file: str, name: str) -> Iterator[int]:
 
 
 def publish(table: Table, before: Mapping[str, Any], took_s: float) -> None:
-    """Write the raw data, redraw the chart if the report shows one, and update the report's table.
+    """Write the raw data and update the report's table.
 
     Args:
         before: `machine()`, from before the first round.
         took_s: how long the comparison took, servers and data included.
     """
     FIGURES.mkdir(exist_ok=True)
-    bars = [{"label": label, **asdict(spread)} for label, spread in table.bars]
     report = {
         "name": table.name,
         "machine": before,
         "took_s": round(took_s),
-        "unit": table.unit,
-        "bars": bars,
         "rounds": table.data,
     }
     (FIGURES / f"{table.name}.json").write_text(json.dumps(report, indent=1) + "\n")
-    if f"{FIGURES.name}/{table.name}.png" in REPORT.read_text():
-        from bench.plots import draw  # noqa: PLC0415 - a quick run, as in the tests, draws nothing
-
-        draw(table, FIGURES)
     put_into_report(table, before)
 
 
@@ -221,7 +210,7 @@ def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
         ValueError: the report has no place for it.
     """
     mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(<!-- end -->)", re.DOTALL)
-    where = "{cores} cores of {processor}; load average {load_before} before the first round.".format_map(before)
+    where = "{cores} cores of {processor}; load average {load_before}.".format_map(before)
     text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{where}\n\n{found[2]}", REPORT.read_text())
     if places != 1:
         raise ValueError(f"{REPORT.name} has {places} places for {table.name}")

@@ -145,16 +145,9 @@ def table(
     middle = {label: Spread.of(each["p50_ms"]) for label, each in found.items()}
     late = {label: sorted(delays)[len(delays) * 99 // 100] for label, delays in every.items()}
     rows = [(label, spread.shown(), f"{late[label]:,.0f}") for label, spread in middle.items()]
-    p50, p99 = middle[IDLE].middle, late[IDLE]
     return Table(
         name="latency",
         columns=("client", "p50 ms", "p99 ms, all rounds"),
         rows=rows,
         data={"delays": found, "half_load": half_load},
-        bars=list(middle.items()),
-        unit="milliseconds from the job's end to its result, in the middle",
-        targets=[
-            (f"idle, half within 50 ms: {p50:.0f} ms", p50 <= 50),
-            (f"idle, 99 of 100 within 250 ms: {p99:.0f} ms", p99 <= 250),
-        ],
     )

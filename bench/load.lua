@@ -1,6 +1,6 @@
--- Signed events for wrk, one after the other: wrk --script load.lua URL -- EVENTS [PAUSE_MS]
+-- Signed events for wrk, one after the other: wrk --script load.lua URL -- EVENTS
 -- EVENTS has a line for each: path, signature and body, with tabs between.
-local requests, number, pause = {}, 0, 0
+local requests, number = {}, 0
 
 function init(args)
   for line in io.lines(args[1]) do
@@ -8,12 +8,6 @@ function init(args)
     local headers = { ["Host"] = wrk.headers["Host"], ["Content-Type"] = "application/json", ["LC-Signature"] = signature }
     requests[#requests + 1] = wrk.format("POST", path, headers, body)
   end
-  pause = tonumber(args[2] or 0)
-  if pause == 0 then delay = nil end
-end
-
-function delay()
-  return pause
 end
 
 function request()

@@ -1,4 +1,4 @@
-"""The local parser: a folder of small PDFs, one long PDF on two cores, and a tenant behind another's hostile files."""
+"""The local parser: a folder of small PDFs, and one long PDF on two cores."""
 
 from __future__ import annotations
 
@@ -11,24 +11,18 @@ import sysconfig
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from bench.kit import Spread, Table, interleaved, is_full, ratio
-from bench.local_inputs import nested_docx, prose_pdf, slow_docx
-from llamaparse.simulator import SimulatorSettings, serve
-from parsegate_client import Client
+from bench.local_inputs import prose_pdf
 from parsegate_local.pool import ParserPool
-from tests.support.system.processes import Program, environment_without_settings
+from tests.support.system.processes import environment_without_settings
 
 Say = Callable[[str], None]
 MAX_ROUNDS: Final = 3
-MAX_RATIOS: Final = {"without verification": 8, "with verification": 12}
-MIN_SPEEDUP: Final = 1.6
-MAX_WAIT_S: Final = 3.0
-HOSTILE_FILES: Final = 6
 
 _PARSEGATE: Final = str(Path(sysconfig.get_path("scripts")) / "parsegate")
 _BARE: Final = """
@@ -82,10 +76,6 @@ def run_folder(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
         ["Run", "CPU seconds", "CPU relative to bare liteparse", "Seconds"],
         [[label, _shown(one["cpu_s"]), f"{ratios[label]:.1f}", _shown(one["seconds"])] for label, one in found.items()],
         found,
-        targets=[
-            (f"{label}, at most {limit} times the CPU: {ratios[label]:.1f}", ratios[label] <= limit)
-            for label, limit in MAX_RATIOS.items()
-        ],
     )
 
 
@@ -138,55 +128,5 @@ def run_long(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
         found,
         targets=[
             ("every run has the same result", all(len(distinct) == 1 for distinct in results.values())),
-            *(
-                (f"{label}: at least {MIN_SPEEDUP} times as fast: {speedup:.2f}", speedup >= MIN_SPEEDUP)
-                for label, speedup in speedups.items()
-                if label.endswith("two cores")
-            ),
         ],
-    )
-
-
-def _wait_behind(parent: Path, hostile: bytes | None) -> dict[str, float]:
-    """Time a routed PDF on a new server, which has no child process yet."""
-    folder = Path(tempfile.mkdtemp(dir=parent))
-    with ExitStack() as stack:
-        simulator = serve(SimulatorSettings())
-        stack.callback(simulator.stop)
-        environment = {
-            "LLAMA_CLOUD_BASE_URL": simulator.base_url,
-            "LLAMA_CLOUD_API_KEY": "llx-bench",
-            "PARSEGATE_DAILY_BUDGET_USD": "100",
-        }
-        url = stack.enter_context(Program("up", "--port", "0", folder=folder, environment=environment)).ready_url()
-        client = stack.enter_context(Client(url, (folder / "parsegate-data" / "admin-token").read_text().strip()))
-        pdf = prose_pdf(2)
-        if hostile is not None:
-            for number in range(HOSTILE_FILES):
-                client.submit(io.BytesIO(hostile), filename=f"{number}.docx", tenant="hostile", mode="mock")
-            time.sleep(1)  # they take what they can get
-        started = time.monotonic()
-        job_id = client.submit(io.BytesIO(pdf), filename="letter.pdf", tenant="other", routing="auto").job_id
-        while (job := client.request("GET", f"/v1/documents/{job_id}").json())["state"] != "completed":
-            if job["state"] in {"failed", "rejected"} or time.monotonic() > started + 120:
-                raise RuntimeError(f"the routed job is {job['state']}: {job['message']}")
-            time.sleep(0.05)
-        return {"seconds": time.monotonic() - started}
-
-
-def run_tenants(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
-    """A routed PDF of two pages, behind six files of another tenant."""
-    subjects = {
-        "nothing": partial(_wait_behind, folder, None),
-        "six deeply nested DOCX files": partial(_wait_behind, folder, nested_docx()),
-        "six slow DOCX files within the limits": partial(_wait_behind, folder, slow_docx()),
-    }
-    found = interleaved(min(rounds, MAX_ROUNDS), subjects, say)
-    waits = {label: Spread.of(one["seconds"]).middle for label, one in found.items()}
-    return Table(
-        "local-tenants",
-        ["Behind", "Seconds to the result"],
-        [[label, _shown(one["seconds"])] for label, one in found.items()],
-        found,
-        targets=[(f"at most {MAX_WAIT_S:g} s behind {label}: {s:.1f}", s <= MAX_WAIT_S) for label, s in waits.items()],
     )

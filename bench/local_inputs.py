@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.support.samples.bombs import office, part_of, with_parts
 from tests.support.samples.documents import new_pdf
 
 _WORDS: Final = """
@@ -16,8 +15,6 @@ _WORDS: Final = """
     include require receive increase continue remain deliver review within under before after during between
 """.split()  # noqa: SIM905 - shorter than a list
 _PARAGRAPHS_PER_PAGE: Final = 6
-_MAIN_PART: Final = "word/document.xml"
-_PARAGRAPH: Final = "<w:p><w:r><w:t>word</w:t></w:r></w:p>"
 
 
 def prose_pdf(pages: int, seed: int = 0) -> bytes:
@@ -43,23 +40,3 @@ def prose_pdf(pages: int, seed: int = 0) -> bytes:
 
 def _sentence(choices: random.Random, words: int) -> str:
     return " ".join(choices.choices(_WORDS, k=words)).capitalize() + "."
-
-
-def nested_docx() -> bytes:
-    """Return a Word document with 300,000 levels of tables, each in a content control."""
-    opening = "<w:sdt><w:sdtContent><w:tbl><w:tr><w:tc>"
-    closing = "</w:tc></w:tr></w:tbl></w:sdtContent></w:sdt>"
-    return _docx(opening * 300_000 + _PARAGRAPH + closing * 300_000)
-
-
-def slow_docx() -> bytes:
-    """Return a Word document that is within every limit, and takes many seconds to read."""
-    return _docx(f"<w:sdt><w:sdtContent>{_PARAGRAPH}</w:sdtContent></w:sdt>" * 300_000)
-
-
-def _docx(body: str) -> bytes:
-    # Without the comment, the file would be refused for how well it compresses.
-    comment = random.Random(0).randbytes(len(body) // 300).hex()
-    original = office("docx")
-    xml = part_of(original, _MAIN_PART).replace(b"<w:body>", f"<w:body><!--{comment}-->{body}".encode())
-    return with_parts(original, {_MAIN_PART: xml})

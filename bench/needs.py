@@ -18,7 +18,7 @@ OWN_PACKAGES = {"typeset": languages.PACKAGES, "scans": scan_pages.PACKAGES}
 def missing() -> list[str]:
     """Their names."""
     needed = [server.package for server in (RabbitMQ, Postgres) if not server.installed()]
-    return needed + [package for tool, package in {"wrk": "wrk", "npm": "npm"}.items() if shutil.which(tool) is None]
+    return needed if shutil.which("wrk") else [*needed, "wrk"]
 
 
 def not_installed(packages: Sequence[str]) -> list[str]:

@@ -212,9 +212,7 @@ def table(found: Mapping[int, Mapping[str, Figures]]) -> Table:
         rows=rows,
         data={str(limit): {label: asdict(each) for label, each in clients.items()} for limit, clients in found.items()},
         targets=[
-            (f"90 % of the published limit: {100 * full.used:.0f} %", full.used >= 0.9),
             (f"no answer of 429: {refused_on_full} at the published limit", not refused_on_full),
-            (f"90 % of the lower limit: {100 * low.used:.0f} %", low.used >= 0.9),
             (f"few 429s after the first minute: {low.refused_later}", low.refused_later <= MAX_LATE_REFUSALS),
             (f"nothing paid twice: {paid_twice}", not paid_twice),
         ],

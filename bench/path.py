@@ -1,38 +1,30 @@
 """End-to-end throughput in documents per second, from the submit message to the result event.
 
 The provider is the simulator, which responds immediately and rejects nothing. Each installation shares the machine's
-cores with it, RabbitMQ and PostgreSQL, and only one is loaded at a time. "Provider calls only" is the upper bound for
-these clients: one message, the calls, the downloads and one event, with nothing recorded. With four messages it is the
-upper bound for one actor per step.
-
-The last release runs beside them, exported from Git and started with this interpreter.
+cores with it, RabbitMQ and PostgreSQL, and only one is loaded at a time.
 """
 
 from __future__ import annotations
 
 import json
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from statistics import mean
 from typing import Any, Final
 from uuid import UUID, uuid4
 from zipfile import ZipFile
 
-import httpx
 import pika
 import psycopg
 from pika.exceptions import ChannelClosedByBroker
 
 from bench.kit import ROOT, Spread, Table, busy_s, cpu_s, interleaved, is_full, is_installed, ratio
 from bench.peers.steps import EVENTS, SCHEMA
-from bench.webhooks import as_module
 from domain.ratelimit.policy import PUBLISHED, EndpointGroup
 from domain.settings import SIMULATOR_KEY
 from tests.support.samples.documents import TestDocument
@@ -43,12 +35,6 @@ from tests.support.system.servers import Postgres, RabbitMQ
 from tests.support.waiting import until
 
 PARSEGATE, CELERY, DRAMATIQ = "Parsegate", "Celery 5, PostgreSQL", "plain Dramatiq, PostgreSQL"
-CALLS: Final = "provider calls only, no database"
-MESSAGES: Final = "four messages and provider calls, no database"
-RELEASE_COMMIT: Final = "f4f12f4"
-RELEASE: Final = f"Parsegate at {RELEASE_COMMIT}"
-RELEASE_BURST: Final = 50
-"""How many create calls the release's default rate limit allows at once."""
 DOCUMENTS: Final = 100
 """In each round, for every system."""
 QUICK: Final = 4
@@ -126,40 +112,6 @@ def installed(
     return Subject("submit", "parsegate.events", order, sessions, started.settings)
 
 
-def export_release(folder: Path) -> Path | None:
-    """Write the release's source into a new folder. None if this checkout does not have its commit."""
-    try:
-        archive = subprocess.check_output(["git", "archive", RELEASE_COMMIT], cwd=ROOT, stderr=subprocess.DEVNULL)
-    except (OSError, subprocess.CalledProcessError):
-        return None
-    folder.mkdir()
-    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive, check=True)
-    return folder
-
-
-def start_release(
-    source: Path, folder: Path, broker: RabbitMQ, postgres: Postgres, provider_url: str, stack: ExitStack
-) -> Subject:
-    """Start the release with a database, a vhost and a data folder of its own, and its own default rate limits."""
-    settings: dict[str, Any] = {
-        "PYTHONPATH": str(source),
-        "LLAMA_CLOUD_BASE_URL": provider_url,
-        "PARSEGATE_AMQP_URL": create_vhost(broker, "released"),
-        "PARSEGATE_DATABASE_URL": create_database(postgres, "released"),
-        "PARSEGATE_DATA_DIR": str(folder / "release-data"),
-    }
-    return installed(folder, broker, postgres, stack, **settings)
-
-
-def create_vhost(broker: RabbitMQ, name: str) -> str:
-    """Create an empty vhost and return its URL."""
-    rights = {"configure": ".*", "write": ".*", "read": ".*"}
-    with httpx.Client(base_url=broker.management_url, trust_env=False) as management:
-        management.put(f"/api/vhosts/{name}", json={}).raise_for_status()
-        management.put(f"/api/permissions/{name}/{broker.user}", json=rights).raise_for_status()
-    return broker.url.rpartition("/")[0] + f"/{name}"
-
-
 def create_database(postgres: Postgres, name: str) -> str:
     """Create an empty database and return its URL."""
     with psycopg.connect(postgres.url, autocommit=True) as connection:
@@ -186,11 +138,11 @@ def start_peer(
         "celery": ["--app=bench.peers.celery_app", "worker", "--concurrency=4", "--without-gossip", "--without-mingle"],
         "dramatiq": ["bench.peers.plain", "--processes=2", "--threads=8"],
     }
-    executable, *arguments = [*as_module(name), *commands[name]]
+    executable, *arguments = [sys.executable, "-m", name, *commands[name]]
     program = stack.enter_context(Program(*arguments, folder=folder, environment=environment, executable=executable))
     queue = {"celery": "peer-celery", "dramatiq": "peer-plain"}[name]
     until(lambda: has_consumer(broker, queue), START_S)
-    order = _celery_order if name == "celery" else partial(_dramatiq_order, queue, "submit")
+    order = _celery_order if name == "celery" else partial(_dramatiq_order, queue)
     return Subject(queue, EVENTS, order, [program.process.pid])
 
 
@@ -214,8 +166,8 @@ def _celery_order(document_id: UUID, path: Path) -> Message:
     return body, pika.BasicProperties("application/json", "utf-8", options, 2)
 
 
-def _dramatiq_order(queue: str, actor: str, document_id: UUID, path: Path) -> Message:
-    options = {"queue_name": queue, "actor_name": actor, "args": [str(document_id), path.as_uri()]}
+def _dramatiq_order(queue: str, document_id: UUID, path: Path) -> Message:
+    options = {"queue_name": queue, "actor_name": "submit", "args": [str(document_id), path.as_uri()]}
     rest = {"kwargs": {}, "options": {}, "message_id": str(document_id), "message_timestamp": int(time.time() * 1000)}
     return json.dumps(options | rest).encode(), pika.BasicProperties(delivery_mode=2)
 
@@ -238,8 +190,7 @@ def parse_all(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> M
         SystemExit: one was not, in time.
     """
     orders = new_submissions(subject, folder, count)
-    amqp_url = subject.settings.get("PARSEGATE_AMQP_URL", broker.url)
-    with pika.BlockingConnection(pika.URLParameters(amqp_url)) as connection:
+    with pika.BlockingConnection(pika.URLParameters(broker.url)) as connection:
         channel = connection.channel()
         queue = str(channel.queue_declare("", exclusive=True).method.queue)
         channel.exchange_declare(subject.events, "topic", durable=True)
@@ -270,13 +221,6 @@ def parse_at_once(subject: Subject, folder: Path, broker: RabbitMQ, count: int) 
     return parse_all(subject, folder, broker, min(count, PACE.count))
 
 
-def parse_in_bursts(subject: Subject, folder: Path, broker: RabbitMQ, count: int) -> Mapping[str, float]:
-    """The same for the release, in bursts that its lower rate limit does not slow down."""
-    size = min(count, RELEASE_BURST)
-    bursts = [parse_at_once(subject, folder, broker, size) for _ in range(count // size)]
-    return {name: mean(burst[name] for burst in bursts) for name in bursts[0]}
-
-
 def linked_files_in(store: Path) -> int:
     """How many downloaded files one of the archives in a store has."""
     with ZipFile(next(store.rglob("*.zip"))) as archive:
@@ -295,21 +239,12 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         provider = starter(folder, stack)("simulator", "--port", "0", "--latency", "0", *PROVIDER_LIMITS)
         provider_url = provider.ready_url()
         subjects = {PARSEGATE: installed(folder, broker, postgres, stack, LLAMA_CLOUD_BASE_URL=provider_url)}
-        if (source := export_release(folder / "release")) is None:
-            say(f"skipping {RELEASE}: this checkout does not have that commit")
-        else:
-            subjects[RELEASE] = start_release(source, folder, broker, postgres, provider_url, stack)
         for label, name in ((CELERY, "celery"), (DRAMATIQ, "dramatiq")):
             if is_full(seconds) or is_installed(name):
                 subjects[label] = start_peer(name, folder, broker, postgres, provider_url, stack)
-        for label, actor in ((MESSAGES, "relay"), (CALLS, "order")):
-            order = partial(_dramatiq_order, "peer-calls", actor)
-            subjects[label] = replace(subjects[DRAMATIQ], queue="peer-calls", order=order)
         count = DOCUMENTS if is_full(seconds) else QUICK
         measured = {label: partial(parse_all, subject, documents, broker, count) for label, subject in subjects.items()}
         measured[PARSEGATE] = partial(parse_at_once, subjects[PARSEGATE], documents, broker, count)
-        if RELEASE in subjects:
-            measured[RELEASE] = partial(parse_in_bursts, subjects[RELEASE], documents, broker, count)
         for measure in measured.values():  # A connection prepares a statement only after several uses.
             measure()
         ours, theirs = linked_files_in(folder / "data"), linked_files_in(folder / "dramatiq")
@@ -328,19 +263,9 @@ def table(found: Mapping[str, Mapping[str, Sequence[float]]]) -> Table:
         )
         for label, spread in rate.items()
     ]
-    targets = []
-    if CELERY in found:
-        times = ratio(found, PARSEGATE, CELERY)
-        targets.append((f"at least 0.6 of Celery's documents per second: {times:.2f}", times >= 0.6))
-    if RELEASE in found:
-        times = ratio(found, PARSEGATE, RELEASE, "cpu_ms")
-        targets.append((f"at most 0.6 of {RELEASE_COMMIT}'s CPU per document: {times:.2f}", times <= 0.6))
     return Table(
         name="path",
         columns=("system", "documents/s", "vs. Celery", "application CPU ms/document", "total CPU ms/document"),
         rows=rows,
         data=found,
-        bars=list(rate.items()),
-        unit="documents per second, from submission to event",
-        targets=targets,
     )

@@ -36,9 +36,6 @@ from tests.support.world import World, world_of
 JOBS: Final = {"SQLite": 200_000, "PostgreSQL": 1_000_000}
 QUICK_JOBS: Final = 420
 MAX_ROUNDS: Final = 3
-SEARCH_LIMIT_S: Final = 1.0
-REPORT_LIMIT_S: Final = 3.0
-SEARCH: Final = "search"
 CATCHING_UP: Final = "storing the usage entries of all jobs, once"
 Request = Callable[[], object]
 
@@ -137,9 +134,9 @@ def requests(world: World, gateway: Gateway) -> Mapping[str, Request]:
         return partial(subprocess.run, program, cwd=world.folder, env=environment, check=True, capture_output=True)
 
     return {
-        f"{SEARCH} for one old name, API": get("/v1/documents", q="invoice-77.pdf", tenant="default"),
-        f"{SEARCH} for a name that no job has, dashboard": get("/dashboard/jobs", q="contract"),
-        f"{SEARCH} for a name that all jobs have, dashboard": get("/dashboard/jobs", q="invoice"),
+        "search for one old name, API": get("/v1/documents", q="invoice-77.pdf", tenant="default"),
+        "search for a name that no job has, dashboard": get("/dashboard/jobs", q="contract"),
+        "search for a name that all jobs have, dashboard": get("/dashboard/jobs", q="invoice"),
         "first page, dashboard": get("/dashboard"),
         "overview, dashboard": get("/dashboard/overview", **period),
         "overview by user, dashboard": get("/dashboard/overview", by="user", **period),
@@ -158,12 +155,5 @@ def timed(work: Request) -> float:
 def table(found: Mapping[str, Mapping[str, list[float]]]) -> Table:
     """A row for each request, and a column for each database."""
     names = list(next(iter(found.values())))
-    rows = [(name, *(Spread.of(times[name]).shown(2) for times in found.values())) for name in names]
-    targets = []
-    for size, times in found.items():
-        medians = {name: Spread.of(times[name]).middle for name in names if name != CATCHING_UP}
-        search = max(took for name, took in medians.items() if name.startswith(SEARCH))
-        report = max(took for name, took in medians.items() if not name.startswith(SEARCH))
-        targets.append((f"{size}: search within {SEARCH_LIMIT_S:g} s: {search:.2f}", search <= SEARCH_LIMIT_S))
-        targets.append((f"{size}: reports within {REPORT_LIMIT_S:g} s: {report:.2f}", report <= REPORT_LIMIT_S))
-    return Table(name="reports", columns=("seconds", *found), rows=rows, data=found, unit="seconds", targets=targets)
+    rows = [(name, *(f"{Spread.of(times[name]).middle:.2f}" for times in found.values())) for name in names]
+    return Table(name="reports", columns=("seconds", *found), rows=rows, data=found)

@@ -233,8 +233,6 @@ def table(workers: Mapping[str, Mapping[str, Sequence[float]]], gateways: Mappin
         columns=("processes", "per second", *FIGURES.values()),
         rows=rows,
         data={"workers": workers, "gateways": gateways, "slowly_s": slowly_s},
-        bars=[(label, each["rate"]) for label, each in of.items()],
-        unit="documents a second",
         targets=[
             (
                 f"a worker that parses holds at most {MAX_MB} MB: {alone['mb'].middle:.0f}",

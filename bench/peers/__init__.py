@@ -1,1 +1,1 @@
-"""Alternatives to Parsegate, each written as its own documentation recommends, with the same guarantees."""
+"""The ordinary path as plain Celery and Dramatiq tasks, for `bench.path` to compare Parsegate with."""

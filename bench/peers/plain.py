@@ -1,19 +1,16 @@
-"""The same steps as Dramatiq's actors, in quorum queues, with publisher confirms; and the calls alone, as the limit.
+"""The same steps as Dramatiq's actors, in quorum queues, with publisher confirms.
 
 dramatiq bench.peers.plain --processes 2 --threads 4
 """
 
 from __future__ import annotations
 
-import time
 from typing import Any, Final
 
 import dramatiq
 from dramatiq.brokers.rabbitmq import RabbitmqBroker
 
 from bench.peers import steps
-
-PAUSE_S: Final = 0.005
 
 
 class QuorumBroker(RabbitmqBroker):
@@ -54,21 +51,3 @@ def collect(document_id: str) -> None:
     """The result."""
     if not steps.collect(document_id):
         collect.send_with_options(args=(document_id,), delay=100)
-
-
-@dramatiq.actor(queue_name="peer-calls")
-def order(document_id: str, source: str) -> None:
-    """Only the provider calls, the downloads and the event. Nothing is recorded or stored."""
-    job_id = steps.order(document_id, steps.path_of(source))
-    while steps.result_of(job_id) is None:
-        time.sleep(PAUSE_S)
-    steps.publish_event("document.parsed", {"document_id": document_id})
-
-
-@dramatiq.actor(queue_name="peer-calls")
-def relay(document_id: str, source: str, left: int = 3) -> None:
-    """The same after four messages, one for each step, which do nothing but send the next."""
-    if left:
-        relay.send(document_id, source, left - 1)
-    else:
-        order(document_id, source)

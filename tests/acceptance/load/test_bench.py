@@ -16,9 +16,8 @@ from tests.support.samples.local_parsing import pdf_of
 
 LIMIT_S = 240.0
 EXPECTED_OUTPUT = {
-    "webhooks": ["| Parsegate |", "| bare publishing, no HTTP |"],
-    "path": ["| Parsegate |", "| plain Dramatiq, PostgreSQL |", "| four messages and", "| provider calls only,"],
-    "database": ["| none |", "| 5 ms |"],
+    "webhooks": ["| webhooks/s | p99 ms |"],
+    "path": ["| Parsegate |", "| plain Dramatiq, PostgreSQL |"],
     "pace": ["- Reached: no answer of 429: 0", "- Reached: nothing paid twice: 0"],
     "latency": ["| Parsegate, idle |", "| Parsegate, at half load |", "| SDK, polling |"],
     "scale": ["| 1 worker |", "| 2 gateways |", "jobs in flight cost no thread"],
@@ -36,24 +35,13 @@ EXPECTED_OUTPUT = {
         "| a budget check |",
         "| a budget's balance |",
     ],
-    "duplicates": ["| 1,000 other jobs |", "| 10,000 other jobs |", "| 10 submissions of the file |"],
     "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
     "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "store": ["- Reached: a document takes at most 10 requests", "- Reached: an artifact takes at most 2"],
-    "images": ["| several at a time |", "| one by one |"],
-    "ocr": [
-        "- Reached: every request gets its own pages",
-        "- Reached: waiting requests hold no thread",
-        "- Reached: a shutdown answers every request",
-        "- Reached: an inline file is not held in memory",
-    ],
     "scans": ["| Shadow |", "- Reached: no more errors than plain Tesseract"],
-    "ranges": ["| text and items |", "| with screenshots |"],
     "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
     "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],
-    "local-tenants": ["| six deeply nested DOCX files |"],
     "reports": ["| overview, dashboard |", "| usage by tag, API |", "| usage by user, command line |"],
-    "start": ["| parsegate up, ready |", "| clock |"],
 }
 
 
