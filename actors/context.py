@@ -18,6 +18,7 @@ from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.job.engines import Engine, choose_engine
+from domain.job.local_only import own_mode
 from domain.ratelimit.bulkhead import Bulkheads
 from domain.ratelimit.parser_bulkhead import MAX_PERMITS, ParserBulkhead
 from domain.ratelimit.policy import EndpointGroup
@@ -100,7 +101,7 @@ class Context:
 
     def mode_of(self, job: Job) -> Mode:
         """Return the job's own mode, or else the current one."""
-        return self.mode() if job.mode is None else Mode(job.mode)
+        return own_mode(job) or self.mode()
 
     def engine_for(self, job: Job) -> Engine:
         """Choose the engine for a job's unsent attempt."""

@@ -184,8 +184,8 @@ class Job(Base):
     waits_for = TextField(null=True)
     parsed_pages = IntegerField(null=True)
     mode = TextField(null=True)
-    in_local_mode = BooleanField(default=False)
-    """The job was parsed in local mode, so its result is no fallback."""
+    in_local_mode = BooleanField(null=True, default=False)
+    """The job was parsed in local mode, so its result is no fallback. None for jobs of earlier releases."""
     work_key = TextField(null=True)
     leader_job_id = UUIDField(null=True, column_name="twin_of")
     reused_from = UUIDField(null=True)

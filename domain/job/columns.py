@@ -22,6 +22,7 @@ class JobColumns(TypedDict, total=False):
     """A job's columns that change after its submission."""
 
     state: JobState
+    tags: Sequence[str]
     pages: int | None
     pages_guessed: bool
     page_count: Mapping[str, Any] | None

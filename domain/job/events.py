@@ -261,6 +261,10 @@ class ResponseLost(Event):
 # Results and costs
 
 
+class MarkedLocalOnly(Event):
+    """The job's document was submitted again with the tag `local-only`."""
+
+
 class IngestStarted(Event):
     """An unsent attempt gets its result for free. `pages` is the page limit that a salvaged result was made under."""
 

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
-
+from domain.job.local_only import own_mode
 from domain.job.rows import JobRow
 from domain.job.states import Provenance
 from domain.settings import Mode
-
-LOCAL_ONLY_TAG: Final = "local-only"
 
 
 def is_fallback(job: JobRow) -> bool:
@@ -18,5 +15,9 @@ def is_fallback(job: JobRow) -> bool:
     that routing keeps, which have the provenance `local`.
     """
     has_mock_pages = job.provenance == Provenance.MOCK or job.fallback_pages is not None
-    was_meant_to_be_local = LOCAL_ONLY_TAG in job.tags or job.mode == Mode.MOCK or job.in_local_mode
-    return has_mock_pages and not was_meant_to_be_local
+    return has_mock_pages and not was_meant_to_be_local(job)
+
+
+def was_meant_to_be_local(job: JobRow) -> bool | None:
+    """Whether the submission or the server chose the local parser. None if an earlier release did not record it."""
+    return own_mode(job) is Mode.MOCK or job.in_local_mode

@@ -49,7 +49,7 @@ class JobRow(Protocol):
     waits_for: str | None
     parsed_pages: int | None
     mode: str | None
-    in_local_mode: bool
+    in_local_mode: bool | None
     work_key: str | None
     leader_job_id: UUID | None
     reused_from: UUID | None

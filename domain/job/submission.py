@@ -74,7 +74,7 @@ class Submission(BaseModel):
         tenant: the tenant that budgets, usage and access apply to.
         priority: from -100 to 100. Jobs with a higher priority start first.
         mode: overrides the active mode for this job. Requires an admin token, so a message cannot set it.
-        tags: labels of your choice for the usage report.
+        tags: labels for the usage report. With `local-only`, the document is parsed locally and never uploaded.
         metadata: up to 50 string pairs of your own, returned on the job and its events. In a form, JSON text.
         correlation_id: an id that is included in the job's log lines and events.
         split: parse the document in page ranges as the budget allows, if it does not fit at once.

@@ -19,6 +19,7 @@ from domain.job.columns import AttemptColumns, JobColumns, ResultColumns
 from domain.job.coverage import offer_of, requested_pages_of
 from domain.job.earlier_releases import decode_job
 from domain.job.follow_ups import STOP_COST_CHECKS_AFTER, FollowUpKind, cost_check_delay, was_reported_free
+from domain.job.local_only import has_local_only_tag, with_local_only_tag
 from domain.job.offers import offer_of_pages
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
@@ -185,7 +186,19 @@ def _plan_changed(event: events.PlanChanged, change: Change) -> None:
 
 
 @_rule.register
+def _marked_local_only(event: events.MarkedLocalOnly, change: Change) -> None:
+    job = change.snapshot.job
+    _require(not has_local_only_tag(job.tags))
+    change.job["tags"] = with_local_only_tag(job.tags)
+    waits_for_provider = job.turn is not None or job.leader_job_id is not None or job.state is JobState.RESERVED
+    if waits_for_provider:
+        change.job["due_at"] = change.now
+
+
+@_rule.register
 def _upload_started(event: events.UploadStarted, change: Change) -> None:
+    # No file is uploaded without this event. The job's version makes it fail if the tag was added a moment ago.
+    _require(not has_local_only_tag(change.snapshot.job.tags))
     if _unsent(change, event.attempt_id).base_url != event.base_url:
         # Whatever becomes of the upload, an erasure now knows where to look for the file.
         change.set_attempt(event.attempt_id, base_url=event.base_url, file_id=None)
@@ -223,6 +236,7 @@ def _reservation_missing(event: events.ReservationMissing, change: Change) -> No
 @_rule.register
 def _submitting(event: events.Submitting, change: Change) -> None:
     attempt = _unsent(change, event.attempt_id)
+    _require(not has_local_only_tag(change.snapshot.job.tags))  # It may have been tagged since its upload.
     why = "sending the create request (billable)"
     change.move_job(JobState.SUBMITTING, "start_parse", why, event.due_at)
     change.job["message"] = None
@@ -288,8 +302,8 @@ def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     change.job["message"] = None
     change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
     _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
-    if event.in_local_mode:
-        change.job["in_local_mode"] = True
+    if event.provenance is Provenance.MOCK:
+        change.job["in_local_mode"] = event.in_local_mode
     if event.pages is not None:
         change.job["pages"] = event.pages
 

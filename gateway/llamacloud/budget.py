@@ -6,6 +6,7 @@ import time
 from functools import partial
 
 from domain.errors import RequestRejected
+from domain.job.local_only import own_mode
 from domain.job.plan import Plan
 from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
@@ -72,7 +73,7 @@ class BudgetPrecheck(Service):
             raise Problem(402, "budget_exhausted", f"The budget is exhausted: {reason}")
 
     def _is_free(self, submission: Submission) -> bool:
-        return (submission.mode or effective_mode(self._dependencies.configured_mode).mode) is Mode.MOCK
+        return (own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode) is Mode.MOCK
 
     def _plan(self, submission: Submission, upload: Upload, counted: Counted) -> Plan:
         return plan_submission(

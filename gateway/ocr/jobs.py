@@ -11,7 +11,7 @@ from uuid import UUID, uuid4
 
 import falcon.asgi
 
-from domain.job.fallback import LOCAL_ONLY_TAG
+from domain.job.local_only import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance

@@ -22,6 +22,7 @@ _T = TypeVar("_T")
 
 CACHE_S: Final = 0.5
 RESTORED: Final = "restored"
+_LEFT_LOCAL_MODE: Final = "left_local_mode"
 
 
 @dataclass(frozen=True)
@@ -106,6 +107,7 @@ def configure_mode(configured: Mode, *, now: datetime) -> None:
         known = _workers_mode()
         if known is configured:
             return
+        _record_leaving_local_mode(effective_mode(configured).mode, configured, now)
         put_setting("workers_mode", configured.value, "worker", now)
         switch = find_setting("mode")
         if known is None and switch is not None:
@@ -118,14 +120,34 @@ def configure_mode(configured: Mode, *, now: datetime) -> None:
 def set_mode(mode: Mode, configured: Mode, *, who: str, now: datetime) -> None:
     """Switch the mode until the configured mode changes. `configured` counts only if no worker has ever started."""
     with transaction():
-        before = effective_mode(configured).mode.value
+        before = effective_mode(configured).mode
+        _record_leaving_local_mode(before, mode, now)
         put_setting("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, who, now)
-        record_change(ChangeKind.MODE, "mode", who=who, now=now, before=before, after=mode.value)
+        record_change(ChangeKind.MODE, "mode", who=who, now=now, before=before.value, after=mode.value)
+
+
+def _record_leaving_local_mode(before: Mode, after: Mode, now: datetime) -> None:
+    if before is Mode.MOCK and after is not Mode.MOCK:
+        put_setting(_LEFT_LOCAL_MODE, {}, "parsegate", now)
+
+
+def left_local_mode_at() -> datetime | None:
+    """When the mode last changed from local to another, if it ever did."""
+    with reading():
+        row = find_setting(_LEFT_LOCAL_MODE)
+    return None if row is None else row.changed_at
 
 
 def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
     """Read `Flags.mode` from the database."""
     return read_flags().mode(configured, source)
+
+
+def mode_after_start(configured: Mode) -> Mode:
+    """The mode that is effective once a worker has called `configure_mode`."""
+    with reading():
+        keeps_switch = _workers_mode() in {None, configured}
+    return effective_mode(configured).mode if keeps_switch else configured
 
 
 def _workers_mode() -> Mode | None:

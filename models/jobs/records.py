@@ -12,11 +12,13 @@ from uuid import UUID
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound, RequestConflict
 from domain.ids import external_id
+from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, with_local_only_tag
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import is_postgres, reading, transaction, writing
 from models.jobs.corrections import Corrects, find_replaced_job, replace_submission, why_not_correctable
+from models.jobs.local_only import protect_document
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.lifecycle import create_first_job, create_job
 from models.storage.usage import check_not_full, enforce_quota
@@ -65,6 +67,8 @@ def accept_submission(
     `token` names the submitter's API token, whose budget applies too. With a `placeholder_id`, the document is stored
     under that id, and its own stays free.
 
+    A repeat may add the tag `local-only`, which then protects the document for good.
+
     Raises:
         RequestConflict: the `document_id` was deleted, or belongs to a different submission that cannot be corrected.
         StorageQuotaExceeded: `quotas` leaves no room for the file.
@@ -98,7 +102,10 @@ def accept_submission(
         counted_bytes = 0
         if job is None:
             last = _lock_latest_job(document_id, submission)
-            if (repeated := _repeated_job(last, submission, content_sha256, corrects)) is not None:
+            repeated = _repeated_job(last, submission, content_sha256, corrects)
+            if has_local_only_tag(submission.tags):
+                protect_document(document_id, now=now)
+            if repeated is not None:
                 return Accepted(get_snapshot(repeated.job_id), created=False)
             counted_bytes = last.document.counted_bytes
             if content is not None:
@@ -175,12 +182,24 @@ def _repeated_job(last: Job, submission: Submission, content_sha256: str | None,
     if obstacle is None and corrects is Corrects.ALWAYS:
         return None
     replaced = find_replaced_job(last.document_id, submission, content_sha256)
-    if replaced is None and obstacle is not None:
-        raise RequestConflict(
-            f"Document {submission.document_id} was already submitted with different content, options or metadata. "
-            f"{obstacle}"
-        )
-    return replaced
+    if replaced is not None or obstacle is None:
+        return replaced
+    if has_local_only_tag(submission.tags):
+        if _is_same_document(last, submission, content_sha256):
+            return last
+        obstacle = f"{obstacle} The tag {LOCAL_ONLY_TAG} was not added: that takes the same file, tier and options."
+    raise RequestConflict(
+        f"Document {submission.document_id} was already submitted with different content, options or metadata. "
+        f"{obstacle}"
+    )
+
+
+def _is_same_document(last: Job, submission: Submission, content_sha256: str | None) -> bool:
+    """True if a submission has the owner, file, tier and options of its document. Labels may differ."""
+    document = last.document
+    is_same_owner = document.tenant == submission.tenant and document.user_id == submission.user_uuid
+    is_same_file = document.source == submission.source and content_sha256 in (None, document.raw_sha256)
+    return is_same_owner and is_same_file and last.tier == submission.tier and last.options == submission.options
 
 
 def _correct(
@@ -193,6 +212,8 @@ def _correct(
     due_at: datetime,
 ) -> Job:
     columns = {**job_columns, "redoes": last.job_id, "created_at": time_after(last, now)}
+    if has_local_only_tag(last.tags):
+        columns["tags"] = with_local_only_tag(columns["tags"])
     job = create_job(last.document, columns, who=who, why=f"correction of job {last.job_id}", now=now, due_at=due_at)
     replace_submission(job.document, document_columns, job_id=job.job_id)
     return job

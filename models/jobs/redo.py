@@ -11,7 +11,7 @@ from peewee import fn
 
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
-from domain.job.fallback import LOCAL_ONLY_TAG
+from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_outdated_pages
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
@@ -21,6 +21,7 @@ from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from models.db.database import reading, transaction
 from models.jobs.attempts import active_attempt
 from models.jobs.corrections import expect_new_file, of_same_submission
+from models.jobs.local_only import is_local_only
 from models.jobs.records import get_job, latest_job, lock_document, time_after
 from models.lifecycle import create_job
 from models.outbox.job_webhooks import add_webhooks, webhooks_of
@@ -44,8 +45,11 @@ WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
 
 
-def find_fallback_jobs(limit: int) -> Sequence[Job]:
-    """Completed jobs with fallback pages that have not been re-parsed, oldest first."""
+def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False) -> Sequence[Job]:
+    """Completed jobs with `mock` pages that may be uploaded and have not been re-parsed, oldest first.
+
+    `only_fallbacks` leaves out those that were, or may have been, meant to be local.
+    """
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
     redone = later.select().where(
@@ -53,8 +57,6 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
         later.created_at > Job.created_at,
         later.state.not_in(WITHOUT_RESULT) | fn.EXISTS(may_be_paid),
     )
-    is_mock_by_choice = fn.coalesce(Job.mode, "") == Mode.MOCK
-    is_local_only = is_mock_by_choice & Job.tags.cast("TEXT").contains(f'"{LOCAL_ONLY_TAG}"')
     query = (
         Job.select(Job, Document)
         .join(Document)
@@ -62,10 +64,12 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
             Job.state == JobState.COMPLETED,
             (Job.provenance == Provenance.MOCK) | Job.fallback_pages.is_null(False),
             Document.deleted_at.is_null(),
-            ~is_local_only,
+            ~is_local_only(),
             ~fn.EXISTS(redone),
         )
     )
+    if only_fallbacks:
+        query = query.where(~Job.in_local_mode)
     with reading():
         return list(query.order_by(Job.created_at, Job.job_id).limit(limit))
 
@@ -73,13 +77,15 @@ def find_fallback_jobs(limit: int) -> Sequence[Job]:
 def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID | None:
     """Create a job that re-parses the document with the provider, on the same token's budget.
 
-    Return None if the document is deleted, or a later job is running, has completed or may still be billed.
+    Return None if the document is deleted or local-only, or a later job is running, has completed or may be billed.
     """
     why = f"re-parse of job {job.job_id} with LlamaParse"
     with transaction():
         if lock_document(job.document_id).deleted_at is not None:
             return None
         last = latest_job(job.document_id) or job
+        if has_local_only_tag(last.tags):
+            return None
         if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
         pages = redoable_pages(last if remaining_pages(last) and last.paid_pages else job)

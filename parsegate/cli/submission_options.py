@@ -82,7 +82,13 @@ _OPTIONS: Final = (
         help="auto parses easy pages and files locally, for free. Default: the server's PARSEGATE_ROUTING.",
     ),
     click.option("--options", type=ParseOptions(), help="LlamaParse options: a JSON object, or a file with one."),
-    click.option("--tag", "tags", multiple=True, type=_TEXT, help="A label for the usage report. Can be repeated."),
+    click.option(
+        "--tag",
+        "tags",
+        multiple=True,
+        type=_TEXT,
+        help="A label for the usage report. Can be repeated. With local-only, the file is never sent to LlamaParse.",
+    ),
     click.option("--document-id", metavar="ID", type=_TEXT, help="Your id for the document. For one file only."),
     click.option("--user-id", metavar="ID", type=_TEXT, help="Your id for the documents' owner."),
     click.option(

@@ -45,6 +45,7 @@ from parsegate.doctor.price_check import describe_rate
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
+from parsegate.runtime.local_work import describe_leaving_work
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 
 TIMEOUT_S: Final = 5.0
@@ -87,6 +88,8 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     if reachable.ok:
         yield from _check_connection()
         mode = effective_mode(mode.mode, mode.source)
+        if (leaving := describe_leaving_work(settings)) is not None:
+            yield Finding("local work", True, leaving)
         yield from _check_ledger()
         yield _check_clock_skew()
         yield from _check_restore(settings)

@@ -35,7 +35,7 @@ from tests.simulation.adapters import Faults, Network, SimDatabase
 from tests.simulation.fibers import Fiber, Fibers
 from tests.simulation.invariants import Invariants, InvariantViolation
 from tests.simulation.overlaps import has_overlaps, overlapping_profile
-from tests.simulation.people import People
+from tests.simulation.people import PROTECTS, People, uses_local_only
 from tests.simulation.processes import INSTANCE, KEY, Host, SharedEnvironment, next_sweep_at
 from tests.simulation.profile import BILL, Profile, draw
 from tests.simulation.provider import BASE_URL, Provider, ProviderJob
@@ -205,6 +205,8 @@ class History:
             self.people.delete_one()
         if self.faults.happens(self.profile.switches_mode):
             self.people.switch_mode()
+        if uses_local_only(self.seed) and self.faults.happens(PROTECTS):
+            self.people.protect_one()
         if not self._run_next():
             self._skip_time()
 

@@ -148,6 +148,7 @@ class Invariants:
             self.people.look_at_result(document_id)
             for job in jobs[document_id]:
                 yield from self._end_of(job, store, events)
+        yield from self._uploads_of_local_only_documents()
         rules = ReuseRules(self.provider, self.people, self.profile)
         if self.profile.reuses:
             yield from rules.pages_billed_twice()
@@ -169,6 +170,14 @@ class Invariants:
         if database.execute_sql("SELECT sum(reserved) FROM budget_window").fetchone()[0]:
             yield "money is still held"
         yield from misreported_savings(self.provider, self.people, is_calm=self.profile.is_calm)
+
+    def _uploads_of_local_only_documents(self) -> Iterator[str]:
+        """A `local-only` document is never uploaded. The provider remembers every upload, also of deleted files."""
+        for file_id, external_id in self.provider.external.items():
+            attempt = Attempt.get(Attempt.attempt_id == UUID(external_id))
+            begun_before = self.people.local_only.get(attempt.job.document_id)
+            if begun_before is not None and external_id not in begun_before:
+                yield f"document {attempt.job.document_id} is local-only, and was uploaded as {file_id}"
 
     def _remains_of_deleted(self, document_id: UUID, store: Path) -> Iterator[str]:
         for job in self.provider.jobs.values():

@@ -11,16 +11,20 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from domain.errors import RequestConflict
+from domain.job.local_only import LOCAL_ONLY_TAG
+from domain.job.submission import Submission
 from domain.settings import Mode
 from domain.wire.messages import Message
 from models.admin.runtime_settings import set_mode
 from models.db.compiled_queries import Prepared
 from models.db.database import reading
 from models.jobs.cancel import cancel_job
+from models.jobs.corrections import Corrects
+from models.jobs.records import accept_submission
 from models.jobs.redo import create_retry
 from models.storage.erasures import get_erasure, open_erasure, remove_stored
 from models.storage.store import Store
-from models.tables import Job
+from models.tables import Attempt, Job
 from tests.simulation.adapters import Network
 from tests.simulation.documents import has_long_documents, long_document, selected_pages
 from tests.simulation.fibers import Fibers
@@ -32,6 +36,17 @@ from tests.simulation.weeks import IN_LOCAL_MODE, TICK, deletion_delay, lasts_we
 TIERS: Final = ("fast", "cost_effective", "agentic")
 WHO: Final = "somebody"
 _ALL_JOBS: Final[Prepared[Job]] = Prepared(lambda: Job.select().order_by(Job.created_at, Job.job_id))
+
+
+TAGGED_AT_ONCE: Final = 0.3
+"""The share of the documents that are submitted with `local-only`, in a history that uses the tag."""
+PROTECTS: Final = 0.01
+"""The chance, in each step of such a history, that a document gets the tag later."""
+
+
+def uses_local_only(seed: int) -> bool:
+    """True for one history in ten."""
+    return seed % 10 == 3
 
 
 class People:
@@ -68,6 +83,9 @@ class People:
         """The results that they have looked at, by job id."""
         self.in_local_mode: set[UUID] = set()
         """The documents that are planned to meet local mode."""
+        self.local_only: dict[UUID, set[str]] = {}
+        """The documents with that tag, each with the attempts whose upload had begun before it got the tag."""
+        self._messages: dict[UUID, dict[str, Any]] = {}
         self.plans: list[tuple[datetime, Callable[[], None]]] = []
         """What they have yet to do, and when."""
 
@@ -93,7 +111,8 @@ class People:
                 if has_long_documents(seed):
                     text, long_fields = long_document(random, text)
                     fields |= long_fields
-            self._submit(text, fields, within_s)
+            is_tagged = uses_local_only(seed) and random.random() < TAGGED_AT_ONCE
+            self._submit(text, fields | {"tags": [LOCAL_ONLY_TAG]} if is_tagged else fields, within_s)
 
     def _submit_over_weeks(self, text: str) -> None:
         text, submissions = repeated_submissions(self._random, text, self._profile.documents)
@@ -116,6 +135,9 @@ class People:
         self._say(f"{WHO} will submit {document_id}: {text} {fields}")
         priority = self._random.choice([0, 0, 5])
         submission = {"document_id": str(document_id), "source": source.as_uri(), "priority": priority, **fields}
+        self._messages[document_id] = submission
+        if "tags" in fields:
+            self.local_only[document_id] = set()
         for _ in range(1 + (self._random.random() < self._profile.orders_again)):
             at = self._fibers.began + timedelta(seconds=delay_s + self._random.uniform(0, within_s))
             self._network.put(Message("submit_document", submission, str(uuid4()), 0), at=at, sender_waits=True)
@@ -155,6 +177,10 @@ class People:
         """Delete some document."""
         self._with_one("deletes the document of", lambda job: self._delete(job.document_id))
 
+    def protect_one(self) -> None:
+        """Submit some document again with the tag `local-only`."""
+        self._with_one("protects the document of", self._protect)
+
     def switch_mode(self) -> None:
         """Switch to a random mode."""
         self._set_mode(self._random.choice(list(Mode)))
@@ -178,6 +204,14 @@ class People:
     def _cancel(self, job: Job) -> None:
         cancel_job(job.job_id, who=WHO, now=self._fibers.now, instance=self._instance, exchange=self._exchange)
         self.cancelled.add(job.job_id)
+
+    def _protect(self, job: Job) -> None:
+        now = self._fibers.now
+        submission = Submission.model_validate(self._messages[job.document_id] | {"tags": [LOCAL_ONLY_TAG]})
+        accept_submission(submission, who=WHO, now=now, due_at=now, corrects=Corrects.NEVER)
+        with reading():
+            begun = Attempt.select().join(Job).where(Job.document == job.document_id, Attempt.base_url.is_null(False))
+            self.local_only.setdefault(job.document_id, {str(attempt.attempt_id) for attempt in begun})
 
     def _retry(self, job: Job) -> None:
         now = self._fibers.now

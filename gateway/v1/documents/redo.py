@@ -8,9 +8,10 @@ from typing import Final, Literal
 from uuid import UUID
 
 import falcon.asgi
-from pydantic import BaseModel, ConfigDict, StrictBool, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError
 
 from domain.errors import RequestRejected
+from domain.job.fallback import was_meant_to_be_local
 from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits, to_credits, to_usd
@@ -23,8 +24,11 @@ from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json
 from gateway.http.loose_fields import query_fields
 from gateway.http.responses import (
+    DocumentId,
+    JobId,
     Number,
     Omittable,
+    ResponseModel,
 )
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
@@ -43,7 +47,8 @@ MAX_JOBS: Final = 1000
 """Per request. Repeat the request for the rest."""
 USAGE: Final = 'Send JSON such as {"provenance": "mock"}. Add "dry_run": true to get only the price.'
 SELECTING_FIELDS: Final = frozenset(
-    {"provenance", "tenant", "user_id", "document_id", "batch_id", "job_id", "job_ids", "since", "until", "limit"}
+    {"provenance", "only_fallbacks", "tenant", "user_id", "document_id", "batch_id", "job_id", "job_ids"}
+    | {"since", "until", "limit"}
 )
 """A caller who sends one of these expects to pay for only some of the documents."""
 
@@ -55,6 +60,29 @@ class RedoRequest(BaseModel):
 
     provenance: Literal["mock"]
     dry_run: StrictBool = False
+    only_fallbacks: StrictBool = Field(default=False, description="Leave out documents that were meant to be local.")
+
+
+class RedoDocument(ResponseModel):
+    """A document that a redo uploads."""
+
+    job_id: JobId
+    document_id: DocumentId
+    tenant: str
+    filename: str
+    meant_to_be_local: bool | None = Field(
+        description="False for a fallback in an outage or for want of budget. Null if an earlier release parsed it."
+    )
+
+    @classmethod
+    def from_job(cls, job: Job) -> RedoDocument:
+        return cls(
+            job_id=job.job_id,
+            document_id=job.document.given_id,
+            tenant=job.tenant,
+            filename=job.document.filename,
+            meant_to_be_local=was_meant_to_be_local(job),
+        )
 
 
 class RedoResponse(AssumedRate):
@@ -71,6 +99,7 @@ class RedoResponse(AssumedRate):
     usd: Number
     is_upper_bound: bool
     fits: bool
+    files: list[RedoDocument]
     jobs: Omittable[list[RetryResponse]] = None
 
 
@@ -87,29 +116,29 @@ class Redo(Resource):
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Re-parse fallback results with LlamaParse (billable).
 
-        This includes documents that were parsed in mode `mock` on purpose, unless they have the tag `local-only`.
-        Returns the price and, unless `dry_run` is true, the jobs created.
+        Without `only_fallbacks`, this includes documents that were parsed in mode `mock` on purpose. It never includes
+        one with the tag `local-only`. Returns the documents, their price and, without `dry_run`, the jobs created.
 
         Raises:
             Problem: 400, 415, 422.
             RequestRejected: 422.
         """
-        dry_run = await _read_dry_run(req)
-        terms = {"dry_run": dry_run, "provenance": "mock", "mode": Mode.REAL}
+        request = await _read_request(req)
+        terms = {**request.model_dump(), "mode": Mode.REAL}
         refuse_ignored(query_fields(req), terms, USAGE, names=PRICE_FIELDS | SELECTING_FIELDS)
         check_mode(Mode.REAL, self._settings)
-        response, created = await run_in(self._pool, self._redo, bearer_of(req), dry_run)
+        response, created = await run_in(self._pool, self._redo, bearer_of(req), request)
         for job_id in created:
             await self._dependencies.enqueue("check_budget", job_id=job_id)
         resp.media = response
         if created:
             resp.status = falcon.HTTP_202
 
-    def _redo(self, bearer: Bearer, dry_run: bool) -> tuple[RedoResponse, Sequence[UUID]]:
+    def _redo(self, bearer: Bearer, request: RedoRequest) -> tuple[RedoResponse, Sequence[UUID]]:
         now = self._clock()
-        found = find_fallback_jobs(MAX_JOBS)
+        found = find_fallback_jobs(MAX_JOBS, only_fallbacks=request.only_fallbacks)
         response = self._quote(found)
-        if dry_run:
+        if request.dry_run:
             return response, []
         opened = [(job, create_redo(job, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)) for job in found]
         jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
@@ -147,6 +176,7 @@ class Redo(Resource):
             is_upper_bound=is_covered and (fits or not self._settings.has_later_prices(now)),
             **dict(AssumedRate.from_rate(prices.rate)),
             fits=fits,
+            files=[RedoDocument.from_job(job) for job in found],
         )
 
 
@@ -158,9 +188,9 @@ def _plan(job: Job, prices: Prices) -> PagePlan | None:
         return None
 
 
-async def _read_dry_run(req: falcon.asgi.Request) -> bool:
+async def _read_request(req: falcon.asgi.Request) -> RedoRequest:
     body = await read_json(req, MAX_JSON, USAGE)
     try:
-        return RedoRequest.model_validate(body).dry_run
+        return RedoRequest.model_validate(body)
     except ValidationError:
         raise RequestRejected(USAGE) from None

@@ -13,6 +13,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import RequestRejected
+from domain.job.local_only import own_mode
 from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
@@ -269,7 +270,7 @@ class Quotes(Resource):
         total = 0
         divisions: list[_Pages] = []
         savings: list[Saving] = []
-        mode = submission.mode or effective_mode(self._dependencies.configured_mode).mode
+        mode = own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode
         predictor = SavingPredictor(self._settings, submission, mode, now)
         next_fits = iter(fits)
         is_routed = submission.effective_routing is Routing.AUTO

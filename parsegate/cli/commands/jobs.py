@@ -201,29 +201,38 @@ def _print_erasure(erasure: Mapping[str, Any]) -> None:
         click.echo(f"  finished at {format_time(erasure['finished_at'])}")
 
 
-_REDO_QUESTION: Final = "Upload these documents to LlamaParse, including any that were parsed in local mode on purpose?"
+_REDO_QUESTION: Final = "Upload these documents to LlamaParse?"
+_REDO_HEADINGS: Final = {
+    False: "Fallbacks, parsed locally because LlamaParse was down or the budget was used up",
+    True: "Parsed locally on purpose",
+    None: "Parsed locally by an earlier release, perhaps on purpose",
+}
+"""By the value of `meant_to_be_local`."""
 
 
 @jobs.command("redo")
 @click.option("--provenance", required=True, type=Choice(["mock"]), help="The provenance of the results to replace.")
-@click.option("--dry-run", is_flag=True, help="Show the cost without submitting.")
+@click.option("--only-fallbacks", is_flag=True, help="Leave out documents that were parsed locally on purpose.")
+@click.option("--dry-run", is_flag=True, help="Show the documents and the cost without submitting.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @json_option
-def redo_jobs(provenance: str, dry_run: bool, yes: bool, as_json: bool) -> None:
+def redo_jobs(provenance: str, only_fallbacks: bool, dry_run: bool, yes: bool, as_json: bool) -> None:
     """Re-parse fallback results with LlamaParse.
 
-    This uploads every document whose provenance is mock, also those that were parsed in local mode on purpose, unless
-    they have the tag local-only. Shows the price first. Once the new results are ready, the original jobs return them
-    too.
+    This uploads every document whose provenance is mock, except those with the tag local-only. Shows the documents and
+    the price first. Once the new results are ready, the original jobs return them too.
 
     Example: parsegate jobs redo --provenance mock
     """
+    request: dict[str, Any] = {"provenance": provenance}
+    if only_fallbacks:
+        request["only_fallbacks"] = True
     with connect() as client:
-        response = call(client, "POST", "/v1/redo", json={"provenance": provenance, "dry_run": True})
+        response = call(client, "POST", "/v1/redo", json=request | {"dry_run": True})
         if not as_json:
             _print_redo(response)
         if not dry_run and response["documents"] and (yes or confirm(_REDO_QUESTION)):
-            response = call(client, "POST", "/v1/redo", json={"provenance": provenance, "dry_run": False})
+            response = call(client, "POST", "/v1/redo", json=request | {"dry_run": False})
             if not as_json:
                 click.echo(f"Submitted {pluralize(len(response['jobs']), 'job')}.")
     if as_json:
@@ -234,6 +243,7 @@ def _print_redo(response: Mapping[str, Any]) -> None:
     if not response["documents"]:
         click.echo("No fallback results to re-parse.")
         return
+    _print_redo_files(response.get("files", []))
     fits = (
         "This fits today's budget." if response["fits"] else "This exceeds today's remaining budget, so some will wait."
     )
@@ -247,6 +257,19 @@ def _print_redo(response: Mapping[str, Any]) -> None:
         f"{pluralize(response['credits'], 'credit')} "
         f"({format_dollars(response['usd'])}). {caveat}{fits}{more} {rate_note(response)}"
     )
+
+
+def _print_redo_files(files: Sequence[Mapping[str, Any]]) -> None:
+    from parsegate.cli.tables import printable
+
+    for meant_to_be_local, heading in _REDO_HEADINGS.items():
+        group = [file for file in files if file["meant_to_be_local"] is meant_to_be_local]
+        if group:
+            click.echo(f"{heading} ({len(group):,}):")
+        for file in group:
+            click.echo(printable(f"  {file['filename']} (document {file['document_id']}, tenant {file['tenant']})"))
+    if any(file["meant_to_be_local"] is not False for file in files):
+        click.echo("To upload nothing that was meant to be local, add --only-fallbacks.")
 
 
 def _print_job(job: Mapping[str, Any]) -> None:

@@ -50,7 +50,7 @@ def up(host: str, port: int, proxy_headers: str | None, simulator: bool) -> None
         from parsegate.runtime.simulator import running_simulator
 
         provider = running_simulator
-    with running_up(settings, host, port, provider) as gateway:
+    with running_up(settings, host, port, provider, before_work=lambda: _warn_of_local_work(settings)) as gateway:
         print_mode(settings, simulator=simulator)
         _print_login(settings, gateway.url)
         print_ready(gateway.url)
@@ -103,6 +103,7 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
     configure_logs()
     settings = read_settings()
     with open_shared_data(require_secret_key(settings), is_worker=True):
+        _warn_of_local_work(settings)
         configure_mode(settings.effective_mode, now=server_now())
         print_mode(settings)
     close_connection()
@@ -266,6 +267,13 @@ def print_mode(settings: Settings, *, simulator: bool = False) -> None:
     click.echo(f"mode {effective.mode.value} ({source}): {description}", err=True)
     if is_trial():
         click.echo("trial data: jobs, results and spending are simulated, and kept apart from live work", err=True)
+
+
+def _warn_of_local_work(settings: Settings) -> None:
+    from parsegate.runtime.local_work import describe_leaving_work
+
+    if (warning := describe_leaving_work(settings)) is not None:
+        click.echo(f"warning: {warning}", err=True)
 
 
 def _print_login(settings: Settings, url: str) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 from domain.job.states import FINAL
 from domain.settings import Mode
 from models.db.database import reading
+from models.jobs.local_only import is_local_only
 from models.tables import Attempt, Erasure, Job
 from parsegate.cli.parse.report import count
 
@@ -22,7 +23,7 @@ def note_earlier_jobs(folder: Path, note: Callable[[str], None]) -> None:
 
 def has_work_for_provider() -> bool:
     """Whether a job, a bill or a deletion is waiting for the provider."""
-    is_not_local = Job.mode.is_null() | (Job.mode != Mode.MOCK)
+    is_not_local = (Job.mode.is_null() | (Job.mode != Mode.MOCK)) & ~is_local_only()
     with reading():
         return bool(
             Job.select().where(Job.state.not_in(list(FINAL)), is_not_local).exists()

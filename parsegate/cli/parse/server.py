@@ -162,6 +162,7 @@ def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note:
     with loading_modules():
         from models.db.startup import check_startup_settings
         from parsegate.cli.parse.earlier_jobs import has_work_for_provider, note_earlier_jobs
+        from parsegate.runtime.local_work import describe_leaving_work
         from parsegate.runtime.stack import running_up
 
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
@@ -178,6 +179,8 @@ def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note:
             raise _ProviderWorkWaits
         if not dry_run and not is_offline:
             note_earlier_jobs(settings.data_dir, note)
+            if (warning := describe_leaving_work(settings)) is not None:
+                note(warning)
 
     provider = None
     if simulator:

@@ -13,8 +13,11 @@ import httpx
 import pika
 import pytest
 
+from domain.job.submission import Submission
 from domain.wire.messages import Message
 from llamaparse.simulator import SimulatorSettings, serve
+from models.db.database import close_connection, open_database
+from models.jobs.records import accept_submission
 from tests.support.provider.other_provider import serve_other_provider
 from tests.support.provider.simulator_control import QUICK, make_pdf
 from tests.support.system.installation import SECRET_KEY
@@ -300,3 +303,32 @@ def test_local_mode_leaves_live_jobs_and_the_provider_alone(embedded, provider):
     assert ("1 parsed, 1 unchanged" in output, created(provider)) == (True, 1)
     states = [job["state"] for job in json.loads(site.command("jobs", "list", "--json").stdout)["items"]]
     assert states == ["deferred", "completed"]
+
+
+def test_a_start_with_a_key_announces_local_work_and_uploads_none_that_is_local_only(embedded, provider):
+    with embedded.up():
+        pass
+    ids = leave_unfinished(embedded, {"plain.pdf": (), "protected.pdf": ("local-only",)})
+    live = embedded.settings | using(provider.base_url)
+    program = embedded.start("up", "--port", "0", environment=live)
+    token = (embedded.folder / "parsegate-data" / "admin-token").read_text().strip()
+    with api(program.ready_url(), token) as http:
+        assert [job_in(http, job_id, "completed")["provenance"] for job_id in ids] == ["real", "mock"]
+    assert program.stop() == 0
+    assert "warning: 1 unfinished document from local mode" in program.output
+    assert created(provider) == 1
+
+
+def leave_unfinished(site, tags_by_name):
+    """Accept documents as a server does that is stopped before it parses them. Return their jobs' ids."""
+    site.settings["PARSEGATE_SOURCE_ROOTS"] = str(site.folder)
+    open_database(f"sqlite:///{site.folder / 'parsegate-data' / 'parsegate.db'}")
+    now = datetime.now(UTC)
+    try:
+        submissions = [
+            Submission(document_id=name, source=site.pdf(name).as_uri(), tags=tags)
+            for name, tags in tags_by_name.items()
+        ]
+        return [accept_submission(one, who="test", now=now, due_at=now).job.job_id for one in submissions]
+    finally:
+        close_connection()

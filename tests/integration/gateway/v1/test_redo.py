@@ -78,7 +78,9 @@ def test_a_dry_run_is_a_quote(gateway: Gateway, publisher: RecordingPublisher) -
     publisher.enqueued.clear()
     result = redo(gateway, dry_run=True)
     assert result.status_code == 200
-    assert result.json() == {
+    quote = result.json()
+    assert [file["filename"] for file in quote.pop("files")] == ["note.txt"] * 3
+    assert quote == {
         "documents": 3,
         "more": False,
         "pages": 6,

@@ -1,0 +1,43 @@
+"""The tag `local-only`: a document that has it is parsed locally and never uploaded, whatever the mode.
+
+`domain.job.transitions` enforces this, by refusing to start the upload. Every job of such a document has the tag.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final, Protocol
+
+from domain.settings import Mode
+
+LOCAL_ONLY_TAG: Final = "local-only"
+_SPELLINGS: Final = re.compile("local[-_ ]only", re.IGNORECASE)
+"""`Local_Only` counts too, because nothing would warn its sender before the upload."""
+
+
+class Tagged(Protocol):
+    """A submission or a job."""
+
+    @property
+    def tags(self) -> Sequence[str]: ...
+
+    @property
+    def mode(self) -> str | None: ...
+
+
+def has_local_only_tag(tags: Iterable[str]) -> bool:
+    """True if one of the tags forbids the upload."""
+    return any(_SPELLINGS.fullmatch(tag) for tag in tags)
+
+
+def with_local_only_tag(tags: Sequence[str]) -> list[str]:
+    """The tags, including one that forbids the upload."""
+    return list(tags) if has_local_only_tag(tags) else [*tags, LOCAL_ONLY_TAG]
+
+
+def own_mode(request: Tagged) -> Mode | None:
+    """The mode that a submission or job has by its tag or its own choice. None if it follows the server's."""
+    if has_local_only_tag(request.tags):
+        return Mode.MOCK
+    return None if request.mode is None else Mode(request.mode)
