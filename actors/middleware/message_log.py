@@ -1,4 +1,8 @@
-"""Records each message in its job's timeline (decision 0040)."""
+"""Records each message in its job's timeline.
+
+One thread per worker writes the entries once a second, because a commit per message would add several flushes per
+document. A killed worker therefore loses its last second of entries.
+"""
 
 from __future__ import annotations
 

@@ -146,7 +146,7 @@ def search_lease(
 ) -> Iterator[Callable[[datetime], None] | None]:
     """Hold `lease` if the list for these attempts is long: concurrent searches could occupy every worker.
 
-    Yields the function that renews it, or None if the search must wait (docs/contributors/decisions/0044).
+    Yields the function that renews it, or None if the search must wait (decision 0028).
     """
     if not in_doubt or count_sent_since(min(map(search_start, in_doubt))) < LONG_LIST:
         yield lambda _now: None

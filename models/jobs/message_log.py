@@ -1,4 +1,8 @@
-"""The messages handled for each job, and their outcomes. For display only (decision 0040)."""
+"""The messages handled for each job, and their outcomes.
+
+For display only: an entry can be lost, or counted twice. Messages with the same job, actor and outcome share a row, so
+that a repeated webhook cannot fill the timeline.
+"""
 
 from __future__ import annotations
 

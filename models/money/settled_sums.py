@@ -1,4 +1,4 @@
-"""Spending by hour and by day, read from totals that the database updates on each settlement (decision 0039)."""
+"""Spending by hour and by day, read from totals that the database updates on each settlement (decision 0066)."""
 
 from __future__ import annotations
 
