@@ -28,6 +28,7 @@ from domain.job.states import JobState
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
 from domain.ratelimit.policy import configured_limits
+from domain.reach import Reach
 from domain.wire.messages import EventMessage
 from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.money import Formatter, load_overview
@@ -119,11 +120,11 @@ def dashboard(world: World) -> Mapping[str, Callable[[], object]]:
 
 def questions(world: World, finished: int) -> Mapping[str, Callable[[], object]]:
     """What is read all the time, and changes nothing."""
-    now, rare, ours = world.now(), parse_one(world), JobFilter(tenant="default")
+    now, rare, ours = world.now(), parse_one(world), JobFilter(Reach("default"))
     return {
         "first page of the job list": lambda: list_jobs(ours, PAGE),
         "middle page of the job list": lambda: list_jobs(ours, PAGE, JobCursor(now - finished // 2 * APART, uuid4())),
-        "a search by a rare name": lambda: list_jobs(JobFilter(tenant="default", text=rare), PAGE),
+        "a search by a rare name": lambda: list_jobs(JobFilter(Reach("default"), text=rare), PAGE),
         "a budget's balance": lambda: find_balances([GLOBAL_DAY], now, ZoneInfo("UTC")),
         "finding the next due job": next_due,
         **dashboard(world),

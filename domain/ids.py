@@ -2,6 +2,7 @@
 
 Tables, store paths and the provider know a document or user only by a UUID. A caller's UUID is used as it is. Any other
 id is hashed with its tenant (`internal_id`), and the text is stored beside the result, to be returned as given.
+A document id that a private token chooses, UUID or not, is hashed with its user too (`private_id`).
 """
 
 from __future__ import annotations
@@ -104,6 +105,14 @@ def internal_id(tenant: str, given: CallerId) -> UUID:
     # The id has no NUL, so no two pairs give the same text.
     digest = sha256(f"{tenant}\0{given}".encode()).digest()
     return UUID(int=int.from_bytes(digest[:16]) & ~_DERIVED_MASK | _DERIVED_BITS)
+
+
+def private_id(tenant: str, user_id: UUID, given: CallerId) -> UUID:
+    """The UUID under which a private token's document id is stored, so that it meets no other user's ids.
+
+    The derivation must never change.
+    """
+    return internal_id(tenant, f"{user_id}\0{given}")
 
 
 def external_id(given: CallerId | None) -> str | None:

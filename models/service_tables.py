@@ -144,6 +144,7 @@ class Token(Base):
     last_used_at = OptionalUtcField()
     user_id = UUIDField(null=True)
     external_user_id = TextField(null=True)
+    is_private = BooleanField(default=False)
 
     @property
     def given_user_id(self) -> CallerId | None:

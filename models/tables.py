@@ -50,7 +50,7 @@ class Document(Base):
     `request_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
     store. After a correction, `pending_bytes` counts towards the storage quota until then.
 
-    `external_id` and `external_user_id` are the caller's ids if they are not UUIDs (`domain.ids`).
+    `external_id` and `external_user_id` are the caller's ids if the UUID columns hold derived ones (`domain.ids`).
 
     `charset` is the encoding that the `Content-Type` of the upload or the source stated.
     """
@@ -114,6 +114,8 @@ class Job(Base):
     whose result it copied, and `redoes` the job that it repeats. `user_metadata` comes from callers of the
     LlamaCloud-compatible API. `token` names the submitter's API token; it is None for queue messages and before
     migration 0018. `erased_at` mirrors `Document.deleted_at`, which is authoritative, for the sake of a partial index.
+
+    `is_private` marks the jobs of a private token and their retries. They share pages only within their user.
 
     `page_count` is the `PageCount` of a document whose pages are estimated. Then `pages` is the page limit with
     headroom, and until the job is admitted `estimate` is the smallest reservation it can start with.
@@ -195,6 +197,7 @@ class Job(Base):
     erased_at = OptionalUtcField()
     batch_id = UUIDField(null=True)
     token = TextField(null=True)
+    is_private = BooleanField(default=False)
     archive_bytes = BigIntegerField(null=True)
     failed_pages = JSONField(null=True)
     warnings = JSONField(null=True)

@@ -54,7 +54,7 @@ def _same_requests(snapshot: Snapshot, attempt: Attempt) -> list[Attempt]:
 def _earlier_attempts(snapshot: Snapshot, attempt: Attempt) -> Sequence[Attempt]:
     job = snapshot.job
     has_borrowed = any(other.borrowed and other.number < attempt.number for other in snapshot.recent)
-    if has_borrowed or to_provider_options(job.options).get("disable_cache"):
+    if has_borrowed or job.is_private or to_provider_options(job.options).get("disable_cache"):
         return []  # The request bypassed the cache.
     return sent_with_same_bytes(attempt, job.document.raw_sha256, PROVIDER_CACHE)
 

@@ -203,7 +203,8 @@ def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache:
         tags=Tags(context.instance, job.job_id, attempt.attempt_id, job.document_id, job_fingerprint(job), pages=pages),
         webhook_url=url,
         webhook_secret=secret,
-        bypass_cache=bypass_cache,
+        # A free answer from the provider's cache would reveal that another user sent the file.
+        bypass_cache=bypass_cache or job.is_private,
     )
 
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from hashlib import sha256
 from typing import Any, Final
+from uuid import UUID
 
 from domain.job.provider_options import to_provider_options
 from domain.job.submission import extension
@@ -75,7 +76,7 @@ def work_key(
     Args:
         filename: the name under which the provider gets the file. Its extension decides the file type.
         base_url: the provider's address, so that a simulator's results are never reused for the real provider.
-        tenant: None if tenants share results.
+        tenant: the `owner` of the results, or None if tenants share them.
     """
     if disables_cache(options):
         return None
@@ -94,6 +95,12 @@ def old_work_keys(
     return {_digest(content_sha256, extension(filename), tier, keyed, settings.base_url, scope) for keyed in variants}
 
 
+def owner(tenant: str, private_user: UUID | None) -> str:
+    """Names those who share results: a tenant, or the private jobs of one of its users."""
+    # A tenant's name has no NUL.
+    return tenant if private_user is None else f"{tenant}\0{private_user}"
+
+
 def submission_tag(content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str) -> str:
     """32 hex digits, sent to the provider, that tell apart different submissions with the same document id."""
     return _digest(content_sha256, extension(filename), tier, options, tenant, *name_facts(options, filename))[:32]
@@ -104,10 +111,21 @@ def _digest(*values: Any) -> str:
 
 
 def work_key_for(
-    settings: Settings, content_sha256: str, filename: str, tier: str, options: Mapping[str, Any], tenant: str
+    settings: Settings,
+    content_sha256: str,
+    filename: str,
+    tier: str,
+    options: Mapping[str, Any],
+    tenant: str,
+    private_user: UUID | None = None,
 ) -> str | None:
-    """`work_key` under the given settings; None if they turn reuse off."""
+    """`work_key` under the given settings; None if they turn reuse off.
+
+    Args:
+        private_user: the user of a private job. No setting shares its pages with another user, in either direction.
+    """
     if settings.reuse_seconds == 0:
         return None
-    scope = None if settings.reuse_across_tenants else tenant
+    is_shared = settings.reuse_across_tenants and private_user is None
+    scope = None if is_shared else owner(tenant, private_user)
     return work_key(content_sha256, filename, tier, options, base_url=settings.base_url, tenant=scope)

@@ -15,7 +15,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, 
 
 from domain.config.values import MAX_CALLBACK_BYTES
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
-from domain.ids import CallerId, internal_id
+from domain.ids import CallerId, external_id, internal_id, private_id
 from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode, Routing
@@ -103,12 +103,31 @@ class Submission(BaseModel):
     split: bool = Field(default=False, strict=True)
     routing: Annotated[Routing | None, spelled_as(Routing)] = None
     _default_routing: Routing = PrivateAttr(default=Routing.PROVIDER)
+    _is_private: bool = PrivateAttr(default=False)
+    _has_private_id: bool = PrivateAttr(default=False)
 
     def with_default_routing(self, routing: Routing) -> Submission:
         """A copy that falls back on `routing`. Its fingerprint is the same, so a repeat survives a changed setting."""
         copy = self.model_copy()
         copy._default_routing = routing
         return copy
+
+    def as_private(self, *, has_private_id: bool) -> Submission:
+        """A copy for a private token. With `has_private_id`, `document_id` names a document only within its user."""
+        copy = self.model_copy()
+        copy._is_private = True
+        copy._has_private_id = has_private_id
+        return copy
+
+    @property
+    def is_private(self) -> bool:
+        """Whether a private token submits it."""
+        return self._is_private
+
+    @property
+    def private_user(self) -> UUID | None:
+        """The user to whose pages reuse is limited; None unless the submission is private."""
+        return self.user_uuid if self._is_private else None
 
     @property
     def effective_routing(self) -> Routing:
@@ -118,7 +137,14 @@ class Submission(BaseModel):
     @property
     def document_uuid(self) -> UUID:
         """The document's id in tables and store paths."""
+        if self._has_private_id:
+            return private_id(self.tenant, self.user_uuid, self.document_id)
         return internal_id(self.tenant, self.document_id)
+
+    @property
+    def external_document_id(self) -> str | None:
+        """The id as given, if `document_uuid` is derived from it."""
+        return str(self.document_id) if self._has_private_id else external_id(self.document_id)
 
     @property
     def user_uuid(self) -> UUID:

@@ -45,7 +45,7 @@ class Page(Resource):
             viewer = Viewer(bearer)
             formatter = Formatter.at(self._clock(), self._settings)
             at = f"{formatter.now.astimezone(formatter.zone):%H:%M:%S %Z}"
-            return load(viewer, formatter), drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id), at
+            return load(viewer, formatter), drifts.count_open(reach=viewer.reach), at
 
         content, open_drifts, at = await run_in(self._pool, load_all)
         notice = NOTICES.get(single_param(req, "done") or "")
@@ -84,6 +84,7 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
         "is_trial": is_trial(),
         "who": bearer.name,
         "sees_all": bearer.has_scope(TokenScope.ADMIN),
+        "is_private": bearer.is_private,
         "form_key": current_session(req).form_key,
     }
 

@@ -16,6 +16,7 @@ from domain.money.budgets import GLOBAL_DAY, BudgetScope, Period, Window, hour_s
 from domain.money.forecast import Forecast
 from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
+from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
 from gateway.v1.money.budget import can_see_budget
 from models.admin.tokens import Bearer, TokenScope
@@ -174,9 +175,10 @@ class Viewer:
             return "all tenants"
         return f"tenant {self.bearer.tenant}" if self.user_id is None else f"user {self.bearer.given_user_id}"
 
-    def tenant(self, requested: str) -> str | None:
-        """The tenant to filter by. Only an admin can choose one, or leave it empty for all."""
-        return self.bearer.visible_tenant or requested or None
+    @property
+    def reach(self) -> Reach:
+        """What lists and totals show. They are limited to a token's user even if the token is not private."""
+        return replace(self.bearer.reach, user_id=self.user_id)
 
     def can_see(self, balance: Balance) -> bool:
         hidden = () if self.user_id is None else (BudgetScope.GLOBAL, BudgetScope.TENANT)
@@ -247,7 +249,7 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         hours=hour_views(day, spent.days, formatter),
         tenants=tenants,
         others=others,
-        open_drifts=drifts.count_open(tenant=bearer.visible_tenant, user_id=viewer.user_id),
+        open_drifts=drifts.count_open(reach=viewer.reach),
         is_admin=viewer.is_admin,
     )
 
@@ -358,17 +360,16 @@ def _spent_today(day: Window, viewer: Viewer, formatter: Formatter) -> Breakdown
     starts = hour_starts(day)
     hours = [Window(f"{start}", start, end) for start, end in pairwise([*starts, day.ends_at])]
     calendar = Calendar.from_settings(formatter.settings)
-    tenant = viewer.bearer.visible_tenant
     if calendar.rates.earlier_periods(day.starts_at, formatter.now):
         # The running totals are cheaper, but do not know which side of a price change an amount was on.
-        return spending_breakdown(hours, UsageFilter(day.starts_at, day.ends_at, tenant, viewer.user_id), calendar)
+        return spending_breakdown(hours, UsageFilter(day.starts_at, day.ends_at, viewer.reach), calendar)
     rate = calendar.rates.at(formatter.now)
 
     def row(key: str, amounts: Iterable[int]) -> UsageRow:
         billed = sum(amounts)
         return UsageRow(key, billed=billed, usd=to_usd(billed, rate))
 
-    spent = spent_by_hour(day, tenant=tenant, user_id=viewer.user_id)
+    spent = spent_by_hour(day, viewer.reach)
     by_hour = [row(hour.name, (amounts[index] for amounts in spent.values())) for index, hour in enumerate(hours)]
     tenants = sorted(starmap(row, spent.items()), key=lambda tenant: (-tenant.billed, tenant.key))
     return Breakdown(row(day.name, map(sum, spent.values())), by_hour, tenants, tiers=())
@@ -404,7 +405,7 @@ def tenant_views(tenants: Sequence[UsageRow]) -> tuple[list[TenantView], tuple[i
 
 def open_drift_views(viewer: Viewer, formatter: Formatter) -> list[DriftView]:
     """Return the newest unexplained discrepancies that a viewer can see, at most `MAX_DRIFTS`."""
-    found = drifts.list_drifts(MAX_DRIFTS, tenant=viewer.bearer.visible_tenant, user_id=viewer.user_id)
+    found = drifts.list_drifts(MAX_DRIFTS, reach=viewer.reach)
     return [drift_view(drift, formatter) for drift in found]
 
 

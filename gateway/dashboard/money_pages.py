@@ -79,7 +79,7 @@ class DriftPage(Page):
 
 def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
     def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-        row = drifts.get_drift(drift_id, tenant=viewer.bearer.visible_tenant, user_id=viewer.user_id)
+        row = drifts.get_drift(drift_id, reach=viewer.reach)
         context = {"drift": drift_view(row, formatter), "may_explain": viewer.is_admin}
         return {**context, "fields": fields, "most_words": MAX_EXPLANATION_LENGTH}
 

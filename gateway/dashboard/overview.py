@@ -108,7 +108,7 @@ class OverviewPage(Page):
         windows = days.windows(formatter.zone)
         filters = _usage_filter(windows, params, viewer)
         spending = spending_breakdown(windows, filters, self._calendar())
-        counts = count_by_state(windows[0].starts_at, windows[-1].ends_at, filters.tenant, filters.user_id)
+        counts = count_by_state(windows[0].starts_at, windows[-1].ends_at, filters.reach)
         total = spending.total
         by = parse_grouping(params["by"], viewer)
         if by is GroupBy.TENANT:
@@ -150,7 +150,7 @@ def _form(params: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> di
 
 
 def _usage_filter(windows: list[Window], params: Mapping[str, str], viewer: Viewer) -> UsageFilter:
-    return UsageFilter(windows[0].starts_at, windows[-1].ends_at, viewer.tenant(params["tenant"]), viewer.user_id)
+    return UsageFilter(windows[0].starts_at, windows[-1].ends_at, viewer.reach.narrowed_to(params["tenant"] or None))
 
 
 def _parse_date(label: str, text: str) -> date:

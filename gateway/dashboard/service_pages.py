@@ -79,8 +79,8 @@ class ServicePage(Page):
 
     def _load(self, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         now = server_now()
-        waiting = list_waiting_jobs(MAX_WAITING, tenant=viewer.bearer.visible_tenant)
-        visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting], user_id=viewer.user_id), MAX_WAITING)
+        waiting = list_waiting_jobs(MAX_WAITING, viewer.reach)
+        visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
         filenames = {job.job_id: job.document.filename for job in visible}
         return {
             "mode": self._mode.show(),

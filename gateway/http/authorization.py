@@ -13,10 +13,10 @@ from models.tables import Job
 
 
 def visible_job(job_id: UUID, bearer: Bearer) -> Job:
-    """Return a job of the token's tenant, with its document. An admin sees every tenant's jobs.
+    """Return a job that is in the token's reach, with its document.
 
     Raises:
-        NotFound: identical for a missing job and another tenant's.
+        NotFound: identical for a missing job and one that is out of reach.
         Problem: 410, the document was deleted.
     """
     job = visible_or_deleted_job(job_id, bearer)
@@ -29,7 +29,7 @@ def visible_job(job_id: UUID, bearer: Bearer) -> Job:
 def visible_or_deleted_job(job_id: UUID, bearer: Bearer) -> Job:
     """Like `visible_job`, but also return a job whose document was deleted."""
     job = find_job(job_id)
-    if job is None or bearer.visible_tenant not in (None, job.tenant):
+    if job is None or not bearer.reach.covers(job.tenant, job.document.user_id):
         raise NotFound(f"Job {job_id} not found.")
     return job
 
@@ -44,4 +44,6 @@ def changeable_job(job_id: UUID, bearer: Bearer) -> Job:
 def check_user(user_id: UUID | None, bearer: Bearer) -> None:
     """Raise a 403 `Problem` if the token is bound to a different user."""
     if bearer.user_id not in (None, user_id):
-        raise Problem(403, "foreign_user", "This token is bound to a user and cannot access another user's data.")
+        raise Problem(
+            403, "foreign_user", "This token is bound to a user. It can read other users' data, but not change it."
+        )

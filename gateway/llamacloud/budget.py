@@ -84,6 +84,7 @@ class BudgetPrecheck(Service):
             tier=submission.tier,
             options=submission.options,
             tenant=submission.tenant,
+            private_user=submission.private_user,
             count=counted.pages,
         )
 

@@ -109,7 +109,7 @@ class JobCreator(Service):
             return await self._create_from_url(req, call, url, fields, extras)
         if not isinstance(file_id, str):
             raise RequestRejected("file_id must be a string.")
-        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
         submission = self._submissions.validate(req, fields | {"filename": file.name, "document_id": str(uuid4())})
         async with self._files.staged(file) as upload:
             await self._check_budget(req, call, submission, upload)

@@ -151,7 +151,7 @@ class Files(Resource):
         order_by = ORDER_BY.parse(req) or SORT_KEYS[0]
         file_ids = FILE_IDS.parse(req)
         file_filter = FileFilter(
-            bearer_of(req).tenant,
+            bearer_of(req).tenant_reach,
             EXTERNAL_ID.parse(req),
             parse_ids(file_ids) if file_ids else None,
             FILE_NAME.parse(req),
@@ -182,7 +182,7 @@ class FilesQuery(Resource):
         query = validate_object(FileQueryRequest, body)
         filters = query.filter or FilesFilter()
         file_ids = None if filters.file_ids is None else parse_ids(filters.file_ids)
-        file_filter = FileFilter(bearer_of(req).tenant, filters.external_file_id, file_ids, filters.file_name)
+        file_filter = FileFilter(bearer_of(req).tenant_reach, filters.external_file_id, file_ids, filters.file_name)
         default_size = PAGE_SIZE.parse(req)
         size = min(query.page_size or default_size, MAX_PAGE_SIZE)
         resp.media = await run_in(self._pool, _list_page, file_filter, "created_at", size, query.page_token)
@@ -204,7 +204,7 @@ class FileItem(Resource):
             NotFound: 404.
         """
         resp.media = FileResponse.from_file(
-            await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+            await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
         )
 
     @requires(TokenScope.SUBMIT)
@@ -240,7 +240,7 @@ class FileContent(Resource):
             NotFound: 404.
             Problem: 422.
         """
-        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
         seconds = LIFETIME.parse(req)
         expires_at = self._host_clock() + timedelta(seconds=seconds)
         url = self._links.sign(req, "file", file.file_id, expires_at)

@@ -16,6 +16,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NotFound
+from domain.reach import EVERYTHING
 from domain.wire.signatures import HEX_SIGNATURE_PATTERN, derive_key
 from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
@@ -28,7 +29,7 @@ from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.parts import open_parts
 from models.jobs.records import get_job
 from models.jobs.redo import job_with_result
-from models.storage.files import get_file_of_any_tenant
+from models.storage.files import get_file
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 
@@ -139,7 +140,7 @@ class Downloads(Resource, public=True):
         verified_id = self._links.verify(req, kind, about, self._host_clock().astimezone(UTC))
         if kind == FILE:
             resp.content_type = BYTES
-            file = await run_in(self._pool, get_file_of_any_tenant, verified_id)
+            file = await run_in(self._pool, get_file, verified_id, EVERYTHING)
             resp.stream = await stream_file(self._pool, self._store, file.path)
             resp.content_length = file.bytes
         else:

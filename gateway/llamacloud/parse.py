@@ -16,6 +16,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from domain.errors import NotFound, RequestConflict, RequestRejected, ResultLost, StoreUnavailable
 from domain.job.coverage import shows_result
 from domain.job.states import FINAL, JobState
+from domain.reach import Reach
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import check_user
@@ -166,7 +167,7 @@ class ParseJobs(Resource):
         status = STATUS.parse(req)
         job_ids = JOB_IDS.parse(req)
         job_filter = JobFilter(
-            tenant=bearer_of(req).tenant,
+            reach=bearer_of(req).tenant_reach,
             states=None if status is None else STATES[status],
             job_ids=parse_ids(job_ids) if job_ids else None,
             since=SINCE.parse(req),
@@ -270,7 +271,7 @@ class ParseJob(Resource):
             NotFound: 404.
             Problem: 400, it has not ended.
         """
-        job = await run_in(self._pool, get_tenant_job, parse_id(job_id), bearer_of(req).tenant)
+        job = await run_in(self._pool, get_tenant_job, parse_id(job_id), bearer_of(req).tenant_reach)
         if job.state not in FINAL:
             raise Problem(400, "job_has_not_ended", "Job is not in a terminal state and can't be deleted")
         await self._eraser.delete(req, job.job_id)
@@ -280,7 +281,7 @@ class ParseJob(Resource):
         self, req: falcon.asgi.Request, job_id: UUID | None, requested: Sequence[str], image_filenames: Collection[str]
     ) -> tuple[dict[str, str], bytes]:
         """Return the response's headers and body. Runs in the pool because a result may be large."""
-        job = result_job = get_tenant_job(job_id, bearer_of(req).tenant)
+        job = result_job = get_tenant_job(job_id, bearer_of(req).tenant_reach)
         names = validate_expansions(requested)
         fields = null_fields(names)
         if job.state == JobState.COMPLETED:
@@ -318,7 +319,7 @@ class ParseCancel(Resource):
         _send_job(resp, await run_in(self._pool, self._cancel, parse_id(job_id), bearer))
 
     def _cancel(self, job_id: UUID | None, bearer: Bearer) -> Job:
-        job = get_tenant_job(job_id, bearer.tenant)
+        job = get_tenant_job(job_id, bearer.tenant_reach)
         now = self._clock()
         check_user(job.document.user_id, bearer)
         if job.state in FINAL:
@@ -331,10 +332,10 @@ class ParseCancel(Resource):
             raise Problem(400, "job_has_ended", str(error)) from None
 
 
-def get_tenant_job(job_id: UUID | None, tenant: str) -> Job:
-    """Return a tenant's job. Raise `NotFound` if there is none or its document was deleted."""
+def get_tenant_job(job_id: UUID | None, reach: Reach) -> Job:
+    """Return a job that is in reach. Raise `NotFound` if there is none or its document was deleted."""
     job = None if job_id is None else find_job(job_id)
-    if job is None or job.tenant != tenant or job.document.deleted_at is not None:
+    if job is None or not reach.covers(job.tenant, job.document.user_id) or job.document.deleted_at is not None:
         raise NotFound("Job not found")
     return job
 

@@ -134,6 +134,6 @@ class OcrFileUrl(Resource):
 
         `POST /v1/ocr` recognizes the URL and reads the file without fetching it.
         """
-        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant)
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
         expires_at = self._host_clock() + timedelta(hours=EXPIRY.parse(req))
         resp.media = OcrFileUrlResponse(url=self._links.sign(req, links.FILE, file.file_id, expires_at))

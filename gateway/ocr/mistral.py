@@ -103,7 +103,7 @@ class Ocr(Resource):
         return await self._calls.jobs.submit(req, replace(work, url=document.url, filename=filename))
 
     async def _submit_uploaded(self, req: falcon.asgi.Request, work: Work, file_id: UUID | None) -> Submitted:
-        file = await run_in(self._pool, get_file, file_id, bearer_of(req).tenant)
+        file = await run_in(self._pool, get_file, file_id, bearer_of(req).tenant_reach)
         async with self._files.staged(file) as upload:
             return await self._submit_file(req, work, upload, file.name, "")
 

@@ -16,7 +16,8 @@ from peewee import IntegrityError
 from domain.clock import format_utc
 from domain.errors import NotFound, RequestConflict, RequestRejected
 from domain.ids import CallerId, external_id, internal_id
-from domain.job.submission import DEFAULT_TENANT
+from domain.job.submission import DEFAULT_TENANT, NO_USER
+from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import OPERATOR, ChangeKind, record_change
 from models.db.database import reading, transaction
 from models.service_tables import Token
@@ -42,7 +43,11 @@ IMPLIED_SCOPES: Final = {
 
 @dataclass(frozen=True)
 class Bearer:
-    """The authenticated caller. If `user_id` is set, all its submissions belong to that user and use that budget."""
+    """The authenticated caller.
+
+    If `user_id` is set, all its submissions belong to that user and use that budget. If it is also private, it sees no
+    other user's data.
+    """
 
     token_id: UUID
     name: str
@@ -50,6 +55,7 @@ class Bearer:
     tenant: str
     user_id: UUID | None = None
     external_user_id: str | None = None
+    is_private: bool = False
 
     @property
     def given_user_id(self) -> CallerId | None:
@@ -57,9 +63,14 @@ class Bearer:
         return self.external_user_id or self.user_id
 
     @property
-    def visible_tenant(self) -> str | None:
-        """The only tenant that the caller can see, or None for all."""
-        return None if self.has_scope(TokenScope.ADMIN) else self.tenant
+    def reach(self) -> Reach:
+        """Whose data the caller can see."""
+        return EVERYTHING if self.has_scope(TokenScope.ADMIN) else self.tenant_reach
+
+    @property
+    def tenant_reach(self) -> Reach:
+        """`reach` within the token's own tenant. The compatible APIs show no other tenant, even to an admin."""
+        return Reach(self.tenant, self.user_id, is_private=True) if self.is_private else Reach(self.tenant)
 
     def has_scope(self, scope: TokenScope) -> bool:
         return scope in IMPLIED_SCOPES[self.scope]
@@ -73,16 +84,20 @@ def create_token(
     tenant: str = DEFAULT_TENANT,
     expires_at: datetime | None = None,
     user_id: CallerId | None = None,
+    is_private: bool = False,
     who: str = OPERATOR,
 ) -> str:
     """Create a token and return it. It cannot be retrieved later.
 
-    Raises RequestRejected if the name is taken or contains a slash, or if `expires_at` is in the past.
+    Raises RequestRejected if the name is taken or contains a slash, if `expires_at` is in the past, or if a private
+    token has no user or the admin scope.
     """
     if "/" in name:
         # "token:team/day" would be ambiguous: it also names the daily budget of the token "team".
         raise RequestRejected(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
     _check_expiry(expires_at, now)
+    if is_private:
+        _check_private(scope, user_id)
     token = PREFIX + secrets.token_urlsafe(32)
     try:
         with transaction():
@@ -96,14 +111,17 @@ def create_token(
                 expires_at=expires_at,
                 user_id=None if user_id is None else internal_id(tenant, user_id),
                 external_user_id=external_id(user_id),
+                is_private=is_private,
             )
             expiry = None if expires_at is None else format_utc(expires_at)
-            details = {
+            details: dict[str, Any] = {
                 "scope": scope.value,
                 "tenant": tenant,
                 "expires_at": expiry,
                 "user_id": None if user_id is None else str(user_id),
             }
+            if is_private:
+                details["private"] = True
             record_change(ChangeKind.TOKEN_CREATED, name, who=who, now=now, after=details)
     except IntegrityError:
         raise RequestConflict(
@@ -111,6 +129,14 @@ def create_token(
             reason="token_name_taken",
         ) from None
     return token
+
+
+def _check_private(scope: TokenScope, user_id: CallerId | None) -> None:
+    # Documents without a user are stored under `NO_USER`, so that id would give access to all of them.
+    if user_id in (None, NO_USER):
+        raise RequestRejected("A private token needs a user. Name the user whose documents it may see.")
+    if scope is TokenScope.ADMIN:
+        raise RequestRejected("An admin token sees everything, so it cannot be private. Use the scope submit or read.")
 
 
 def check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:
@@ -143,7 +169,9 @@ def _find(condition: Any, now: datetime) -> Bearer | None:
     if row.last_used_at is None or now - row.last_used_at >= LAST_USED_PRECISION:
         with transaction():
             Token.update(last_used_at=now).where(Token.token_id == row.token_id).execute()
-    return Bearer(row.token_id, row.name, TokenScope(row.scope), row.tenant, row.user_id, row.external_user_id)
+    return Bearer(
+        row.token_id, row.name, TokenScope(row.scope), row.tenant, row.user_id, row.external_user_id, row.is_private
+    )
 
 
 def list_tokens() -> Sequence[Token]:
@@ -168,6 +196,14 @@ def get_token_by_name(name: str) -> Token:
     if row is None:
         raise NotFound(f"No token is named {name!r}.")
     return row
+
+
+def is_private_token(name: str | None) -> bool:
+    """Whether the token with this name is private. False for None, which stands for a message."""
+    if name is None:
+        return False
+    with reading():
+        return bool(Token.select().where(Token.name == name, Token.is_private).exists())
 
 
 def update_token(token_id: UUID, scope: TokenScope, expires_at: datetime | None, *, now: datetime, who: str) -> None:

@@ -18,14 +18,16 @@ from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.prices import RateHistory
 from domain.money.upper_bounds import has_unknown_options
+from domain.reach import EVERYTHING, Reach
 from domain.wire.events import EventType, cloud_event, encode_event
 from models.db.compiled_queries import Prepared
 from models.db.database import is_postgres, reading, transaction
 from models.jobs.cancel import cancel_job
 from models.jobs.records import accept_submission
+from models.jobs.visibility import jobs_of_others
 from models.outbox.deliveries import EventSubject, add_deliveries, targets_of
 from models.storage.usage import check_not_full
-from models.tables import Attempt, Batch, Document, Job
+from models.tables import Attempt, Batch, Job
 from models.trial.open_data import is_trial
 
 
@@ -93,9 +95,14 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
         return batch
 
 
-def find_batch(batch_id: UUID) -> Batch | None:
+def find_batch(batch_id: UUID, reach: Reach = EVERYTHING) -> Batch | None:
+    """The batch, or None if it does not exist or any of its documents is out of reach."""
     with reading():
         found: Batch | None = Batch.get_or_none(Batch.batch_id == batch_id)
+    if found is None or reach.tenant not in (None, found.tenant):
+        return None
+    if reach.user_id is not None and has_other_users(batch_id, reach.user_id):
+        return None
     return found
 
 
@@ -107,9 +114,8 @@ def list_batch_jobs(batch_id: UUID) -> Sequence[Job]:
 
 def has_other_users(batch_id: UUID, user_id: UUID) -> bool:
     """Whether the batch has documents of a user other than `user_id`."""
-    query = Job.select().join(Document).where(Job.batch_id == batch_id, Document.user_id != user_id)
     with reading():
-        return bool(query.exists())
+        return bool(jobs_of_others(batch_id, user_id).exists())
 
 
 @dataclass(frozen=True)

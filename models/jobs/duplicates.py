@@ -12,7 +12,7 @@ from uuid import UUID
 from peewee import JOIN, OP, SQL, Expression, Select, fn
 
 from domain.job.coverage import needed_pages, offer_of
-from domain.job.duplicates import disables_cache, submission_tag, work_key_for
+from domain.job.duplicates import disables_cache, owner, submission_tag, work_key_for
 from domain.job.events import SharingEnded
 from domain.job.offers import Parse
 from domain.job.plan import KnownPages
@@ -61,7 +61,9 @@ def work_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
     document = job.document
     if document.raw_sha256 is None:
         return None
-    return work_key_for(settings, document.raw_sha256, upload_name, job.tier, job.options, job.tenant)
+    return work_key_for(
+        settings, document.raw_sha256, upload_name, job.tier, job.options, job.tenant, _private_user(job)
+    )
 
 
 def retired_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
@@ -70,7 +72,7 @@ def retired_key_of(job: Job, settings: Settings, upload_name: str) -> str | None
     if sha256 is None or not disables_cache(job.options):
         return None
     options = {**job.options, "disable_cache": False}
-    return work_key_for(settings, sha256, upload_name, job.tier, options, job.tenant)
+    return work_key_for(settings, sha256, upload_name, job.tier, options, job.tenant, _private_user(job))
 
 
 def job_fingerprint(job: Job) -> str | None:
@@ -80,7 +82,13 @@ def job_fingerprint(job: Job) -> str | None:
         return None
     # It identifies the submission, which no upgrade changes.
     options = {**job.options, "routing": "auto"} if job.routing == Routing.AUTO else job.options
-    return submission_tag(document.raw_sha256, document.filename, job.tier, options, job.tenant)
+    return submission_tag(
+        document.raw_sha256, document.filename, job.tier, options, owner(job.tenant, _private_user(job))
+    )
+
+
+def _private_user(job: Job) -> UUID | None:
+    return job.document.user_id if job.is_private else None
 
 
 def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:

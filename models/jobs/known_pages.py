@@ -29,12 +29,14 @@ def plan_submission(
     tier: str,
     options: Mapping[str, Any],
     tenant: str,
+    private_user: UUID | None,
     count: PageCount,
     easy: PageSet = EMPTY,
 ) -> Plan:
     """Where the pages would come from. `buy` is open-ended if the count is an estimate.
 
     Args:
+        private_user: as for `work_key_for`.
         easy: the pages that routing would keep local.
     """
     job = Job(
@@ -45,6 +47,6 @@ def plan_submission(
         pages_guessed=count.guessed,
         page_count=asdict(count) if count.guessed else None,
         local_pages=len(easy),
-        work_key=work_key_for(settings, sha256, filename, tier, options, tenant),
+        work_key=work_key_for(settings, sha256, filename, tier, options, tenant, private_user),
     )
     return plan(coverage_of(job), find_duplicates(job, settings, now).known, easy=easy)

@@ -13,8 +13,10 @@ from peewee import SQL, Case, fn
 from domain.ids import CallerId, loose_uuid
 from domain.job.id_prefix import id_range
 from domain.job.states import JobState
+from domain.reach import EVERYTHING, Reach
 from models.db.database import is_postgres, reading, without_plan_cache
 from models.db.rows import fields_of
+from models.jobs.visibility import within
 from models.tables import Document, Job
 
 NEWEST_JOBS: Final = 5_000
@@ -33,7 +35,7 @@ class JobFilter:
         latest: whether to leave out jobs that a retry or re-parse has replaced.
     """
 
-    tenant: str | None = None
+    reach: Reach = EVERYTHING
     states: Sequence[JobState] | None = None
     document_id: CallerId | None = None
     user_id: CallerId | None = None
@@ -62,10 +64,11 @@ def list_jobs(filters: JobFilter, limit: int, after: JobCursor | None = None) ->
     """List up to `limit` jobs after the cursor, newest first, with their documents and only their `page_ranges`."""
     if filters.id_prefix is not None:
         # Looked up first, tenant included, so that the planner cannot walk a whole index by tenant or age.
-        matches = [job.job_id for job in find_by_id_prefix(filters.id_prefix, filters.tenant)]
+        matches = [job.job_id for job in find_by_id_prefix(filters.id_prefix, filters.reach)]
         job_ids = matches if filters.job_ids is None else list(set(matches) & set(filters.job_ids))
-        filters = replace(filters, tenant=None, job_ids=job_ids)
+        filters = replace(filters, reach=EVERYTHING, job_ids=job_ids)
     query = Job.select(*_LISTED_FIELDS, _page_selection(), Document).join(Document).where(*_conditions(filters))
+    query = within(query, filters.reach)
     if after is not None:
         older = (Job.created_at < after.created_at) | (Job.job_id < after.job_id)
         query = query.where(Job.created_at <= after.created_at, older)
@@ -85,15 +88,18 @@ def _page_selection() -> Any:
     return selection.python_value(Job.options.python_value).alias("options")
 
 
-def find_by_id_prefix(prefix: str, tenant: str | None) -> Sequence[Job]:
+def find_by_id_prefix(prefix: str, reach: Reach) -> Sequence[Job]:
     """Find the jobs whose id starts with these hex digits, deleted ones included, with a range scan of the primary key.
 
     Args:
-        tenant: None for every tenant. Applied afterwards, so that the tenant's much longer index is not used.
+        reach: applied afterwards, so that the tenant's much longer index is not used.
     """
-    query = Job.select(Job.job_id, Job.tenant, Job.document, Document.document_id, Document.deleted_at).join(Document)
+    query = Job.select(
+        Job.job_id, Job.tenant, Job.document, Document.document_id, Document.user_id, Document.deleted_at
+    ).join(Document)
     with reading(), without_plan_cache():
-        return [job for job in query.where(Job.job_id.between(*id_range(prefix))) if tenant in (None, job.tenant)]
+        matches = query.where(Job.job_id.between(*id_range(prefix)))
+        return [job for job in matches if reach.covers(job.tenant, job.document.user_id)]
 
 
 def _is_latest() -> Any:
@@ -105,11 +111,11 @@ def _is_latest() -> Any:
 
 def _conditions(filters: JobFilter) -> list[Any]:
     conditions: list[Any] = [Document.deleted_at.is_null()]
-    if filters.tenant is not None:
-        conditions.append(Job.tenant == filters.tenant)
     if filters.states is not None:
         conditions.append(Job.state.in_(list(filters.states)))
-    if filters.document_id is not None:
+    if isinstance(filters.document_id, UUID):
+        conditions.append(Job.document.in_(_documents_named(filters.document_id)))
+    elif filters.document_id is not None:
         conditions.append(_has_id(filters.document_id, Document.document_id, Document.external_id))
     if filters.user_id is not None:
         conditions.append(_has_id(filters.user_id, Document.user_id, Document.external_user_id))
@@ -133,12 +139,19 @@ def _has_id(given: CallerId, internal: Any, external: Any) -> Any:
     return external == given if uuid is None else (external == given) | (internal == uuid)
 
 
+def _documents_named(given: UUID) -> list[UUID]:
+    """The internal ids that a caller's UUID may stand for: itself, and those derived from it for private tokens."""
+    with reading():
+        derived = Document.select(Document.document_id).where(Document.external_id == str(given))
+        return [given, *(document.document_id for document in derived)]
+
+
 def _matches_text(text: str) -> Any:
     try:
         id_value = UUID(text)
     except ValueError:
         return _has_name(text)
-    return (Job.job_id == id_value) | (Job.document == id_value) | (Job.correlation_id == id_value)
+    return (Job.job_id == id_value) | Job.document.in_(_documents_named(id_value)) | (Job.correlation_id == id_value)
 
 
 def _has_name(text: str) -> Any:

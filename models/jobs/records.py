@@ -85,7 +85,7 @@ def accept_submission(
     new_document = document_columns | {
         "document_id": document_id,
         "user_id": submission.user_uuid,
-        "external_id": external_id(submission.document_id),
+        "external_id": submission.external_document_id,
         "external_user_id": external_id(submission.user_id),
         "tenant": submission.tenant,
         "raw_sha256": content_sha256,
@@ -134,6 +134,19 @@ def accept_changed_source(submission: Submission, ended: Job, *, who: str, now: 
         return Snapshot(_correct(last, {}, job_columns, who=who, now=now, due_at=due_at))
 
 
+def with_known_id(submission: Submission) -> Submission:
+    """Let a private submission name a document of its user that has no private id.
+
+    That is one whose id Parsegate chose, or that another kind of token submitted. Repeating it is then still free.
+    """
+    if not submission.is_private or find_document(submission.document_uuid) is not None:
+        return submission
+    shared = submission.as_private(has_private_id=False)
+    known = find_document(shared.document_uuid)
+    is_own = known is not None and (known.tenant, known.user_id) == (submission.tenant, submission.user_uuid)
+    return shared if is_own else submission
+
+
 def upload_path(document: Document) -> str:
     """Where the upload of a submission that was just accepted belongs."""
     return document.pending_path if document.raw_sha256 is None else str(document.raw_path)
@@ -154,6 +167,7 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
     """A redo copies these columns too."""
     return {
         "tenant": submission.tenant,
+        "is_private": submission.is_private,
         "tier": submission.tier,
         "options": submission.options,
         "tags": list(submission.tags),

@@ -18,6 +18,7 @@ from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
 from domain.settings import Mode
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
+from models.admin.tokens import is_private_token
 from models.db.database import reading, transaction
 from models.jobs.attempts import active_attempt
 from models.jobs.corrections import expect_new_file, of_same_submission
@@ -210,6 +211,7 @@ def _resubmit(
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
     columns["tier"] = tier or job.tier
+    columns["is_private"] = job.is_private or is_private_token(token)
     # A job that lacks no page is retried for its outdated local ones, and keeps those that were paid for.
     has_paid_pages = job.paid_pages > 0 or inherited_pages(job) is not None
     if pages or (has_paid_pages and not remaining_pages(job)):

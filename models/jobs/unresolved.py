@@ -7,37 +7,37 @@ from __future__ import annotations
 
 from datetime import datetime
 from typing import Any, Final
-from uuid import UUID
 
 from peewee import SQL, fn
 
 from domain.job.states import JobState
+from domain.reach import Reach
 from models.db.database import reading, without_plan_cache
 from models.tables import Document, Job
 
 UNSUCCESSFUL: Final = (JobState.FAILED, JobState.REJECTED)
 
 
-def count_deferred(tenant: str | None, user_id: UUID | None, limit: int) -> int:
+def count_deferred(reach: Reach, limit: int) -> int:
     """Count the deferred jobs, up to `limit`."""
-    return _count([Job.state == JobState.DEFERRED], tenant, user_id, limit)
+    return _count([Job.state == JobState.DEFERRED], reach, limit)
 
 
-def count_unresolved(since: datetime, tenant: str | None, user_id: UUID | None, limit: int) -> int:
+def count_unresolved(since: datetime, reach: Reach, limit: int) -> int:
     """Count the failed and rejected jobs created from `since` on whose document has no later job, up to `limit`."""
     later: Any = Job.alias()
     retries = later.select(later.job_id).where(later.document == Job.document, later.created_at > Job.created_at)
-    return _count([Job.state.in_(UNSUCCESSFUL), Job.created_at >= since, ~fn.EXISTS(retries)], tenant, user_id, limit)
+    return _count([Job.state.in_(UNSUCCESSFUL), Job.created_at >= since, ~fn.EXISTS(retries)], reach, limit)
 
 
-def _count(conditions: list[Any], tenant: str | None, user_id: UUID | None, limit: int) -> int:
+def _count(conditions: list[Any], reach: Reach, limit: int) -> int:
     query: Any = Job.select(SQL("1")).where(*conditions, Job.erased_at.is_null())
     # Written as expressions, so that neither the tenant's nor the user's much longer index is walked.
-    if tenant is not None:
-        query = query.where(Job.tenant.concat("") == tenant)
-    if user_id is not None:
+    if reach.tenant is not None:
+        query = query.where(Job.tenant.concat("") == reach.tenant)
+    if reach.user_id is not None:
         own = Document.select(fn.count(SQL("*"))).where(
-            Document.document_id == Job.document, Document.user_id == user_id
+            Document.document_id == Job.document, Document.user_id == reach.user_id
         )
         query = query.where(fn.coalesce(own, 0) > 0)
     with reading(), without_plan_cache():

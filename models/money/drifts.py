@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Final
 from uuid import UUID
 
 from domain.errors import NotFound
 from domain.job.follow_ups import cost_check_delay
 from domain.money.amounts import Millicredits
 from domain.money.settlement import DriftKind
+from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
-from models.tables import Attempt, Document, Drift, Job
+from models.jobs.visibility import within
+from models.tables import Attempt, Drift, Job
 
 RECHECK_DELAYS: Final = (timedelta(hours=1), timedelta(hours=6), timedelta(hours=24), timedelta(hours=72))
 """The delays between provider checks for a missing or implausible bill."""
@@ -66,12 +68,10 @@ _PENDING_RECHECKS: Final[Prepared[Drift]] = Prepared(
 )
 
 
-def list_drifts(
-    limit: int, *, include_explained: bool = False, tenant: str | None = None, user_id: UUID | None = None
-) -> Sequence[Drift]:
-    """Return drifts with their attempts and jobs, newest first, optionally for one tenant or user."""
+def list_drifts(limit: int, *, include_explained: bool = False, reach: Reach = EVERYTHING) -> Sequence[Drift]:
+    """Return drifts with their attempts and jobs, newest first."""
     query = (
-        _filter_by_owner(Drift.select(Drift, Attempt, Job), tenant, user_id)
+        within(Drift.select(Drift, Attempt, Job).join(Attempt).join(Job), reach)
         .order_by(Drift.drift_id.desc())
         .limit(limit)
     )
@@ -81,22 +81,15 @@ def list_drifts(
         return list(query)
 
 
-def count_open(*, tenant: str | None = None, user_id: UUID | None = None) -> int:
-    """Count the unexplained drifts, optionally for one tenant or user."""
+def count_open(*, reach: Reach = EVERYTHING) -> int:
+    """Count the unexplained drifts."""
     with reading():
-        return int(_filter_by_owner(Drift.select(), tenant, user_id).where(Drift.explained_at.is_null()).count())
+        return int(within(Drift.select().join(Attempt).join(Job), reach).where(Drift.explained_at.is_null()).count())
 
 
-def _filter_by_owner(query: Any, tenant: str | None, user_id: UUID | None) -> Any:
-    query = query.join(Attempt).join(Job)
-    if user_id is not None:
-        query = query.join(Document).where(Document.user_id == user_id)
-    return query if tenant is None else query.where(Job.tenant == tenant)
-
-
-def get_drift(drift_id: int, *, tenant: str | None = None, user_id: UUID | None = None) -> Drift:
-    """Return a drift with its attempt and job, or raise `NotFound` if none matches the id, tenant and user."""
-    query = _filter_by_owner(Drift.select(Drift, Attempt, Job), tenant, user_id)
+def get_drift(drift_id: int, *, reach: Reach = EVERYTHING) -> Drift:
+    """Return a drift with its attempt and job, or raise `NotFound` if none in reach has the id."""
+    query = within(Drift.select(Drift, Attempt, Job).join(Attempt).join(Job), reach)
     with reading():
         drift: Drift | None = query.where(Drift.drift_id == drift_id).get_or_none()
     if drift is None:

@@ -9,7 +9,9 @@ from zoneinfo import ZoneInfo
 
 from domain.money.budgets import BudgetKey, BudgetScope
 from domain.money.forecast import WEEK_DAYS, Forecast, forecast
+from domain.reach import Reach
 from models.db.database import reading
+from models.jobs.visibility import within
 from models.money.budgets import Balance
 from models.money.settled_sums import spent_by_day
 from models.money.usage import recent_days
@@ -38,7 +40,7 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
     return by_budget
 
 
-def count_waiting() -> int:
+def count_waiting(reach: Reach) -> int:
     """Count the jobs waiting for admission."""
     with reading():
-        return Job.select().where(Job.turn.is_null(False)).count()
+        return int(within(Job.select(), reach).where(Job.turn.is_null(False)).count())

@@ -12,6 +12,7 @@ from uuid import UUID
 from peewee import chunked
 
 from domain.money.budgets import BudgetScope, Window, hour_starts
+from domain.reach import EVERYTHING, Reach
 from models.db.database import reading
 from models.service_tables import SettledSum
 
@@ -35,15 +36,13 @@ def spent_by_day(
     return {subject: totals.get(name, [0] * len(days)) for name, subject in stored.items()}
 
 
-def spent_by_hour(
-    day: Window, *, tenant: str | None = None, user_id: UUID | None = None
-) -> Mapping[str, Sequence[int]]:
-    """Return the millicredits settled per tenant in each hour of a day, optionally for one tenant or user."""
-    where = [SettledSum.scope == (BudgetScope.TENANT if user_id is None else BudgetScope.USER)]
-    if user_id is not None:
-        where.append(SettledSum.subject == user_id.hex)
-    if tenant is not None:
-        where.append(SettledSum.tenant == tenant)
+def spent_by_hour(day: Window, reach: Reach = EVERYTHING) -> Mapping[str, Sequence[int]]:
+    """Return the millicredits settled per tenant in each hour of a day."""
+    where = [SettledSum.scope == (BudgetScope.TENANT if reach.user_id is None else BudgetScope.USER)]
+    if reach.user_id is not None:
+        where.append(SettledSum.subject == reach.user_id.hex)
+    if reach.tenant is not None:
+        where.append(SettledSum.tenant == reach.tenant)
     return _sum_between(SettledSum.tenant, [*hour_starts(day), day.ends_at], *where)
 
 

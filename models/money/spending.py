@@ -9,8 +9,10 @@ from peewee import fn
 
 from domain.job.states import AttemptState
 from domain.money.amounts import Millicredits
+from domain.reach import Reach
 from models.db.database import reading
-from models.tables import Attempt
+from models.jobs.visibility import within
+from models.tables import Attempt, Job
 
 
 @dataclass(frozen=True)
@@ -29,3 +31,10 @@ def spending_since(since: datetime) -> Spending:
         billed = Attempt.select(fn.coalesce(fn.sum(Attempt.billed), 0)).where(recent).scalar()
         estimated = Attempt.select(fn.coalesce(fn.sum(Attempt.estimate), 0)).where(recent, unsettled).scalar()
     return Spending(Millicredits(int(billed)), Millicredits(int(estimated)))
+
+
+def reserved_within(reach: Reach) -> Millicredits:
+    """Return what the unsettled attempts of the jobs in reach have reserved."""
+    query = Attempt.select(fn.coalesce(fn.sum(Attempt.estimate), 0)).join(Job).where(Attempt.settled_at.is_null())
+    with reading():
+        return Millicredits(int(within(query, reach).scalar()))

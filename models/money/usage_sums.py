@@ -14,19 +14,20 @@ from datetime import datetime
 from decimal import Decimal
 from functools import cache
 from typing import Any, Final, NamedTuple
-from uuid import UUID
 
 from peewee import SQL
 
 from domain.clock import format_utc
 from domain.money.prices import RateHistory
+from domain.reach import EVERYTHING, Reach
 from models.db.database import database, is_postgres, reading, transaction, without_plan_cache
 from models.money.stored_entries import COLUMNS, INDEX_LOOKUPS
 from models.money.usage_entries import select_entries
 from models.tables import Job
 
 _CHANGED: Final = "SELECT document_id FROM usage_change"
-_AMOUNTS: Final = ("billed", "cached", "routed")
+_SAVINGS: Final = ("cached", "routed")
+_AMOUNTS: Final = ("billed", *_SAVINGS)
 _POSTGRES_SETTINGS: Final = f"SET LOCAL work_mem = '64MB'; {INDEX_LOOKUPS}"
 """With room to group by many users in memory."""
 
@@ -83,8 +84,7 @@ class UsageFilter:
 
     since: datetime | None = None
     until: datetime | None = None
-    tenant: str | None = None
-    user_id: UUID | None = None
+    reach: Reach = EVERYTHING
 
 
 @dataclass(frozen=True)
@@ -132,7 +132,7 @@ class KeyedSums(NamedTuple):
 class _AmountColumns:
     """A column for each amount at each price of a credit, so that dollars are computed exactly, outside SQL."""
 
-    def __init__(self, history: RateHistory) -> None:
+    def __init__(self, history: RateHistory, reach: Reach) -> None:
         periods: dict[Decimal, list[str]] = defaultdict(list)
         for number, rate in enumerate(history.rates):
             periods[rate].append(str(number))
@@ -141,8 +141,9 @@ class _AmountColumns:
         for index, numbers in enumerate(periods.values()):
             has_rate = f"{bucket_of('at', history.changes)} IN ({', '.join(numbers)})"
             for name in _AMOUNTS:
-                at_rate = f"CASE WHEN {has_rate} THEN {name} ELSE 0 END"
-                expressions[f"{name}_{index}"] = name if len(periods) == 1 else at_rate
+                amount = "0" if reach.is_private and name in _SAVINGS else name
+                at_rate = f"CASE WHEN {has_rate} THEN {amount} ELSE 0 END"
+                expressions[f"{name}_{index}"] = amount if len(periods) == 1 else at_rate
         self.of_entry = ", ".join(f"{expression} AS {name}" for name, expression in expressions.items())
         self.names = ", ".join(expressions)
         self.sums = ", ".join(f"CAST(sum({name}) AS BIGINT) AS {name}" for name in expressions)
@@ -159,7 +160,7 @@ class _AmountColumns:
 
 def sum_by_key(grouping: Grouping, filters: UsageFilter, rates: RateHistory, limit: int) -> KeyedSums:
     """Sum the amounts, pages and distinct documents in total, and for the `limit` most expensive keys."""
-    amounts = _AmountColumns(rates)
+    amounts = _AmountColumns(rates, filters.reach)
     is_first_in_row = _is_before_period(grouping.previous_at, filters)
     if grouping.previous_key is not None:
         is_first_in_row = f"({is_first_in_row} OR {grouping.previous_key} <> {grouping.key})"
@@ -197,7 +198,7 @@ def sum_by_key(grouping: Grouping, filters: UsageFilter, rates: RateHistory, lim
 
 def sum_amounts(keys: Sequence[str], filters: UsageFilter, rates: RateHistory) -> list[list[Sums]]:
     """Sum only the amounts. Return a list with their total, and then a list for each SQL expression in `keys`."""
-    amounts = _AmountColumns(rates)
+    amounts = _AmountColumns(rates, filters.reach)
     names = [f"key_{number}" for number in range(1, len(keys) + 1)]
     columns = ", ".join(f"{key} AS {name}" for key, name in zip(keys, names, strict=True))
     groups = ", ".join(names)
@@ -278,8 +279,8 @@ def _conditions(filters: UsageFilter) -> tuple[str, list[str]]:
     given = {
         "at >=": None if filters.since is None else format_utc(filters.since),
         "at <": None if filters.until is None else format_utc(filters.until),
-        "tenant =": filters.tenant,
-        "user_id =": None if filters.user_id is None else filters.user_id.hex,
+        "tenant =": filters.reach.tenant,
+        "user_id =": None if filters.reach.user_id is None else filters.reach.user_id.hex,
     }
     values = {condition: value for condition, value in given.items() if value is not None}
     return " AND ".join(f"{condition} {database.param}" for condition in values) or "TRUE", list(values.values())

@@ -9,11 +9,15 @@ from enum import StrEnum
 from typing import Any, Final
 from uuid import UUID, uuid4
 
+from peewee import fn
+
 from domain.errors import NotFound
+from domain.reach import EVERYTHING, Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared, create_once
 from models.db.database import reading, retry_on_reconnect, transaction
-from models.tables import Delivery, Document, Job
+from models.jobs.visibility import jobs_of_others, within
+from models.tables import Delivery, Job
 
 GIVE_UP_AFTER: Final = timedelta(days=3)
 """How long a delivery is retried. An old signing key is no longer needed after this long."""
@@ -120,10 +124,9 @@ def state_of(delivery: Delivery) -> DeliveryState:
 class DeliveryFilter:
     """Selects callback deliveries. None matches any value."""
 
-    tenant: str | None = None
+    reach: Reach = EVERYTHING
     state: DeliveryState | None = None
     job_id: UUID | None = None
-    user_id: UUID | None = None
 
 
 _TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
@@ -135,20 +138,27 @@ _TIMESTAMP_BY_STATE: Final[Mapping[DeliveryState, Any]] = {
 
 def list_deliveries(filters: DeliveryFilter, limit: int, after: Delivery | None = None) -> Sequence[Delivery]:
     """Return callback deliveries, newest first. `after` is the last one of the previous page."""
-    query = Delivery.select().where(Delivery.target != EVENTS)
+    query = _callback_deliveries(filters.reach)
     if after is not None:
         later = (Delivery.created_at < after.created_at) | (Delivery.delivery_id > after.delivery_id)
         query = query.where(Delivery.created_at <= after.created_at, later)
-    if filters.user_id is not None:
-        query = query.join(Job).join(Document).where(Document.user_id == filters.user_id)
     if filters.state is not None:
         query = query.where(_TIMESTAMP_BY_STATE[filters.state].is_null(False))
     if filters.job_id is not None:
         query = query.where(Delivery.job == filters.job_id)
-    if filters.tenant is not None:
-        query = query.where(Delivery.tenant == filters.tenant)
     with reading():
         return list(query.order_by(Delivery.created_at.desc(), Delivery.delivery_id).limit(limit))
+
+
+def _callback_deliveries(reach: Reach) -> Any:
+    query = Delivery.select().where(Delivery.target != EVENTS)
+    if reach.tenant is not None:
+        query = query.where(Delivery.tenant == reach.tenant)
+    if reach.user_id is not None:
+        is_own_job = Delivery.job.in_(within(Job.select(Job.job_id), reach))
+        is_own_batch = Delivery.batch_id.is_null(False) & ~fn.EXISTS(jobs_of_others(Delivery.batch_id, reach.user_id))
+        query = query.where(is_own_job | is_own_batch)
+    return query
 
 
 def events_of_job(job_id: UUID) -> Sequence[Delivery]:
@@ -157,11 +167,11 @@ def events_of_job(job_id: UUID) -> Sequence[Delivery]:
         return list(Delivery.select().where(Delivery.job == job_id).order_by(Delivery.created_at, Delivery.delivery_id))
 
 
-def get_delivery(delivery_id: UUID, tenant: str | None) -> Delivery:
-    """Return a callback delivery of `tenant` (None: of any tenant), or raise `NotFound`."""
+def get_delivery(delivery_id: UUID, reach: Reach) -> Delivery:
+    """Return a callback delivery that is in reach, or raise `NotFound`."""
     with reading():
-        found: Delivery | None = Delivery.get_or_none(Delivery.delivery_id == delivery_id, Delivery.target != EVENTS)
-        if found is None or tenant not in (None, found.tenant):
+        found: Delivery | None = _callback_deliveries(reach).where(Delivery.delivery_id == delivery_id).first()
+        if found is None:
             raise NotFound(f"Delivery {delivery_id} not found.")
         return found
 

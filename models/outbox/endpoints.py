@@ -9,6 +9,7 @@ from uuid import UUID, uuid5
 
 from domain.config.servers import redact_query
 from domain.errors import NotFound
+from domain.reach import Reach
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import reading, transaction
 from models.service_tables import Endpoint
@@ -57,24 +58,26 @@ def record_failure(tenant: str, url: str, error: str, now: datetime) -> Endpoint
     return found
 
 
-def list_endpoints(tenant: str | None, limit: int) -> Sequence[Endpoint]:
-    """Return the failing endpoints of `tenant` (None: of all tenants), disabled ones first."""
+def list_endpoints(reach: Reach, limit: int) -> Sequence[Endpoint]:
+    """Return the failing endpoints in reach, disabled ones first. They belong to a tenant, and to none of its users."""
+    if reach.user_id is not None:
+        return []
     query = Endpoint.select()
-    if tenant is not None:
-        query = query.where(Endpoint.tenant == tenant)
+    if reach.tenant is not None:
+        query = query.where(Endpoint.tenant == reach.tenant)
     with reading():
         return list(query.order_by(Endpoint.disabled_at.is_null(), Endpoint.failing_since).limit(limit))
 
 
-def enable(target_id: UUID, tenant: str | None, *, who: str, now: datetime) -> Endpoint:
-    """Enable an endpoint of `tenant` (None: of any tenant) and return its deleted failure record.
+def enable(target_id: UUID, reach: Reach, *, who: str, now: datetime) -> Endpoint:
+    """Enable an endpoint in reach and return its deleted failure record.
 
     Raises:
         NotFound: no failing endpoint has this id.
     """
     with transaction():
         found: Endpoint | None = Endpoint.get_or_none(Endpoint.endpoint_id == target_id)
-        if found is None or tenant not in (None, found.tenant):
+        if found is None or not reach.covers(found.tenant, None):
             raise NotFound(f"No failing or disabled endpoint has the id {target_id}.")
         Endpoint.delete().where(Endpoint.endpoint_id == target_id).execute()
         record_change(ChangeKind.ENDPOINT_ENABLED, redact_query(found.url), who=who, now=now)

@@ -12,9 +12,11 @@ from domain.job.states import JobState
 from domain.ratelimit.account import SHARED, Account
 from domain.ratelimit.learning import Learned
 from domain.ratelimit.policy import EndpointGroup, Limits, describe_rate
+from domain.reach import EVERYTHING, Reach
 from domain.settings import Rate
 from models.db.database import reading
 from models.jobs.queue import waiting_jobs
+from models.jobs.visibility import within, without_hidden_jobs
 from models.ratelimit.learned_limits import load_account
 from models.ratelimit.overrides import NAMES, NONE, format_rates, read_rows
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, attempts_in_flight
@@ -69,7 +71,7 @@ class WaitingJob:
     why: str
 
 
-def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJob]:
+def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING) -> list[WaitingJob]:
     """List up to `limit` waiting jobs: first those waiting for a permit, then for admission, then for a duplicate or a
     retry.
     """
@@ -82,8 +84,7 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
     has_reason = Job.message.is_null(False) & Job.turn.is_null() & Job.state.in_(_BEFORE_SENT)
     with_permit = Permit.select(Permit.job_id).where(IS_WAITING, Permit.job_id.is_null(False))
     others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at)
-    if tenant is not None:
-        permits, jobs, others = (query.where(Job.tenant == tenant) for query in (permits, jobs, others))
+    permits, jobs, others = (within(query, reach) for query in (permits, jobs, others))
     with reading():
         found = [WaitingJob(job_id, names[group], at, why) for job_id, group, at, why in permits.limit(limit).tuples()]
         found += [
@@ -94,7 +95,7 @@ def list_waiting_jobs(limit: int, *, tenant: str | None = None) -> list[WaitingJ
             WaitingJob(job.job_id, "retry" if job.leader_job_id is None else "twin", job.due_at, str(job.message))
             for job in others.limit(max(0, limit - len(found)))
         ]
-        return found
+    return [replace(job, why=without_hidden_jobs(job.why, reach)) for job in found] if reach.is_private else found
 
 
 def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:

@@ -10,6 +10,7 @@ from uuid import UUID
 
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound
+from domain.reach import Reach
 from models.db.database import reading, transaction
 from models.db.purge import is_purge_pending, purge, request_purge
 from models.storage.usage import enforce_quota
@@ -22,9 +23,9 @@ _PURGE_KEY: Final = UUID(int=0)
 
 @dataclass(frozen=True)
 class FileFilter:
-    """Conditions on a tenant's files. None matches any value."""
+    """Conditions on files. None matches any value."""
 
-    tenant: str
+    reach: Reach
     external_file_id: str | None = None
     file_ids: Sequence[UUID] | None = None
     name: str | None = None
@@ -38,20 +39,11 @@ def add_file(file: UploadFile, store_content: Callable[[], None], quotas: Storag
         store_content()
 
 
-def get_file(file_id: UUID | None, tenant: str) -> UploadFile:
-    """Return a tenant's file, or raise `NotFound`."""
-    with reading():
-        found: UploadFile | None = UploadFile.get_or_none(UploadFile.file_id == file_id, UploadFile.tenant == tenant)
-    if found is None:
-        raise NotFound("File not found")
-    return found
-
-
-def get_file_of_any_tenant(file_id: UUID) -> UploadFile:
-    """Return a file, or raise `NotFound`."""
+def get_file(file_id: UUID | None, reach: Reach) -> UploadFile:
+    """Return a file that is in reach, or raise `NotFound`."""
     with reading():
         found: UploadFile | None = UploadFile.get_or_none(UploadFile.file_id == file_id)
-    if found is None:
+    if found is None or not reach.covers(found.tenant, found.user_id):
         raise NotFound("File not found")
     return found
 
@@ -99,7 +91,9 @@ def list_files(
 
 
 def _conditions(filters: FileFilter) -> list[Any]:
-    conditions: list[Any] = [UploadFile.tenant == filters.tenant]
+    conditions: list[Any] = [UploadFile.tenant == filters.reach.tenant]
+    if filters.reach.user_id is not None:
+        conditions.append(UploadFile.user_id == filters.reach.user_id)
     if filters.external_file_id is not None:
         conditions.append(UploadFile.external_file_id == filters.external_file_id)
     if filters.file_ids is not None:

@@ -7,7 +7,8 @@ The count is therefore current even while no quota is set.
 from __future__ import annotations
 
 from hashlib import sha256
-from typing import Final
+from typing import Any, Final
+from uuid import UUID
 
 from peewee import fn
 
@@ -15,6 +16,7 @@ from domain.config.storage_quotas import StorageQuotas, format_size
 from domain.errors import StorageQuotaExceeded
 from models.db.database import advisory_lock, reading, transaction
 from models.service_tables import StorageChange
+from models.tables import Document, Job, Result, UploadFile
 
 _MERGE_LOCK: Final = 0x73746F72
 
@@ -30,6 +32,22 @@ def used_bytes_by_tenant() -> dict[str, int]:
     query = StorageChange.select(StorageChange.tenant, fn.SUM(StorageChange.bytes).alias("bytes"))
     with reading():
         return {row.tenant: int(row.bytes) for row in query.group_by(StorageChange.tenant)}
+
+
+def used_bytes_of_user(tenant: str, user_id: UUID) -> int:
+    """One user's part of `used_bytes`. No total is kept, so this sums what the triggers count."""
+    is_own = (Document.tenant == tenant) & (Document.user_id == user_id) & Document.deleted_at.is_null()
+    originals = Document.select(fn.SUM(fn.coalesce(Document.raw_bytes, 0) + Document.pending_bytes)).where(is_own)
+    partial_results = Job.select(fn.SUM(Job.partial_bytes)).join(Document).where(is_own)
+    # As in the view `result_size`: a document's results share their paths, so only the largest one counts.
+    largest = fn.MAX(fn.coalesce(Result.stored_bytes, Result.markdown_bytes * 3)).alias("bytes")
+    by_document: Any = Result.select(largest).join(Job).join(Document).where(is_own).group_by(Job.document)
+    results = by_document.select_from(fn.SUM(by_document.c.bytes))
+    uploads = UploadFile.select(fn.SUM(UploadFile.bytes)).where(
+        UploadFile.tenant == tenant, UploadFile.user_id == user_id
+    )
+    with reading():
+        return sum(int(query.scalar() or 0) for query in (originals, partial_results, results, uploads))
 
 
 def has_room(quotas: StorageQuotas, tenant: str, size: int) -> bool:

@@ -9,6 +9,7 @@ from typing import Final
 import pytest
 from playwright.sync_api import expect
 
+from domain.reach import Reach
 from gateway.dashboard.frame import NOTICES
 from models.admin.tokens import TokenScope, find_bearer
 from models.jobs.listing import JobFilter, list_jobs
@@ -162,7 +163,7 @@ def test_dropped_files_become_jobs_despite_a_bad_one(visit: Visit) -> None:
     page.keyboard.press("Enter")
     expect(page.get_by_role("heading", level=1)).to_have_text("2 of 3 files submitted")
     expect(page.get_by_role("row", name="empty.txt")).to_contain_text(re.compile("Skipped.*empty"))
-    assert {job.document.filename for job in list_jobs(JobFilter("acme"), 9)} == {"one.txt", "zwei ü.txt"}
+    assert {job.document.filename for job in list_jobs(JobFilter(Reach("acme")), 9)} == {"one.txt", "zwei ü.txt"}
 
 
 @pytest.mark.parametrize("visit", [pytest.param({"java_script_enabled": False}, id="no-script")], indirect=True)
@@ -177,4 +178,4 @@ def test_several_files_are_submitted_and_cancelled_without_javascript(visit: Vis
     page.get_by_role("button", name="Cancel selected").click()
     page.get_by_role("button", name="Cancel 2 jobs").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("2 jobs cancelled")
-    assert [job.state for job in list_jobs(JobFilter("acme"), 9)] == ["cancelled"] * 2
+    assert [job.state for job in list_jobs(JobFilter(Reach("acme")), 9)] == ["cancelled"] * 2

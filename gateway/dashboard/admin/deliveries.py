@@ -10,13 +10,12 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.config.servers import redact_query
-from domain.errors import NotFound, RequestConflict
+from domain.errors import RequestConflict
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.authorization import visible_or_deleted_job
 from gateway.http.parameters import UuidParameter
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
@@ -74,7 +73,7 @@ class DeliveriesPage(Page):
             redirect(resp, f"{DELIVERIES_PATH}?done=enabled")
             return
         delivery_id = _parse_id(fields.get("delivery", ""))
-        await run_in(self._pool, _check_own, delivery_id, viewer)
+        await run_in(self._pool, get_delivery, delivery_id, viewer.reach)
         try:
             await self._redelivery.redeliver(delivery_id, viewer.bearer)
         except RequestConflict as error:
@@ -87,17 +86,16 @@ class DeliveriesPage(Page):
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot change its tenant's receivers."
             )
-        enable(endpoint_id, viewer.bearer.visible_tenant, who=viewer.bearer.name, now=self._clock())
+        enable(endpoint_id, viewer.reach, who=viewer.bearer.name, now=self._clock())
 
     async def _list(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: str | None = None) -> None:
         state, job_id, after = STATE.parse(req), JOB.parse(req), AFTER.parse(req)
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            tenant = viewer.bearer.visible_tenant
-            last = None if after is None else get_delivery(after, tenant)
-            rows = list_deliveries(DeliveryFilter(tenant, state, job_id, viewer.user_id), PAGE_SIZE + 1, last)
+            last = None if after is None else get_delivery(after, viewer.reach)
+            rows = list_deliveries(DeliveryFilter(viewer.reach, state, job_id), PAGE_SIZE + 1, last)
             urls = urls_of([row.target for row in rows])
-            endpoints = list_endpoints(tenant, PAGE_SIZE) if viewer.user_id is None else []
+            endpoints = list_endpoints(viewer.reach, PAGE_SIZE)
             return {
                 "deliveries": [
                     DeliveryView.from_delivery(row, urls[row.target], formatter) for row in rows[:PAGE_SIZE]
@@ -120,12 +118,3 @@ def _parse_id(text: str) -> UUID:
         return UUID(text)
     except ValueError:
         raise Problem(400, "malformed_form", "The form data is invalid. Reload the page and try again.") from None
-
-
-def _check_own(delivery_id: UUID, viewer: Viewer) -> None:
-    """Raise `NotFound` if the session is bound to a user and the delivery is not about that user's job."""
-    if viewer.user_id is None:
-        return
-    job_id = get_delivery(delivery_id, viewer.bearer.visible_tenant).job_id
-    if job_id is None or visible_or_deleted_job(job_id, viewer.bearer).document.user_id != viewer.user_id:
-        raise NotFound(f"Delivery {delivery_id} not found.")

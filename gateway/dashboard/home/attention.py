@@ -99,13 +99,12 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
 
 
 def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
-    tenant = viewer.bearer.visible_tenant
-    if deferred := count_deferred(tenant, viewer.user_id, MAX_COUNT + 1):
+    if deferred := count_deferred(viewer.reach, MAX_COUNT + 1):
         detail = "They start when their budget resets or is raised."
         link = url(JOBS_PATH, state="deferred")
         yield Item("deferred", f"{_jobs(deferred)} waiting for budget", detail, "View jobs", link)
     first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
-    if failed := count_unresolved(first_day.starts_at, tenant, viewer.user_id, MAX_COUNT + 1):
+    if failed := count_unresolved(first_day.starts_at, viewer.reach, MAX_COUNT + 1):
         detail = f"Submitted in the last {FAILURE_DAYS} days, and not retried."
         link = url(JOBS_PATH, state=UNRESOLVED, since=first_day.name)
         yield Item("failed", f"{_jobs(failed)} failed", detail, "Review jobs", link)
@@ -123,7 +122,7 @@ def _billing_items(today: MoneyOverview) -> Iterator[Item]:
 
 
 def _receiver_items(viewer: Viewer) -> Iterator[Item]:
-    if viewer.user_id is None and list_endpoints(viewer.bearer.visible_tenant, 1):
+    if list_endpoints(viewer.reach, 1):
         detail = "A callback URL is failing or was disabled."
         yield Item(
             "receivers", "Events are not being delivered", detail, "View deliveries", url("/dashboard/deliveries")

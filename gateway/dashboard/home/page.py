@@ -46,7 +46,7 @@ class HomeFigures(Page):
         today = load_overview(viewer.bearer, formatter.now, self._settings)
         mode = self._mode.show()
         dead_letters = self._dead_letters.get() if viewer.is_admin else 0
-        jobs = list_jobs(JobFilter(viewer.bearer.visible_tenant, user_id=viewer.user_id), RECENT_JOBS)
+        jobs = list_jobs(JobFilter(viewer.reach), RECENT_JOBS)
         origin = public_origin() or f"{req.scheme}://{req.netloc}"
         return {
             "today": today,
@@ -80,7 +80,7 @@ class HomePage(HomeFigures):
         today = formatter.now.astimezone(formatter.zone).date()
         days = recent_days(formatter.now, today.day, formatter.zone)
         month = window_at(Period.MONTH, formatter.now, formatter.zone)
-        filters = UsageFilter(month.starts_at, days[-1].ends_at, viewer.bearer.visible_tenant, viewer.user_id)
+        filters = UsageFilter(month.starts_at, days[-1].ends_at, viewer.reach)
         calendar = Calendar.from_settings(self._settings)
         if by is GroupBy.TENANT:
             spending = spending_breakdown(days, filters, calendar)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from pathlib import PurePosixPath
@@ -35,6 +36,7 @@ from gateway.v1.documents.actions import JobCancel, JobRetry
 from models.admin.tokens import TokenScope
 from models.jobs.queue_position import estimate_start
 from models.jobs.redo import WITHOUT_RESULT, job_with_result
+from models.jobs.visibility import without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.storage.completeness import completeness_of
 from models.tables import Job
@@ -95,10 +97,13 @@ class JobPage(Page):
         is_own = viewer.bearer.user_id in (None, job.document.user_id)
         has_gaps = state is JobState.COMPLETED and source.job_id == job.job_id and bool(retryable_pages(job))
         parsed_at = parsed_at_of(source) if source.copied_pages and shows_result(source) else None
-        saving = saved_by_job([job])[job.job_id]
+        saving = saved_by_job([job], viewer.reach)[job.job_id]
         return {
             "story": [
-                (formatter.precise_time(entry.at), entry)
+                (
+                    formatter.precise_time(entry.at),
+                    replace(entry, description=without_hidden_jobs(entry.description, viewer.reach)),
+                )
                 for entry in load_timeline(job.job_id, formatter, is_admin=viewer.is_admin)
             ],
             "job": job,

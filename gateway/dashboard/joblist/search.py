@@ -23,11 +23,10 @@ def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) 
     """Return the jobs that match a search and that the session can see. Raise a 400 `Problem` for an invalid search."""
     until = _bound(search, "until", formatter)
     return JobFilter(
-        tenant=viewer.tenant(search["tenant"]),
+        reach=viewer.reach.narrowed_to(search["tenant"] or None),
         states=_states(search["state"]),
         latest=search["state"] == UNRESOLVED,
         text=search["q"] or None,
-        user_id=viewer.user_id,
         since=_bound(search, "since", formatter),
         until=None if until is None else until - timedelta(microseconds=1),
     )

@@ -12,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, create_model
 
 from domain.errors import RequestRejected
 from domain.job.states import JobState
+from domain.reach import Reach
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, media_type, read_body
@@ -143,11 +144,11 @@ class ReaderJobItem(Resource):
         Raises:
             NotFound: 404.
         """
-        resp.media = await run_in(self._pool, _poll, parse_id(job_id), bearer_of(req).tenant)
+        resp.media = await run_in(self._pool, _poll, parse_id(job_id), bearer_of(req).tenant_reach)
 
 
-def _poll(job_id: UUID | None, tenant: str) -> ReaderJob:
-    job = get_tenant_job(job_id, tenant)
+def _poll(job_id: UUID | None, reach: Reach) -> ReaderJob:
+    job = get_tenant_job(job_id, reach)
     if job.state == JobState.COMPLETED:
         mark_finished(job)
     return ReaderJob.from_job(job)

@@ -10,6 +10,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.job.states import JobState
+from domain.reach import Reach
 from domain.result.artifacts import IMAGE
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
@@ -53,7 +54,7 @@ class ReaderResult(Resource):
         """
         if kind not in KINDS:
             raise Problem(404, "not_found", f"Unknown result type {kind[:80]!r}. Use one of {', '.join(KINDS)}.")
-        job = await run_in(self._pool, _get_completed_job, parse_id(job_id), bearer_of(req).tenant)
+        job = await run_in(self._pool, _get_completed_job, parse_id(job_id), bearer_of(req).tenant_reach)
         if kind in FILES:
             result_job = await run_in(self._pool, job_with_result, job)
             await send_artifact(resp, self._dependencies, result_job, lambda artifact: artifact.kind == FILES[kind])
@@ -104,15 +105,15 @@ class ReaderImage(Resource):
             NotFound: 404, no such job or image.
             Problem: 400, the job is not completed.
         """
-        job = await run_in(self._pool, _get_completed_job, parse_id(job_id), bearer_of(req).tenant)
+        job = await run_in(self._pool, _get_completed_job, parse_id(job_id), bearer_of(req).tenant_reach)
         result_job = await run_in(self._pool, job_with_result, job)
         await send_artifact(
             resp, self._dependencies, result_job, lambda image: (image.kind, image.name) == (IMAGE, name)
         )
 
 
-def _get_completed_job(job_id: UUID | None, tenant: str) -> Job:
-    job = get_tenant_job(job_id, tenant)
+def _get_completed_job(job_id: UUID | None, reach: Reach) -> Job:
+    job = get_tenant_job(job_id, reach)
     if job.state != JobState.COMPLETED:
         raise Problem(400, "no_result", f"The job has no result because its status is {STATUS[job.state]}.")
     return job

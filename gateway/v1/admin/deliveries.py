@@ -115,7 +115,7 @@ class Deliveries(Resource):
             Problem: 400, a parameter is malformed.
         """
         limit = LIMIT.parse(req)
-        filters = DeliveryFilter(bearer_of(req).visible_tenant, STATE.parse(req), JOB.parse(req))
+        filters = DeliveryFilter(bearer_of(req).reach, STATE.parse(req), JOB.parse(req))
         resp.media = await run_in(self._pool, _list_page, filters, limit)
 
 
@@ -143,9 +143,8 @@ class Redelivery(Resource):
         return response
 
     def _redeliver(self, delivery_id: UUID, bearer: Bearer) -> DeliveryResponse:
-        tenant = bearer.visible_tenant
         now = self._clock()
-        if not get_delivery(delivery_id, tenant).body:
+        if not get_delivery(delivery_id, bearer.reach).body:
             raise RequestConflict(
                 "The event cannot be redelivered because its document was deleted.", reason="body_gone"
             )
@@ -154,7 +153,7 @@ class Redelivery(Resource):
                 "The event is being delivered, or was redelivered less than a minute ago. Try again in a minute.",
                 reason="sent_just_now",
             )
-        delivery = get_delivery(delivery_id, tenant)
+        delivery = get_delivery(delivery_id, bearer.reach)
         return DeliveryResponse.from_delivery(delivery, urls_of([delivery.target])[delivery.target])
 
 
@@ -171,9 +170,8 @@ class Endpoints(Resource):
         Raises:
             Problem: 400, a parameter is malformed.
         """
-        tenant = bearer_of(req).visible_tenant
         limit = LIMIT.parse(req)
-        endpoints = await run_in(self._pool, list_endpoints, tenant, limit)
+        endpoints = await run_in(self._pool, list_endpoints, bearer_of(req).reach, limit)
         resp.media = EndpointsResponse(items=[EndpointResponse.model_validate(endpoint) for endpoint in endpoints])
 
 
@@ -193,9 +191,7 @@ class EndpointEnable(Resource):
         resp.media = await run_in(self._pool, self._enable, endpoint_id, bearer_of(req))
 
     def _enable(self, endpoint_id: UUID, bearer: Bearer) -> EndpointResponse:
-        return EndpointResponse.model_validate(
-            enable(endpoint_id, bearer.visible_tenant, who=bearer.name, now=self._clock())
-        )
+        return EndpointResponse.model_validate(enable(endpoint_id, bearer.reach, who=bearer.name, now=self._clock()))
 
 
 def _list_page(filters: DeliveryFilter, limit: int) -> DeliveriesResponse:

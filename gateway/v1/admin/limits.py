@@ -182,7 +182,7 @@ class LimitsResource(Resource):
 
     def _list_limits(self, bearer: Bearer, max_waiting: int) -> LimitsResponse:
         views = list_limits(self._limiter.limits, server_now())
-        waiting = list_waiting_jobs(max_waiting, tenant=bearer.visible_tenant)
+        waiting = list_waiting_jobs(max_waiting, bearer.reach)
         values = {view.name: _effective_value(view) for view in views}
         return LimitsResponse(
             parse=values["parse"],

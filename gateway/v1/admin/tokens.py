@@ -61,6 +61,7 @@ class NewToken(BaseModel, extra="forbid"):
     scope: TokenScope = Field(description="What the token allows. `admin` covers all tenants.")
     tenant: Name | None = Field(None, description="Its tenant. The default is that of the calling token.")
     user_id: CallerId | None = Field(None, description="Attributes its jobs to this user and the user's budget.")
+    private: bool = Field(False, strict=True, description="With `user_id`: it sees and reuses only that user's data.")
     expires_at: TimeText | DurationText | None = Field(None, description="A time, or a lifetime such as `90d`.")
     budget_usd: float | None = Field(None, ge=0, le=float(MAX_USD), strict=True, description="Its daily budget.")
 
@@ -73,6 +74,7 @@ class TokenResponse(ResponseModel):
     scope: TokenScope
     tenant: str
     user_id: GivenId | None
+    private: bool
     status: Status
     created_at: Time
     expires_at: Time | None
@@ -87,6 +89,7 @@ class TokenResponse(ResponseModel):
             scope=TokenScope(token.scope),
             tenant=token.tenant,
             user_id=token.given_user_id,
+            private=token.is_private,
             status=_status(token, now),
             created_at=token.created_at,
             expires_at=token.expires_at,
@@ -157,6 +160,7 @@ class Tokens(Resource):
                 tenant=tenant,
                 expires_at=expires_at,
                 user_id=terms.user_id,
+                is_private=terms.private,
                 who=bearer.name,
             )
             created = TokenResponse.from_token(get_token_by_name(terms.name), now)

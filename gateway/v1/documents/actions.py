@@ -68,7 +68,7 @@ class JobCancel(Resource):
             RequestConflict: 409, the job has already ended.
         """
         job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
-        resp.media = await run_in(self._pool, job_response, job, self._settings)
+        resp.media = await run_in(self._pool, job_response, job, self._settings, bearer_of(req).reach)
 
     def cancel(self, job_id: UUID, bearer: Bearer) -> Job:
         """Cancel a job. Blocks on the database."""

@@ -53,6 +53,7 @@ from models.jobs.batches import (
     is_estimate_an_upper_bound,
     list_batch_jobs,
 )
+from models.jobs.records import with_known_id
 from models.money.price_history import past_prices, rate_history
 from models.tables import Batch, Job
 
@@ -226,13 +227,13 @@ class BatchCancel(Resource):
 
 
 def visible_batch(batch_id: UUID, bearer: Bearer) -> Batch:
-    """Return a batch of the token's tenant. An admin sees every tenant's batches.
+    """Return a batch that is in the token's reach.
 
     Raises:
-        NotFound: identical for a missing batch and another tenant's.
+        NotFound: identical for a missing batch and one that is out of reach.
     """
-    batch = find_batch(batch_id)
-    if batch is None or bearer.visible_tenant not in (None, batch.tenant):
+    batch = find_batch(batch_id, bearer.reach)
+    if batch is None:
         raise NotFound(f"Batch {batch_id} not found.")
     return batch
 
@@ -297,9 +298,10 @@ def _parse_document(
         raise RequestRejected(f"documents[{number}] must be a URL or an object with source_url.")
     named = {name: value for name, value in fields.items() if value is not None}
     try:
-        return validator.validate(req, {"document_id": str(uuid5(batch_id, str(number))), **shared, **named})
+        submission = validator.validate(req, {"document_id": str(uuid5(batch_id, str(number))), **shared, **named})
     except RequestRejected as error:
         raise RequestRejected(f"documents[{number}]: {error}", reason=error.reason) from None
+    return with_known_id(submission)
 
 
 class _BatchSerializer(Service):

@@ -27,7 +27,6 @@ from gateway.http.parameters import (
     names_of,
 )
 from gateway.http.problems import Problem
-from models.admin.tokens import TokenScope
 from models.jobs.listing import JobCursor, JobFilter
 from models.tables import Job
 
@@ -64,7 +63,7 @@ LIST_PARAMETERS: Final = (STATE, DOCUMENT, USER, BATCH, LATEST, ID_PREFIX, SINCE
 
 
 def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> JobFilter:
-    """Parse the request's filters. Without the admin scope, they are limited to the token's tenant.
+    """Parse the request's filters. Without the admin scope, they are limited to the token's reach.
 
     Raises:
         Problem: 400 unknown or invalid parameter, 403 another tenant.
@@ -73,14 +72,12 @@ def parse_filters(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> Jo
         raise Problem(
             400, "unknown_parameter", f"Unknown parameter {unknown!r}. Valid parameters: {names_of(LIST_PARAMETERS)}."
         )
-    bearer = bearer_of(req)
     tenant = TENANT.parse(req)
-    if not bearer.has_scope(TokenScope.ADMIN):
-        if tenant not in (None, bearer.tenant):
-            raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
-        tenant = bearer.tenant
+    reach = bearer_of(req).reach.narrowed_to(tenant)
+    if tenant not in (None, reach.tenant):
+        raise Problem(403, "foreign_tenant", "This token cannot list another tenant's jobs.")
     return JobFilter(
-        tenant=tenant,
+        reach=reach,
         states=_states(req),
         document_id=DOCUMENT.parse(req),
         user_id=USER.parse(req),

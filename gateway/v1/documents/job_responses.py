@@ -12,6 +12,7 @@ from domain.job.earlier_releases import sources_of
 from domain.job.local_version import local_version_of
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.money.amounts import to_credits, to_usd
+from domain.reach import Reach
 from domain.result.completeness import Completeness
 from domain.settings import Mode, Routing, Settings
 from gateway.http.responses import (
@@ -34,10 +35,11 @@ from gateway.http.responses import (
     UsdSoFar,
     Warnings,
 )
+from models.jobs.visibility import hidden_jobs, without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.money.price_history import past_prices
 from models.storage.completeness import completeness_by_job, completeness_of
-from models.tables import Job
+from models.tables import History, Job
 from models.trial.open_data import is_simulated
 
 
@@ -179,6 +181,14 @@ class HistoryEntryResponse(ResponseModel):
     who: str
     why: str
 
+    @classmethod
+    def from_entries(cls, entries: Sequence[History], reach: Reach) -> list[Self]:
+        """This may query the database, so call it in a thread."""
+        responses = [cls.model_validate(entry) for entry in entries]
+        for response in responses:
+            response.why = without_hidden_jobs(response.why, reach)
+        return responses
+
 
 class JobDetailResponse(JobResponse):
     """A job with its history. A job that has not started also has its queue position and expected start time."""
@@ -196,13 +206,29 @@ class JobListResponse(ResponseModel):
     deleted_job_ids: Omittable[list[Id]] = None
 
 
-def job_response(job: Job, settings: Settings) -> JobResponse:
+def job_response(job: Job, settings: Settings, reach: Reach) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
-    return JobResponse.from_job(job, settings, completeness_of(job), saved_by_job([job])[job.job_id].total)
+    response = JobResponse.from_job(job, settings, completeness_of(job), saved_by_job([job], reach)[job.job_id].total)
+    _remove_hidden_jobs([response], reach)
+    return response
 
 
-def job_responses(jobs: Sequence[Job], settings: Settings) -> list[JobResponse]:
+def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list[JobResponse]:
     """Describe several jobs, with no more queries than for one. Call it in a thread."""
     completeness = completeness_by_job(jobs)
-    saved = saved_by_job(jobs)
-    return [JobResponse.from_job(job, settings, completeness[job.job_id], saved[job.job_id].total) for job in jobs]
+    saved = saved_by_job(jobs, reach)
+    responses = [JobResponse.from_job(job, settings, completeness[job.job_id], saved[job.job_id].total) for job in jobs]
+    _remove_hidden_jobs(responses, reach)
+    return responses
+
+
+def _remove_hidden_jobs(responses: Sequence[JobResponse], reach: Reach) -> None:
+    if not reach.is_private:
+        return
+    hidden = hidden_jobs({source for response in responses for source in response.copied_from}, reach)
+    for response in responses:
+        response.copied_from = [source for source in response.copied_from if source not in hidden]
+        if response.reused_from in hidden:
+            response.reused_from = None
+        if response.message is not None:
+            response.message = without_hidden_jobs(response.message, reach)

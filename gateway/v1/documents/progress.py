@@ -111,18 +111,21 @@ class JobEvents(Resource):
                         if not await run_in(self._pool, self._is_token_valid, bearer.token_id):
                             return
                     job, steps = await run_in(self._pool, _poll, job_id, after)
+                    entries = (
+                        await run_in(self._pool, HistoryEntryResponse.from_entries, steps, bearer.reach)
+                        if steps
+                        else []
+                    )
                 except StoreUnavailable:
-                    steps, job = [], None
+                    steps, entries, job = [], [], None
                 has_ended = job is not None and job.state in FINAL
-                for step in steps:
+                for step, entry in zip(steps, entries, strict=True):
                     after, last_sent = step.history_id, now
                     # The last step's id goes on `end`, so a client that disconnects before `end` still gets it.
                     event_id = None if has_ended and step is steps[-1] else str(after)
-                    yield SSEvent(
-                        event="step", event_id=event_id, json=HistoryEntryResponse.model_validate(step).to_json()
-                    )
+                    yield SSEvent(event="step", event_id=event_id, json=entry.to_json())
                 if job is not None and has_ended:
-                    view = await run_in(self._pool, job_response, job, self._settings)
+                    view = await run_in(self._pool, job_response, job, self._settings, bearer.reach)
                     yield SSEvent(event="end", event_id=str(after), json=view.to_json())
                     return
                 if now - last_sent >= KEEP_ALIVE_S:

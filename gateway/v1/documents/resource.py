@@ -56,7 +56,7 @@ from models.jobs.corrections import Corrects
 from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
-from models.jobs.records import Accepted, accept_submission, history, upload_path
+from models.jobs.records import Accepted, accept_submission, history, upload_path, with_known_id
 from models.storage.store import Store
 from models.tables import Job
 
@@ -100,11 +100,11 @@ class Documents(Resource):
             found = await run_in(self._pool, lambda: list_jobs(filters, limit + 1, position))
         page = found[:limit]
         response = JobListResponse(
-            items=await run_in(self._pool, job_responses, page, self._settings),
+            items=await run_in(self._pool, job_responses, page, self._settings, filters.reach),
             next_cursor=encode_cursor(page[-1]) if len(found) > limit else None,
         )
         if filters.id_prefix is not None:
-            matches = await run_in(self._pool, find_by_id_prefix, filters.id_prefix, filters.tenant)
+            matches = await run_in(self._pool, find_by_id_prefix, filters.id_prefix, filters.reach)
             response.deleted_job_ids = [job.job_id for job in matches if job.document.deleted_at is not None]
         resp.media = response
 
@@ -159,6 +159,7 @@ class Documents(Resource):
     def _store_submission(
         self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None
     ) -> tuple[Accepted, SubmissionResponse]:
+        submission = with_known_id(submission)
         who = bearer_of(req).name
         key_id = derived_id(req)
         now = self._clock()
@@ -220,10 +221,10 @@ class DocumentJob(Resource):
         job = visible_job(job_id, bearer)
         position = estimate_start(job, self._limits, self._clock())
         return JobDetailResponse(
-            **dict(job_response(job, self._settings)),
+            **dict(job_response(job, self._settings, bearer.reach)),
             queue_position=position.jobs_ahead,
             expected_start_at=position.starts_at,
-            history=[HistoryEntryResponse.model_validate(step) for step in history(job_id)],
+            history=HistoryEntryResponse.from_entries(history(job_id), bearer.reach),
         )
 
 

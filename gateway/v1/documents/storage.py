@@ -12,7 +12,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import json_response
 from gateway.resource import Resource, operation, requires
 from models.admin.tokens import Bearer, TokenScope
-from models.storage.usage import used_bytes, used_bytes_by_tenant
+from models.storage.usage import used_bytes, used_bytes_by_tenant, used_bytes_of_user
 
 
 class TenantStorage(ResponseModel):
@@ -38,12 +38,17 @@ class StorageResource(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get storage usage and quotas.
 
-        A non-admin token sees only its own tenant.
+        A non-admin token sees only its own tenant. A private token sees only its user's bytes, and no quota.
         """
         resp.media = await run_in(self._pool, self._report, bearer_of(req))
 
     def _report(self, bearer: Bearer) -> StorageResponse:
-        if bearer.visible_tenant is None:
+        reach = bearer.reach
+        if reach.user_id is not None:
+            used = used_bytes_of_user(bearer.tenant, reach.user_id)
+            own = TenantStorage(tenant=bearer.tenant, used_bytes=used, quota_bytes=None, remaining_bytes=None)
+            return StorageResponse(items=[own])
+        if reach.tenant is None:
             usage = dict.fromkeys([bearer.tenant, *self._settings.storage_quotas.by_tenant], 0) | used_bytes_by_tenant()
         else:
             usage = {bearer.tenant: used_bytes(bearer.tenant)}

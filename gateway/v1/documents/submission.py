@@ -133,6 +133,7 @@ class SubmissionValidator:
         if "mode" in values and not bearer.has_scope(TokenScope.ADMIN):
             raise Problem(403, "mode_not_allowed", "Setting mode on a request requires the admin scope.")
         values.setdefault("correlation_id", correlation_id(req))
+        has_chosen_id = "document_id" in values
         values.setdefault("document_id", derived_id(req) or uuid4())
         if "source_url" in values:
             values["source"] = values.pop("source_url")
@@ -144,6 +145,8 @@ class SubmissionValidator:
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
             )
+        if bearer.is_private:
+            submission = submission.as_private(has_private_id=has_chosen_id)
         if submission.source is not None:
             self._check_source(submission.source)
         if submission.callback_url is not None:

@@ -20,6 +20,7 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.money.budget_change import USAGE, BudgetChange, BudgetChangeBody, parse_budget_change
 from gateway.v1.money.budget_responses import BudgetResponse, BudgetsResponse
+from gateway.v1.money.private_budgets import private_budgets
 from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
@@ -42,6 +43,7 @@ class BudgetResource(Resource):
         """Get budgets.
 
         Returns the global daily budget and every budget visible to the token, each with its current window.
+        For a private token, the top-level amounts are those of its user.
         """
         resp.media = await run_in(self._pool, self._list_budgets, bearer_of(req))
 
@@ -83,6 +85,8 @@ class BudgetResource(Resource):
         ]
         if changed is not None and not is_known_subject(changed):
             _warn_unknown_subject(changed, budgets)
+        if bearer.is_private:
+            return private_budgets(budgets, bearer.reach, self._settings, now)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, self._settings.budget_timezone))
 
     def _change(self, body: object, who: str) -> tuple[BudgetKey, UUID | None]:
@@ -137,7 +141,12 @@ def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> 
 
 
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
-    """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's."""
+    """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's.
+
+    A private token sees no budget that other users spend from.
+    """
+    if bearer.is_private and entry.key.scope in (BudgetScope.GLOBAL, BudgetScope.TENANT):
+        return False
     own = {
         BudgetScope.GLOBAL: "",
         BudgetScope.TENANT: bearer.tenant,

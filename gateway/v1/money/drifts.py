@@ -139,7 +139,7 @@ class Drifts(Resource):
         bearer = bearer_of(req)
         found = await run_in(
             self._pool,
-            lambda: drifts.list_drifts(limit, include_explained=include_explained, tenant=bearer.visible_tenant),
+            lambda: drifts.list_drifts(limit, include_explained=include_explained, reach=bearer.reach),
         )
         resp.media = DriftsResponse(items=[DriftResponse.from_drift(drift) for drift in found])
 

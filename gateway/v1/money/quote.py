@@ -23,6 +23,7 @@ from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
 from domain.money.savings import Saving
 from domain.money.upper_bounds import MayCostMore, has_unknown_options, why_may_cost_more
+from domain.reach import EVERYTHING
 from domain.settings import Mode, OnExhausted, Routing, Settings
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -55,7 +56,7 @@ from gateway.v1.money.quoted_savings import SavingPredictor
 from gateway.v1.money.rate import AssumedRate
 from gateway.v1.money.reused_pages import with_reused_pages
 from models.admin.runtime_settings import Exhausted, effective_mode, read_exhausted
-from models.admin.tokens import TokenScope
+from models.admin.tokens import Bearer, TokenScope
 from models.money.budgets import find_balances
 from models.money.forecasts import count_waiting
 
@@ -220,7 +221,7 @@ class Quotes(Resource):
                 raise Problem(
                     415, "unsupported_media_type", 'Send multipart/form-data with files, or JSON with "pages".'
                 )
-        resp.media = await run_in(self._pool, self._quote, submission, documents, bearer_of(req).name)
+        resp.media = await run_in(self._pool, self._quote, submission, documents, bearer_of(req))
 
     async def _read_form(self, req: falcon.asgi.Request) -> tuple[Submission, Sequence[Counted | Unpriced]]:
         async with AsyncExitStack() as files:
@@ -244,7 +245,7 @@ class Quotes(Resource):
             return submission, [check_declared(submission, document) for document in documents]
         return submission, [replace(document, local_pages=None) for document in documents]
 
-    def _quote(self, submission: Submission, documents: Sequence[Counted | Unpriced], token: str) -> QuoteResponse:
+    def _quote(self, submission: Submission, documents: Sequence[Counted | Unpriced], bearer: Bearer) -> QuoteResponse:
         now = self._clock()
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
@@ -260,7 +261,8 @@ class Quotes(Resource):
                 if error.reason == "file_empty"
                 else RequestRejected(f"File {name!r}: {error}", reason=error.reason)
             )
-        capacities = _capacities(self._settings, applicable_budgets(submission.tenant, submission.user_id, token), now)
+        keys = applicable_budgets(submission.tenant, submission.user_id, bearer.name)
+        capacities = _capacities(self._settings, keys, now)
         priced = [plan for plan in plans if isinstance(plan, PagePlan)]
         fits = _check_capacities(self._settings, capacities, [plan.amount(plan.minimum) for plan in priced], now)
         if submission.split and not all(fit.fits for fit in fits):
@@ -305,7 +307,7 @@ class Quotes(Resource):
             **dict(AssumedRate.from_rate(prices.rate)),
             fits=bool(fits) and all(fit.fits for fit in fits),
             starts_at=starts_at(fits) if fits else NEVER,
-            waiting=count_waiting(),
+            waiting=count_waiting(bearer.reach if bearer.is_private else EVERYTHING),
             mode=mode,
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )

@@ -24,8 +24,8 @@ class SavingPredictor:
         self._seen: set[str] = set()
 
     def predict(self, document: Counted, *, paid_pages: int, local_pages: int) -> Saving:
-        """The saving of the next document."""
-        if self._mode is Mode.MOCK or not (local_pages or document.copied_pages):
+        """The saving of the next document. A private token is shown none (`Reach.is_private`)."""
+        if self._mode is Mode.MOCK or self._submission.is_private or not (local_pages or document.copied_pages):
             return Saving()
         submission = self._submission
         sha256 = document.sha256

@@ -35,6 +35,7 @@ def with_reused_pages(settings: Settings, now: datetime, submission: Submission,
             tier=submission.tier,
             options=submission.options,
             tenant=submission.tenant,
+            private_user=submission.private_user,
             count=document.pages,
             easy=document.easy,
         )

@@ -146,7 +146,7 @@ class UsageResource(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a usage report.
 
-        A non-admin token sees only its own tenant's usage.
+        A non-admin token sees only its own tenant's usage. A private token sees only its user's, without savings.
 
         Raises:
             Problem: 422, a parameter is unknown or malformed.
@@ -189,14 +189,12 @@ def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
 
 
 def _parse_span(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> UsageFilter:
-    bearer = bearer_of(req)
     tenant = TENANT.parse(req)
-    if not bearer.has_scope(TokenScope.ADMIN):
-        if tenant not in {None, bearer.tenant}:
-            raise RequestRejected("This token can see only its own tenant's usage.")
-        tenant = bearer.tenant
+    reach = bearer_of(req).reach.narrowed_to(tenant)
+    if tenant not in (None, reach.tenant):
+        raise RequestRejected("This token can see only its own tenant's usage.")
     since = SINCE.parse(req, now, zone)
     until = UNTIL.parse(req, now, zone)
     if since is not None and until is not None and until <= since:
         raise RequestRejected("'until' must be later than 'since'.")
-    return UsageFilter(since, until, tenant)
+    return UsageFilter(since, until, reach)

@@ -49,10 +49,17 @@ def token() -> None:
 @click.option("--scope", required=True, type=Choice([scope.value for scope in TokenScope]), help="Its permissions.")
 @click.option("--tenant", default=DEFAULT_TENANT, show_default=True, type=NAME, help="The tenant that it belongs to.")
 @click.option("--user", "user_id", type=CALLER_ID, help="Attribute its jobs to this user and the user's budget.")
+@click.option("--private", "is_private", is_flag=True, help="With --user: see and reuse only that user's documents.")
 @click.option("--expires", default=None, help="A lifetime (90d, 12h) or a time with a UTC offset. Default: never.")
 @click.option("--budget-usd", type=USD, help="Its daily budget. Change it later with 'parsegate budget set'.")
 def create(
-    name: str, scope: str, tenant: str, user_id: CallerId | None, expires: str | None, budget_usd: Decimal | None
+    name: str,
+    scope: str,
+    tenant: str,
+    user_id: CallerId | None,
+    is_private: bool,
+    expires: str | None,
+    budget_usd: Decimal | None,
 ) -> None:
     """Create an API token and print it once.
 
@@ -69,9 +76,29 @@ def create(
             if budget_usd is not None:
                 _set_daily_budget(name, budget_usd, settings, now)
             secret = create_token(
-                name, TokenScope(scope), now=now, tenant=tenant, expires_at=expires_at, user_id=user_id
+                name,
+                TokenScope(scope),
+                now=now,
+                tenant=tenant,
+                expires_at=expires_at,
+                user_id=user_id,
+                is_private=is_private,
             )
         click.echo(secret)
+    if user_id is not None and not is_private:
+        click.echo(_describe_wide_reach(TokenScope(scope), tenant), err=True)
+
+
+def _describe_wide_reach(scope: TokenScope, tenant: str) -> str:
+    """Say what a token can read although it is bound to a user."""
+    if scope is TokenScope.ADMIN:
+        return (
+            "This token has the admin scope, so it can read the documents and spending of every user in every tenant."
+        )
+    return (
+        f"This token can read the documents, files and spending of every user in tenant {tenant}. "
+        "For a token that sees only its user's, add --private."
+    )
 
 
 def _set_daily_budget(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
@@ -116,6 +143,7 @@ def list_all(as_json: bool) -> None:
                 "expires_at": _isoformat(row.expires_at),
                 "last_used_at": _isoformat(row.last_used_at),
                 "user_id": None if row.user_id is None else str(row.given_user_id),
+                "private": row.is_private,
                 **budgets[row.name],
             }
             for row in tokens
@@ -148,7 +176,7 @@ def _isoformat(moment: datetime | None) -> str | None:
 def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
     from parsegate.cli.tables import print_table, text_cells, text_table
 
-    table = text_table("name", "scope", "tenant", "budget", "created", "used", "state")
+    table = text_table("name", "scope", "tenant", "user", "budget", "created", "used", "state")
     for row in rows:
         expires_at, last_used_at = row["expires_at"], row["last_used_at"]
         state = (
@@ -161,9 +189,22 @@ def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
         if row["revoked_at"]:
             state = f"revoked {row['revoked_at'][:10]}"
         created, last_used = row["created_at"][:10], last_used_at[:10] if last_used_at else "never"
-        cells = row["name"], row["scope"], row["tenant"], _format_budgets(row), created, last_used, state
+        cells = (
+            row["name"],
+            row["scope"],
+            row["tenant"],
+            _format_user(row),
+            _format_budgets(row),
+            created,
+            last_used,
+            state,
+        )
         table.add_row(*text_cells(*cells))
     print_table(table)
+
+
+def _format_user(row: Mapping[str, Any]) -> str:
+    return f"{row['user_id']} (private)" if row["private"] else str(row["user_id"] or "-")
 
 
 def _format_budgets(row: Mapping[str, Any]) -> str:

@@ -14,6 +14,7 @@ from domain.config.sources import SECRET_KEY_FILE
 from domain.errors import BadSetting, ParsegateError, RequestRejected
 from domain.job.id_prefix import describe_no_single_match, id_range
 from domain.job.submission import DEFAULT_TENANT
+from domain.reach import EVERYTHING
 from domain.settings import Settings, read_settings
 from domain.wire.signatures import callback_secret, event_public_key, job_secret
 from models.admin.audit_log import OPERATOR, ChangeKind, list_changes, record_change
@@ -85,7 +86,7 @@ def _resolve_job_id(settings: Settings, prefix: str) -> UUID:
     if lowest == highest:
         return lowest
     with existing_database(settings, wanted_data(settings)):
-        matches: list[UUID] = [job.job_id for job in find_by_id_prefix(prefix, None)]
+        matches: list[UUID] = [job.job_id for job in find_by_id_prefix(prefix, EVERYTHING)]
     if len(matches) != 1:
         raise click.ClickException(describe_no_single_match(prefix, [str(job_id) for job_id in matches]))
     return matches[0]

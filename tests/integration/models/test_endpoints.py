@@ -17,6 +17,7 @@ from actors.scheduler.loop import sweep
 from actors.scheduler.retention import apply_retention
 from domain.errors import NotFound
 from domain.job.states import JobState
+from domain.reach import Reach
 from domain.wire.events import EventType
 from gateway.dependencies import host_now
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
@@ -180,8 +181,8 @@ def test_enabled_endpoint_receives_events_again(world: World, receiver: Receiver
     row = row_of(receiver)
     assert row is not None
     with pytest.raises(NotFound):
-        endpoints.enable(row.endpoint_id, "u", who="me", now=world.now())
-    assert endpoints.enable(row.endpoint_id, "t", who="me", now=world.now()).url == receiver.url
+        endpoints.enable(row.endpoint_id, Reach("u"), who="me", now=world.now())
+    assert endpoints.enable(row.endpoint_id, Reach("t"), who="me", now=world.now()).url == receiver.url
     receiver.statuses.clear()
     later = create_delivery(world, receiver)
     pass_hours(world, 1)

@@ -4,6 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from domain.reach import Reach
 from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.records import accept_submission
 from tests.support.database import KINDS, make_submission, state_of
@@ -22,5 +23,5 @@ def test_a_search_finds_new_and_old_jobs_of_its_tenant(kind, tmp_path, monkeypat
             accept_submission(
                 make_submission(source=f"file:///{name}.pdf", tenant=tenant), who="t", now=now, due_at=now
             )
-        found = list_jobs(JobFilter(tenant="acme", text="INVOICE"), 10)
+        found = list_jobs(JobFilter(Reach("acme"), text="INVOICE"), 10)
     assert [job.document.filename for job in found] == ["invoice-3.pdf", "invoice-2.pdf", "Invoice-1.pdf"]

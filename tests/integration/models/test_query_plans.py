@@ -23,6 +23,7 @@ from bench.growth import dashboard, parse_one
 from bench.reports import catch_up
 from domain.money.amounts import ZERO
 from domain.money.budgets import GLOBAL_DAY
+from domain.reach import Reach
 from llamaparse.simulator import RunningSimulator
 from models.db.database import database, transaction
 from models.jobs.counts import count_by_state
@@ -98,9 +99,9 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         assert sweep(world.services) == 1, "a settlement is due"
         run_scheduler(world.services, Once())
         run_cleanup(world.services, Once())
-        list_jobs(JobFilter(tenant="default"), 50)
-        list_jobs(JobFilter(tenant="default", text="a name that no document has"), 50)
-        assert list_jobs(JobFilter(tenant="default", id_prefix=prefix), 11)
+        list_jobs(JobFilter(Reach("default")), 50)
+        list_jobs(JobFilter(Reach("default"), text="a name that no document has"), 50)
+        assert list_jobs(JobFilter(Reach("default"), id_prefix=prefix), 11)
         find_balances([GLOBAL_DAY], now, zone_info)
         for look in dashboard(world).values():
             look()
@@ -131,8 +132,8 @@ def test_overview_reads_only_its_period(simulator: RunningSimulator, tmp_path: P
         days, since = recent_days(until, 2, calendar.zone), Attempt.select(fn.max(Attempt.settled_at)).scalar()
         database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
         for tenant, user_id in ((None, None), ("default", None), ("default", UUID(int=0))):
-            spending_breakdown(days, UsageFilter(since, until, tenant, user_id), calendar)
-            count_by_state(since, until, tenant, user_id)
+            spending_breakdown(days, UsageFilter(since, until, Reach(tenant, user_id)), calendar)
+            count_by_state(since, until, Reach(tenant, user_id))
         database.obj.query_hooks.clear()
         selects = {sql: params for sql, params in queries.items() if sql.startswith(("SELECT", "WITH"))}
         with psycopg.connect(url) as connection, psycopg.ClientCursor(connection) as cursor:
@@ -157,7 +158,7 @@ def test_repeated_search_does_not_switch_to_a_full_scan(simulator: RunningSimula
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
         parse_one(world)
         grow(url, MAX_ROWS, 0)
-        wanted = JobFilter(tenant="default", text=parse_one(world))
+        wanted = JobFilter(Reach("default"), text=parse_one(world))
         counted = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'job'"
         with transaction():
             [(before,)] = database.execute_sql(counted)

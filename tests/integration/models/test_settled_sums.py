@@ -12,6 +12,7 @@ import pytest
 
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetScope
+from domain.reach import Reach
 from models.db.database import close_connection, open_database
 from models.jobs import attempts
 from models.migrations import migrate, steps
@@ -57,7 +58,7 @@ def check_sums_around_midnight() -> None:
     assert spent_by_day(DAYS, BudgetScope.USER, [str(USER)]) == {str(USER): [1, 4020]}
     assert spent_by_day(DAYS, BudgetScope.TOKEN, ["scans"]) == {"scans": [0, 20]}
     assert spent_by_hour(DAYS[1]) == {"acme": [320] + [0] * 23, "other": [0, 4000] + [0] * 22}
-    assert spent_by_hour(DAYS[1], tenant="acme", user_id=USER) == {"acme": [20] + [0] * 23}
+    assert spent_by_hour(DAYS[1], Reach("acme", USER)) == {"acme": [20] + [0] * 23}
     assert find_ledger_inconsistencies() == []
 
 

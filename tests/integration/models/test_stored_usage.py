@@ -16,6 +16,7 @@ from domain.clock import parse_utc
 from domain.money.amounts import to_usd
 from domain.money.budgets import GLOBAL_DAY
 from domain.money.prices import RateHistory
+from domain.reach import Reach
 from models.admin.tokens import TokenScope
 from models.db.database import close_connection, database, is_postgres, open_database, transaction
 from models.migrations import migrate, steps
@@ -153,8 +154,8 @@ def is_selected(entry, filters):
     return (
         (filters.since is None or entry["at"] >= filters.since)
         and (filters.until is None or entry["at"] < filters.until)
-        and filters.tenant in (None, entry["tenant"])
-        and filters.user_id in (None, UUID(str(entry["user_id"])))
+        and filters.reach.tenant in (None, entry["tenant"])
+        and filters.reach.user_id in (None, UUID(str(entry["user_id"])))
     )
 
 
@@ -234,7 +235,9 @@ def test_reports_agree_with_the_jobs_after_any_writes(state, seed):
             "tenant": [None, None, "acme"],
             "user_id": [None, None, USERS[1]],
         }
-        check_all(writer.random.choice(ZONES), UsageFilter(**writer.values(choices)))
+        zone = writer.random.choice(ZONES)
+        chosen = writer.values(choices)
+        check_all(zone, UsageFilter(chosen["since"], chosen["until"], Reach(chosen["tenant"], chosen["user_id"])))
     store_all()
     assert {entry.is_irregular for entry in UsageEntry.select()} == {True, False}
     assert check_report(GroupBy.TIER, UsageFilter(), ZONES[0]).total.billed > 0

@@ -15,6 +15,7 @@ from domain.job.states import AttemptState, Provenance
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.budgets import Period, window_at
 from domain.money.prices import RateHistory
+from domain.reach import Reach
 from models.jobs import records
 from models.money.spending import Spending, spending_since
 from models.money.usage import MAX_ROWS, NO_TAG, NO_TOKEN, Calendar, GroupBy, Usage, UsageFilter, usage_report
@@ -116,9 +117,9 @@ def test_what_is_not_settled_yet_is_told_beside_what_was_billed() -> None:
 
 @pytest.mark.usefixtures("spending")
 def test_a_tenant_sees_its_own_alone() -> None:
-    report = usage_report(GroupBy.USER, UsageFilter(tenant="other"), CALENDAR)
+    report = usage_report(GroupBy.USER, UsageFilter(reach=Reach("other")), CALENDAR)
     assert (report.total.documents, report.total.billed) == (1, 0)
-    assert rows_of(usage_report(GroupBy.TENANT, UsageFilter(tenant="acme"), CALENDAR)) == {"acme": (2, 4, 16_500)}
+    assert rows_of(usage_report(GroupBy.TENANT, UsageFilter(reach=Reach("acme")), CALENDAR)) == {"acme": (2, 4, 16_500)}
 
 
 @pytest.mark.usefixtures("spending")

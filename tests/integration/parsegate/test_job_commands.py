@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 from structlog.testing import capture_logs
 
+from domain.reach import Reach
 from domain.wire.dead_letters import MALFORMED_SUBMISSION
 from models import lifecycle
 from models.admin.tokens import TokenScope
@@ -98,7 +99,7 @@ def test_abbreviated_id_is_found_through_the_primary_key(site):
     submit(site, job_id=SECOND)
     queries = []
     database.obj.query_hooks.append(lambda event: queries.append((event.sql, event.params)))
-    assert len(list_jobs(JobFilter(tenant="default", id_prefix="abcd"), 11)) == 2
+    assert len(list_jobs(JobFilter(Reach("default"), id_prefix="abcd"), 11)) == 2
     database.obj.query_hooks.clear()
     selects = [(sql, params) for sql, params in queries if sql.startswith("SELECT")]
     steps = [row[3] for sql, params in selects for row in database.execute_sql(f"EXPLAIN QUERY PLAN {sql}", params)]

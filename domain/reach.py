@@ -1,0 +1,34 @@
+"""Whose data a caller may see. Every query that a route makes for a caller is limited by a `Reach`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Final
+from uuid import UUID
+
+
+@dataclass(frozen=True)
+class Reach:
+    """All data, one tenant's, or that of one user in a tenant.
+
+    Attributes:
+        tenant: None for every tenant.
+        user_id: the user's internal id; None for every user, and for data that has none.
+        is_private: whether the caller must not learn what other users do. Savings are then hidden, because they depend
+            on who else sent the same file.
+    """
+
+    tenant: str | None = None
+    user_id: UUID | None = None
+    is_private: bool = False
+
+    def covers(self, tenant: str | None, user_id: UUID | None) -> bool:
+        """Whether data of this tenant and user may be seen."""
+        return self.tenant in (None, tenant) and self.user_id in (None, user_id)
+
+    def narrowed_to(self, tenant: str | None) -> Reach:
+        """Limit a reach over every tenant to one. Any other reach stays as it is."""
+        return replace(self, tenant=self.tenant or tenant)
+
+
+EVERYTHING: Final = Reach()
