@@ -82,7 +82,10 @@ def follow_duplicate(
 ) -> Outcome:
     """Make a job wait for the pages that another job is paying for. For `attempt_id`, see `defer`."""
     message = "Waiting for another job with the same document and options."
-    if records.get_job(leader_id).tenant == snapshot.job.tenant:
+    job = snapshot.job
+    leader = records.get_job(leader_id)
+    # A private token may read this message, and must not hear of another user's job.
+    if leader.tenant == job.tenant and leader.document.user_id == job.document.user_id:
         message = f"{message} To start this job instead, cancel job {leader_id}."
     event = events.DuplicateFound(leader_id=leader_id, message=message, due_at=due_at, attempt_id=attempt_id)
     return apply(context, snapshot, event)

@@ -32,13 +32,14 @@ def hidden_jobs(job_ids: Collection[UUID], reach: Reach) -> set[UUID]:
     """
     if not reach.is_private or not job_ids:
         return set()
-    query = Job.select(Job.job_id, Job.tenant, Document.user_id).join(Document).where(Job.job_id.in_(list(job_ids)))
+    jobs: Any = Job.select(Job.job_id, Job.tenant, Document.user_id).join(Document)
+    query = jobs.where(Job.job_id.in_(list(job_ids)))
     with reading():
         return {job_id for job_id, tenant, user_id in query.tuples() if not reach.covers(tenant, user_id)}
 
 
 def without_hidden_jobs(text: str, reach: Reach) -> str:
-    """A job's message or history entry, without the ids of `hidden_jobs`."""
+    """The text of a history entry, without the ids of `hidden_jobs`."""
     for job_id in hidden_jobs([UUID(named) for named in _NAMED_JOB.findall(text)], reach):
         text = text.replace(f"job {job_id}", "another job")
     return text

@@ -16,7 +16,7 @@ from domain.reach import EVERYTHING, Reach
 from domain.settings import Rate
 from models.db.database import reading
 from models.jobs.queue import waiting_jobs
-from models.jobs.visibility import within, without_hidden_jobs
+from models.jobs.visibility import within
 from models.ratelimit.learned_limits import load_account
 from models.ratelimit.overrides import NAMES, NONE, format_rates, read_rows
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, attempts_in_flight
@@ -95,7 +95,7 @@ def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING) -> list[WaitingJob]
             WaitingJob(job.job_id, "retry" if job.leader_job_id is None else "twin", job.due_at, str(job.message))
             for job in others.limit(max(0, limit - len(found)))
         ]
-    return [replace(job, why=without_hidden_jobs(job.why, reach)) for job in found] if reach.is_private else found
+        return found
 
 
 def list_limits(limits: Limits, now: datetime) -> list[LimitStatus]:

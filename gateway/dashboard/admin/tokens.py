@@ -44,6 +44,10 @@ SCOPES: Final[Mapping[TokenScope, str]] = {
     TokenScope.SUBMIT: "also submits, cancels and retries jobs",
     TokenScope.ADMIN: "does everything, for all tenants",
 }
+VISIBILITIES: Final = {
+    "private": "Private: sees and reuses only this user's documents, files and spending",
+    "tenant": "Shared: can also read those of every other user in the tenant",
+}
 
 
 @dataclass(frozen=True)
@@ -55,6 +59,7 @@ class TokenView:
     scope: str
     tenant: str
     user: str | None
+    is_private: bool
     status: str
     created: str
     expires: str
@@ -69,6 +74,7 @@ class TokenView:
             token.scope,
             token.tenant,
             None if token.user_id is None else str(token.given_user_id),
+            token.is_private,
             "revoked" if token.revoked_at is not None else "expired" if is_expired else "active",
             formatter.time(token.created_at),
             "never" if token.expires_at is None else formatter.time(token.expires_at),
@@ -119,6 +125,7 @@ class NewTokenPage(Page):
         )
         tenant = parse_name("The tenant", given.get("tenant", DEFAULT_TENANT))
         user = parse_user("The user id", given["user"]) if "user" in given else None
+        is_private = user is not None and scope is not TokenScope.ADMIN and _wants_private(given)
         expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
         budget = parse_money("Daily budget", given.get("budget", "unlimited"))
         check_grant(bearer, expires_at, None if user is None else internal_id(tenant, user))
@@ -129,7 +136,14 @@ class NewTokenPage(Page):
                 usd = budget.value if budget.unit is Unit.USD else None
                 set_budget(_budget_key(name, Period.DAY), amount, who=bearer.name, now=now, zone=zone, usd=usd)
             return name, create_token(
-                name, scope, now=now, tenant=tenant, expires_at=expires_at, user_id=user, who=bearer.name
+                name,
+                scope,
+                now=now,
+                tenant=tenant,
+                expires_at=expires_at,
+                user_id=user,
+                is_private=is_private,
+                who=bearer.name,
             )
 
 
@@ -179,6 +193,11 @@ def _check_still_admin(bearer: Bearer, now: datetime) -> None:
         raise Problem(403, "scope_missing", "This request requires a token with the 'admin' scope.")
 
 
+def _wants_private(fields: Mapping[str, str]) -> bool:
+    """Only the explicit choice of the whole tenant makes a user's token one that is not private."""
+    return fields.get("visibility") != "tenant"
+
+
 def _outlives(expires_at: datetime | None, other: datetime | None) -> bool:
     return other is not None and (expires_at is None or expires_at > other)
 
@@ -196,7 +215,12 @@ def _budget_key(name: str, period: Period) -> BudgetKey:
 
 
 def _form_loader(fields: Mapping[str, str]) -> PageLoader:
-    return lambda _, formatter: {"fields": fields, "scopes": SCOPES, "zone": formatter.zone.key}
+    return lambda _, formatter: {
+        "fields": fields,
+        "scopes": SCOPES,
+        "visibilities": VISIBILITIES,
+        "zone": formatter.zone.key,
+    }
 
 
 def _token_loader(token_id: UUID, fields: Mapping[str, str]) -> PageLoader:

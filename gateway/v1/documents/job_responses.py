@@ -230,5 +230,3 @@ def _remove_hidden_jobs(responses: Sequence[JobResponse], reach: Reach) -> None:
         response.copied_from = [source for source in response.copied_from if source not in hidden]
         if response.reused_from in hidden:
             response.reused_from = None
-        if response.message is not None:
-            response.message = without_hidden_jobs(response.message, reach)

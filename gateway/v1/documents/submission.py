@@ -145,17 +145,18 @@ class SubmissionValidator:
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot submit documents for another user."
             )
-        if bearer.is_private:
-            submission = submission.as_private(has_private_id=has_chosen_id)
-        if submission.source is not None:
-            self._check_source(submission.source)
-        if submission.callback_url is not None:
-            self._guard.check_url(submission.callback_url)
+        self._check_urls(submission)
         check_options(submission.tier, submission.options)
         refuse_ignored(query_fields(req), submission_terms(submission), "Send it in the request body.")
         if submission.mode is not None:
             check_mode(submission.mode, self._settings)
-        return submission
+        return submission.as_private(has_private_id=has_chosen_id) if bearer.is_private else submission
+
+    def _check_urls(self, submission: Submission) -> None:
+        if submission.source is not None:
+            self._check_source(submission.source)
+        if submission.callback_url is not None:
+            self._guard.check_url(submission.callback_url)
 
     def _check_source(self, source: str) -> None:
         if not source.lower().startswith("s3://"):
