@@ -99,7 +99,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "bad_parameter": "A query parameter is invalid or repeated. The response names it.",
     "foreign_form": "The dashboard form belongs to another session.",
     "foreign_tenant": "The request concerns another tenant, which requires the admin scope.",
-    "foreign_user": "The token is bound to a user, and the request concerns another user.",
+    "foreign_user": "The token is bound to a user, and the request would submit or change data of another.",
     "malformed_form": "The form cannot be decoded, or repeats a field.",
     "no_result": "The job ended without a result, or its result could not be fetched in time.",
     "not_in_result": "The result does not include the requested format.",
