@@ -12,7 +12,7 @@
 #
 #   docker compose --profile monitoring up --detach --wait
 #
-# Requires Docker Compose 2.23.1 or newer. docs/rabbitmq.md describes the RabbitMQ users.
+# Requires Docker Compose 2.23.1 or newer. docs/deploy.md describes the RabbitMQ users.
 
 name: parsegate
 
@@ -212,7 +212,7 @@ configs:
         {"name": "uploads", "tags": ["may-only-order"], "password": "${RABBITMQ_UPLOADS_PASSWORD:?see .env.example}"},
         {"name": "events", "tags": ["reads-results"], "password": "${RABBITMQ_EVENTS_PASSWORD:?see .env.example}"}
       ]}
-  rabbitmq-definitions: # see docs/rabbitmq.md
+  rabbitmq-definitions: # see docs/deploy.md
     content: |
       definitions.import_backend = local_filesystem
       definitions.local.path = /etc/rabbitmq/definitions

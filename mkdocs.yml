@@ -25,50 +25,37 @@ nav:
       - guides/routing.md
       - guides/without-a-key.md
       - guides/go-live.md
-  - "Reference: documents and money":
-      - submissions.md
-      - results.md
-      - callbacks.md
-      - file-types.md
-      - deletion.md
-      - billing.md
+  - Topics:
+      - parsing.md
       - routing.md
-      - page-ranges.md
+      - spending.md
       - tenants.md
+      - callbacks.md
       - trials.md
-  - "Reference: interfaces":
+      - glossary.md
+  - Interfaces:
       - commands.md
-      - parse.md
-      - Command options: reference/options.md
+      - dashboard.md
       - python.md
       - compatibility.md
-      - OCR API: reference/ocr.md
-      - dashboard.md
-      - Routes: reference/routes.md
-      - Request fields: reference/orders.md
-      - Events: reference/events.md
-      - Errors: reference/errors.md
-      - Job states: reference/states.md
-      - pipeline-003.md
-      - '"003" payloads': reference/003.md
-      - public-interface.md
-  - "Reference: operation":
+      - reference/ocr.md
+      - reference/003.md
+  - Operation:
+      - deploy.md
+      - operate.md
+      - recover.md
+      - upgrade.md
+      - security.md
+  - Look-up:
       - settings.md
       - limits.md
-      - rate-limits.md
-      - deployment.md
-      - proxies.md
-      - storage.md
-      - rabbitmq.md
-      - scale.md
-      - security.md
-      - runbook.md
-      - monitoring.md
-      - Metrics: reference/metrics.md
-      - dead-letters.md
-      - backup.md
-      - upgrade.md
-      - secrets.md
+      - reference/routes.md
+      - reference/request-fields.md
+      - reference/states.md
+      - reference/events.md
+      - reference/errors.md
+      - reference/metrics.md
+      - public-interface.md
   - For contributors:
       - contributors/architecture.md
       - contributors/failure-modes.md

@@ -140,7 +140,7 @@ class Settings(BaseModel):
     """Directory for the embedded database, the store, the secret key and the admin token."""
     results_url: str | None = _setting("PARSEGATE_RESULTS_URL")
     """Where uploaded files and results are stored: a folder, `s3://bucket/prefix` or any other fsspec URL (see
-    `docs/storage.md`). Must be the same location for every process. Unset: `store` in the data directory.
+    `docs/deploy.md`). Must be the same location for every process. Unset: `store` in the data directory.
     """
     source_roots: Annotated[tuple[Path | str, ...], BeforeValidator(parse_directories)] = _setting(
         "PARSEGATE_SOURCE_ROOTS", default=()
@@ -160,7 +160,7 @@ class Settings(BaseModel):
         "PARSEGATE_PROXY_HOSTS", default=()
     )
     """Domains of sources and callbacks that the egress proxy (`HTTPS_PROXY`) may resolve and reach, comma-separated.
-    Use `*` only if the proxy blocks private addresses (see `docs/proxies.md`). Unset: none.
+    Use `*` only if the proxy blocks private addresses (see `docs/deploy.md`). Unset: none.
     """
     mode: Annotated[Mode | None, spelled_as(Mode)] = _setting("PARSEGATE_MODE", "SERVICE_MODE")
     """`real`, `mock` (or `local`) or `hybrid`. Unset: `real` with an API key or `--simulator`, else `mock`."""

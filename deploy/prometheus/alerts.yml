@@ -1,4 +1,4 @@
-# Severity "page" needs attention now; "ticket" can wait for working hours. See docs/runbook.md for each alert.
+# Severity "page" needs attention now; "ticket" can wait for working hours. See docs/operate.md for each alert.
 # Every gateway reports the same installation-wide values, so the rules use max instead of sum.
 groups:
   - name: parsegate

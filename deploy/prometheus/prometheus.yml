@@ -5,7 +5,7 @@ global:
 
 rule_files: [/etc/prometheus/alerts.yml]
 
-# Alerts are not delivered until you configure an Alertmanager. See docs/monitoring.md for an example.
+# Alerts are not delivered until you configure an Alertmanager. See docs/operate.md for an example.
 # alerting: { alertmanagers: [{ static_configs: [{ targets: ["alertmanager:9093"] }] }] }
 
 scrape_configs:

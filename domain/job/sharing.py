@@ -1,4 +1,4 @@
-"""Which pages of another job with the same work key a job may take. `docs/billing.md` lists the exceptions."""
+"""Which pages of another job with the same work key a job may take. `docs/spending.md` lists the exceptions."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The rules of "saved": what the same requests would have cost more if sent straight to the provider.
 
-Where the truth is unknown, they give the lower figure. `docs/billing.md` states them for users.
+Where the truth is unknown, they give the lower figure. `docs/spending.md` states them for users.
 """
 
 from __future__ import annotations

@@ -2,7 +2,17 @@
 
 It holds ``manifest.json``, each part of the provider's response as it was sent, and each linked file. Members are
 numbered, so no name that the provider chose becomes a path. One file means that a result appears, is copied and is
-deleted in one step. The format is described in docs/results.md.
+deleted in one step.
+
+The manifest has:
+
+- ``version``: 1.
+- ``parts``: the member for each top-level field of the response, such as ``items``. Links, webhook settings,
+  ``user_metadata`` and the provider's ``job`` are not stored.
+- ``files``: the member for each artifact name.
+- ``artifacts``: the fields of each `Artifact`.
+- ``interrupted``: only while a download is unfinished, the member with the file's beginning, its ``offset`` and its
+  ``version``.
 """
 
 from __future__ import annotations

@@ -113,7 +113,7 @@ def check_policies(management_url: str, amqp_url: str) -> str:
         raise BadSetting(f"{display_url} is not RabbitMQ's management API. Check --management.") from None
     if without_policy := [name for name in _ALL_QUEUES if not policies.get(name)]:
         message = "These queues have no policy and can fill the disk"
-        raise BadSetting(f"{message}: {', '.join(without_policy)}. Import definitions.json; see docs/rabbitmq.md.")
+        raise BadSetting(f"{message}: {', '.join(without_policy)}. Import definitions.json; see docs/deploy.md.")
     return f"every queue has a policy: {', '.join(sorted({str(policies[name]) for name in _ALL_QUEUES}))}"
 
 
@@ -139,7 +139,7 @@ def _check_permissions(connection: Any) -> None:
     except ChannelClosedByBroker as error:
         message = "Grant the user the permissions in" if error.reply_code == 403 else "See"
         raise BadSetting(
-            f"RabbitMQ refused a required operation ({error.reply_text}). {message} docs/rabbitmq.md."
+            f"RabbitMQ refused a required operation ({error.reply_text}). {message} docs/deploy.md."
         ) from None
 
 

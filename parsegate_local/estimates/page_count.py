@@ -1,7 +1,7 @@
 """Count the pages that a document is priced for, before it is sent.
 
 PDFs and images are counted. Other types are estimated from their content, or from their size if they are unreadable;
-see ``docs/billing.md``. A damaged document raises nothing here: the provider or the local parser reports the
+see ``docs/spending.md``. A damaged document raises nothing here: the provider or the local parser reports the
 problem.
 """
 

@@ -1,7 +1,7 @@
 """Runs a history a second time, straight against the provider with its cache on, and compares the two bills.
 
 The saving that Parsegate reports must be their difference in a calm history, and may never be more.
-`docs/billing.md` names the cases in which it is another figure, and each is marked below.
+`docs/spending.md` names the cases in which it is another figure, and each is marked below.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Every option of the v1 upload form, and what Parsegate does with it. docs/compatibility.md lists the same table.
+"""Every option of the v1 upload form, and what Parsegate does with it. docs/compatibility.md lists them for users.
 
 The mapping follows the provider's migration guide
 (https://developers.llamaindex.ai/llamaparse/parse/guides/migration-v1-to-v2/).

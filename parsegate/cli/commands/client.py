@@ -49,7 +49,7 @@ def submit(
 ) -> None:
     """Submit documents for parsing.
 
-    Example: parsegate submit policy.pdf --tier agentic --wait
+    Example: parsegate submit policy.pdf --wait
     """
     check_document_id(fields, len(files))
     if mode is not None:

@@ -77,7 +77,7 @@ def compare(
     are parsed by the provider within the normal budget, and no page is paid for again in a later run. The exit status
     is 1 if a file could not be read or a page could not be compared.
 
-    Example: parsegate compare contracts -o report.html --tier agentic
+    Example: parsegate compare contracts -o report.html
     """
     if output is not None:
         _check_output(output, dry_run=dry_run)

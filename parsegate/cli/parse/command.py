@@ -78,7 +78,7 @@ def parse(
     Without -o, one document's result goes to standard output and everything else to standard error. The exit status
     is then also 1 if the result lacks pages.
 
-    Example: parsegate parse contracts -o parsed --tier agentic
+    Example: parsegate parse contracts -o parsed
     """
     if output in {"", "-"}:
         raise click.BadParameter("Name a folder, or leave it out to print one result.", param_hint="--output")

@@ -1,4 +1,4 @@
-"""Restoring a backup with the commands in `docs/backup.md` pays for nothing twice."""
+"""Restoring a backup with the commands in `docs/recover.md` pays for nothing twice."""
 
 from __future__ import annotations
 

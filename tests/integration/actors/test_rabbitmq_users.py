@@ -233,7 +233,7 @@ def test_a_full_queue_is_a_503_until_there_is_room(rabbit: NodeWithUsers, tmp_pa
 
 
 def test_no_user_can_connect_before_a_password_is_set(rabbit: NodeWithUsers) -> None:
-    """Follows docs/rabbitmq.md. This clears the passwords, so it must be the last test in the module."""
+    """Follows docs/deploy.md. This clears the passwords, so it must be the last test in the module."""
     node = rabbit.node
     assert all(can_connect(rabbit.url(user)) for user in USERS)
     node.control("import_definitions", str(ROOT / "definitions.json"))

@@ -8,92 +8,77 @@ from typing import Final
 from domain import errors
 from domain.errors import ParsegateError
 from tests.support.docs.reasons import Reason, reasons
-from tests.support.docs.reference_tables import NOTE, first, table
+from tests.support.docs.reference_tables import NOTE, first
+
+FIX_REQUEST: Final = "Fix the request"
+FIX_DOCUMENT: Final = "Fix the document, and submit it again"
+FIX_SENDER: Final = "Fix the service that sends the webhook"
+CHECK_ACCESS: Final = "Check the token and the id"
+TRY_LATER: Final = "Try again later, after any `Retry-After`"
+RETRY_JOB: Final = "Fix any cause in the message, then retry the job"
+RUN_DOCTOR: Final = "Run `parsegate doctor`, and fix what it reports"
+WAIT: Final = "Wait, because Parsegate retries by itself"
+HEADINGS: Final = (FIX_REQUEST, FIX_DOCUMENT, CHECK_ACCESS, TRY_LATER, RETRY_JOB, RUN_DOCTOR, WAIT, FIX_SENDER)
+"""Advice that many reasons share. Each is a section of the page."""
+OTHERS: Final = "Other reasons"
 
 ADVICE_BY_CLASS: Final[Mapping[str, str]] = {
-    "Waiting": "Nothing. The job resumes automatically, and waiting does not count as a retry.",
-    "Transient": "Nothing. Parsegate retries with backoff.",
-    "ProviderResponseLost": "Nothing. Parsegate checks whether the call took effect, and repeats it only if not.",
-    "StoreRefused": "Fix the address, credentials or permissions. Work then resumes automatically.",
-    "Permanent": "Fix the cause given in the message, then run `parsegate jobs retry`.",
-    "RequestRejected": "Fix the request and submit it with a new `document_id`.",
-    "RequestConflict": "Use the existing job, or submit with a different `document_id`.",
-    "DocumentRefused": "Fix the document and submit it again.",
-    "ProviderRejected": "Fix the problem that the provider reports, and submit the document again.",
-    "NotFound": "Check the id and the token's tenant.",
-    "FileArchived": "Restore the object that the message names. Then repeat the request, or retry the job.",
-    "ResultLost": "Try again in a minute. If the result is still missing, submit with a new `document_id`.",
-    "Misconfigured": "Run `parsegate doctor`, and fix the setting, key or account that it reports.",
+    "Waiting": WAIT,
+    "Transient": WAIT,
+    "StoreRefused": RUN_DOCTOR,
+    "Permanent": RETRY_JOB,
+    "RequestRejected": FIX_REQUEST,
+    "RequestConflict": "Use the existing job, or another `document_id`.",
+    "DocumentRefused": FIX_DOCUMENT,
+    "ProviderRejected": FIX_DOCUMENT,
+    "NotFound": CHECK_ACCESS,
+    "FileArchived": RETRY_JOB,
+    "ResultLost": "Try again in a minute. If it is still missing, submit with a new `document_id`.",
+    "Misconfigured": RUN_DOCTOR,
 }
 """The advice for each branch of the error hierarchy."""
 
 BY_STATUS: Final[Mapping[str, str]] = {
-    "400": "Fix the request.",
-    "401": "Send a valid API token.",
+    **dict.fromkeys(("400", "413", "415", "416", "422"), FIX_REQUEST),
+    **dict.fromkeys(("401", "403", "404"), CHECK_ACCESS),
+    **dict.fromkeys(("409", "429", "503"), TRY_LATER),
     "402": "Raise the budget, or wait for the next day or month.",
-    "403": "Use a token with the required access.",
-    "404": "Check the id and the token's tenant.",
-    "409": "Try again later.",
-    "410": "Nothing. The data was deleted.",
-    "413": "Send a smaller request.",
-    "415": "Fix the request.",
-    "416": "Request a different range, or the whole result.",
-    "422": "Fix the request.",
-    "429": "Retry after the delay in `Retry-After`.",
-    "503": "Retry after the delay in `Retry-After`.",
+    "410": "",
 }
 """The advice for each HTTP status."""
 
-RETRY_ADVICE: Final = "Run `parsegate jobs retry`. The retry may be billed."
 ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     **dict.fromkeys(
-        ("cancelled_at_provider", "gone_at_provider", "never_taken", "sent_elsewhere", "stuck"), RETRY_ADVICE
+        ("cancelled_at_provider", "gone_at_provider", "never_taken", "sent_elsewhere", "stuck", "internal_error"),
+        RETRY_JOB,
     ),
+    **dict.fromkeys(("UNKNOWN", "JOB_EXPIRE", "TIMEOUT", "failed_003", "no_result", "dead_letter"), RETRY_JOB),
     **dict.fromkeys(
         ("digest_mismatch", "document_mismatch", "job_mismatch", "job_missing", "malformed_event", "event_refused"),
-        "Fix the service that sends the event.",
+        FIX_SENDER,
     ),
-    **dict.fromkeys(("malformed_limit", "unknown_limit"), "Fix the request."),
-    "storage_quota_exceeded": "Delete documents or raise the quota. Then submit again, or retry the failed job.",
-    "field_ignored": "Send the field where the message says, or leave it out.",
-    "product_not_served": "Follow the advice in the message. See [Compatibility](../compatibility.md).",
-    "token_name_taken": "Choose another name.",
-    **dict.fromkeys(("client_disconnected", "wait_timed_out"), "Repeat the request. It joins the same job."),
-    "invalid_base64": "Fix the request.",
-    "attempt_open": "Try again later.",
-    "no_slot": "Nothing. The job resumes automatically.",
-    "nothing_to_retry": "Nothing.",
-    "sent_just_now": "Wait a minute.",
-    "UNKNOWN": RETRY_ADVICE,
-    "JOB_EXPIRE": "Parsegate retries once. If that fails too, run `parsegate jobs retry`.",
-    "TIMEOUT": "Parsegate retries once. If that fails too, run `parsegate jobs retry`.",
-    "internal_error": "Check the log, then run `parsegate jobs retry`.",
-    "cancelled": "Nothing, or run `parsegate jobs retry`.",
-    "dead_letter": "Fix the reported cause, then run `parsegate dead-letters replay`.",
-    "message_refused": "Fix the publisher. The message is now a dead letter.",
-    "failed_003": "Run `parsegate jobs retry` to parse the document with the provider.",
-    "no_result": "Run `parsegate jobs retry`. It first looks for a result that was already paid for.",
+    "bad_signature": FIX_SENDER,
+    **dict.fromkeys(
+        ("malformed_limit", "unknown_limit", "field_ignored", "token_name_taken", "invalid_base64", "message_refused"),
+        FIX_REQUEST,
+    ),
+    **dict.fromkeys(("idempotency_key_reused", "not_in_result"), FIX_REQUEST),
+    **dict.fromkeys(("client_disconnected", "wait_timed_out", "attempt_open", "sent_just_now", "too_soon"), TRY_LATER),
+    **dict.fromkeys(("no_slot", "closed_attempt"), WAIT),
+    **dict.fromkeys(("no_secret_key", "setting_missing"), RUN_DOCTOR),
+    # These messages need no advice.
+    **dict.fromkeys(("cancelled", "nothing_to_retry", "not_deleted", "job_has_ended", "no_preview", "body_gone"), ""),
+    **dict.fromkeys(("foreign_origin", "link_refused", "document_deleted"), ""),
+    "storage_quota_exceeded": "Delete documents, or raise the quota.",
+    "product_not_served": "See [LlamaCloud's clients](../compatibility.md).",
     "foreign_form": "Reload the page.",
-    "foreign_origin": "Submit the form from the dashboard.",
-    "job_has_not_ended": "Cancel the job, or wait for it to finish.",
-    "not_deleted": "Nothing. The document still exists.",
-    "not_in_result": "Use another format, or submit the document as the response describes.",
-    "link_refused": "Request a new link.",
-    "body_gone": "Nothing. The data was deleted.",
-    "document_deleted": "Nothing, or submit the document with a new `document_id`.",
-    "job_has_ended": "Nothing. The job has finished.",
-    "bad_signature": "Check the secret, and sign the exact bytes that are sent.",
-    "no_secret_key": "Set `PARSEGATE_SECRET_KEY`.",
-    "setting_missing": "Set the setting named in the message.",
-    "endpoint_disabled": "Fix the receiver, run `parsegate webhooks enable`, then `redeliver` the missed events.",
-    "closed_attempt": "Nothing. The next attempt gets its own reservation.",
-    "budget_exhausted": "Raise the budget, or wait for the next day or month.",
-    "over_a_whole_window": "Raise the budget, or request fewer pages or a cheaper tier.",
-    "idempotency_key_reused": "Use a new key, or a new `document_id`.",
-    "differs": "Follow the advice in the message. See [Go live](../guides/go-live.md).",
-    "too_soon": "Wait until the time given in the message.",
+    "job_has_not_ended": "Cancel it, or wait.",
+    "endpoint_disabled": "See [Callbacks](../callbacks.md#retries-and-disabled-endpoints).",
+    "budget_exhausted": BY_STATUS["402"],
+    "over_a_whole_window": "Raise the budget, or use `split`, fewer pages or a cheaper tier.",
+    "differs": "See [Go live](../guides/go-live.md).",
 }
-"""Advice for reasons that need more than their error class's."""
+"""Advice for reasons that need other advice than their error class's."""
 
 DESCRIPTIONS: Final[Mapping[str, str]] = {
     "bad_parameter": "A query parameter is invalid or repeated. The response names it.",
@@ -108,6 +93,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "over_a_whole_window": "The document costs more than a budget's entire limit for a day or month.",
     "event_refused": 'A "003" webhook is invalid. `parsegate webhooks rejected` shows why.',
     "cancelled": "The job was cancelled.",
+    "job_has_not_ended": "A running job cannot be deleted.",
     "dead_letter": "The submit message was never processed. `parsegate dead-letters list` shows why.",
     "failed_003": 'A "003" webhook reported that parsing failed.',
     "budget_exhausted": "A budget is exhausted, and `PARSEGATE_ON_BUDGET_EXHAUSTED` is `reject`.",
@@ -139,41 +125,54 @@ WEBHOOKS: Final[Mapping[str, str]] = {
 
 
 def errors_page() -> str:
-    """Render `docs/reference/errors.md`."""
-    tree, rows = [], [("Error", "`reason`", "Meaning", "What to do")]
-    for kind, depth in _below(ParsegateError):
-        tree.append(f"{'    ' * depth}{kind.__name__}")
-        if branch := _branch(kind):
-            rows.append((f"`{kind.__name__}`", f"`{kind.reason}`", first(kind.__doc__), ADVICE_BY_CLASS[branch]))
-    general = {kind.reason for kind, _ in _below(ParsegateError)}
-    known = reasons()
-    specific = {name: one for name, one in known.items() if name not in general}
-    specific |= {name: Reason(words, known[name].by if name in known else "") for name, words in DESCRIPTIONS.items()}
-    own = table(
-        ("`reason`", "Message or meaning", "What to do"),
-        *(
-            (f"`{name}`", specific[name].words, what_to_do(name, specific[name].by))
-            for name in sorted(specific, key=str.lower)
-        ),
-    )
-    provider = {**errors.PERMANENT_FAILURES, **errors.TRANSIENT_FAILURES}
-    provider["UNKNOWN"] = "Any other failure. The job's `message` has the provider's explanation."
-    failures = table(
-        ("`reason`", "Meaning", "What to do"),
-        *((f"`{name}`", words, what_to_do(name, "DocumentRefused")) for name, words in provider.items()),
-    )
-    webhooks = table(("`reason`", "Meaning"), *((f"`{name}`", words) for name, words in WEBHOOKS.items()))
+    """Render `docs/reference/errors.md`, with the reasons grouped by what to do about them."""
+    sections: dict[str, list[str]] = {heading: [] for heading in (*HEADINGS, OTHERS)}
+    for name, reason in sorted(_all_reasons().items(), key=lambda item: item[0].lower()):
+        advice = what_to_do(name, reason.by)
+        line = f"- `{name}`: {reason.words}"
+        if advice in HEADINGS:
+            sections[advice].append(line)
+        else:
+            sections[OTHERS].append(f"{line} {advice}".rstrip())
+    sections["Further reasons in `parsegate webhooks rejected`"] = [
+        f"- `{name}`: {words}" for name, words in WEBHOOKS.items()
+    ]
     return (
         f"{NOTE}# Errors\n\nEvery error has a stable reason code. A failed job has it in `reason`. Over HTTP, errors "
-        "are problem details (RFC 9457) whose `type` is `/problems/<reason>`. Match on the code: messages may change."
-        "\n\n## Error classes\n\nThe classes are grouped by how to respond to them.\n\n```text\n"
-        + "\n".join(tree) + "\n```\n\n" + table(*rows)
-        + f"\nThe names from earlier releases still work: {_aliases()}.\n"
-        + f"\n## Specific reasons\n\nIn a message, `…` stands for a value.\n\n{own}\n"
-        f"## Provider failures\n\nIf the provider cannot parse a document, the job fails with the provider's code."
-        f"\n\n{failures}\n## Rejected webhooks\n\n`parsegate webhooks rejected` lists events that were rejected or "
-        f"ignored, with one of these reasons or one from the tables above.\n\n{webhooks}"
-    )  # fmt: skip
+        "are problem details (RFC 9457) whose `type` is `/problems/<reason>`. Match on the code, because messages may "
+        "change. Codes in capitals are the provider's, and `…` stands for a value. A retry may be billed.\n"
+        + "".join(f"\n## {heading}\n\n" + "\n".join(lines) + "\n" for heading, lines in sections.items())
+        + _classes_section()
+    )
+
+
+def _classes_section() -> str:
+    classes = {name: kind for name, kind in vars(errors).items() if isinstance(kind, type)}
+    aliases = ", ".join(f"`{name}` is `{kind.__name__}`" for name, kind in classes.items() if name != kind.__name__)
+    tree = "".join(
+        f"{'    ' * (kind.__mro__.index(ParsegateError) - 1)}{kind.__name__}: {kind.reason}\n"
+        for kind in _subclasses(ParsegateError)
+    )
+    return (
+        f"\n## Error classes\n\nIn `domain.errors`, these derive from `ParsegateError`:\n\n```text\n{tree}```\n\n"
+        f"The names from earlier releases still work: {aliases}.\n"
+    )
+
+
+def _all_reasons() -> dict[str, Reason]:
+    """Collect the reasons of the source, the error classes and the provider."""
+    found = reasons()
+    del found[ParsegateError.reason]
+    for name, words in DESCRIPTIONS.items():
+        found[name] = Reason(words, found[name].by if name in found else "")
+    for kind in _subclasses(ParsegateError):
+        found[kind.reason] = Reason(first(kind.__doc__), kind.__name__)
+    for name, words in errors.PERMANENT_FAILURES.items():
+        found[name] = Reason(words, "DocumentRefused")
+    for name, words in errors.TRANSIENT_FAILURES.items():
+        found[name] = Reason(f"{words} Parsegate tries once more before the job fails.", "")
+    found["UNKNOWN"] = Reason("Any other failure at the provider. The job's `message` has its explanation.", "")
+    return found
 
 
 def what_to_do(reason: str, by: str) -> str:
@@ -185,17 +184,12 @@ def what_to_do(reason: str, by: str) -> str:
     return ADVICE_BY_CLASS[_branch(getattr(errors, by, errors.Permanent)) or "Permanent"]
 
 
-def _below(kind: type[ParsegateError], depth: int = 0) -> Iterator[tuple[type[ParsegateError], int]]:
-    """An error and those below it in `domain.errors`, and how deep each is."""
-    yield kind, depth
+def _subclasses(kind: type[ParsegateError]) -> Iterator[type[ParsegateError]]:
+    """Yield every class below an error in `domain.errors`."""
     for child in kind.__subclasses__():
         if child.__module__ == errors.__name__:
-            yield from _below(child, depth + 1)
-
-
-def _aliases() -> str:
-    classes = {name: kind for name, kind in vars(errors).items() if isinstance(kind, type)}
-    return ", ".join(f"`{name}` is `{kind.__name__}`" for name, kind in classes.items() if name != kind.__name__)
+            yield child
+            yield from _subclasses(child)
 
 
 def _branch(kind: type[ParsegateError]) -> str | None:

@@ -31,27 +31,28 @@ EVENTS: Final[Mapping[EventType, str]] = {
 
 def events_page() -> str:
     """Render the events page."""
-    rows = table(("Routing key", "What happened"), *((f"`{one}`", EVENTS[one]) for one in EventType))
     forms = dict.fromkeys(EVENT_DATA_TYPES.values())
     return (
-        f"{NOTE}# Events\n\nEvents are published as CloudEvents 1.0 JSON on the topic exchange `{EVENTS_EXCHANGE}`. "
-        "Document events are also signed and sent to the request's `callback_url`, and budget events to "
-        "[`PARSEGATE_BUDGET_ALERT_URL`](../guides/spending.md#alerts). An event's `data` has the fields "
-        "below and a `correlation_id`. The message headers also carry the job, tenant and correlation id. "
-        f"[asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
-        f"{rows}{''.join(map(_fields_of, forms))}"
+        f"{NOTE}# Events\n\nEvents are CloudEvents 1.0 in JSON, and all are published on the exchange "
+        f"`{EVENTS_EXCHANGE}`. Document events also go to the request's [`callback_url`](../callbacks.md), and budget "
+        "events to the [alert URL](../guides/spending.md#alerts). An event's `data` has a `correlation_id` and the "
+        "fields below, whose types are in [asyncapi.json](asyncapi.json).\n" + "".join(map(_events_section, forms))
     )
 
 
-def _fields_of(form: Any) -> str:
-    names = ", ".join(f"`{one}`" for one in EventType if EVENT_DATA_TYPES[one] is form)
-    schema = TypeAdapter(form).json_schema()
-    rows = [(f"`{name}`", _kind(field_schema)) for name, field_schema in schema["properties"].items()]
-    words = " ".join(inspect.cleandoc(form.__doc__ or "").split()).replace("``", "`")
-    return f"\n## {names}\n\n{words}\n\n{table(('Field', 'Type'), *rows)}"
+def _events_section(form: Any) -> str:
+    """Render the events that share one form of data."""
+    events = [event for event in EventType if EVENT_DATA_TYPES[event] is form]
+    names = ", ".join(f"`{event}`" for event in events)
+    description = " ".join(inspect.cleandoc(form.__doc__ or "").split()).replace("``", "`")
+    fields = ", ".join(f"`{name}`" for name in TypeAdapter(form).json_schema()["properties"])
+    occasions = ""
+    if len(events) > 1:
+        occasions = "".join(f"- `{event}`: {EVENTS[event]}\n" for event in events) + "\n"
+    return f"\n## {names}\n\n{occasions}{description}\n\nFields: {fields}.\n"
 
 
-def orders_page() -> str:
+def request_fields_page() -> str:
     """Render the request fields page."""
     about = dict(re.findall(r"^ {4}(\w+): (.+(?:\n {8}.+)*)", inspect.cleandoc(Submission.__doc__ or ""), re.MULTILINE))
     schema = Submission.model_json_schema()
@@ -75,8 +76,7 @@ def orders_page() -> str:
     return (
         f"{NOTE}# Request fields\n\nThese fields are the JSON of a message to the `{SUBMIT_EXCHANGE}` exchange, "
         "or the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
-        "replaced by `source_url` or a `file` part. [Submissions](../submissions.md#messages-on-rabbitmq) shows a "
-        "complete message, and [asyncapi.json](asyncapi.json) is the machine-readable version.\n\n"
+        "replaced by `source_url` or a `file` part. A message requires a `source`.\n\n"
         f"{table(('Field', 'Type', 'Default', 'Description'), *rows)}"
     )
 

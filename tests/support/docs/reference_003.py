@@ -43,7 +43,10 @@ def page_003() -> str:
     body = json.dumps(EVENT, indent=2)
     forms = [EVENT, *(EVENT | one for one in SHORTER)]
     assert [parse_003(json.dumps(form).encode()).status for form in forms]
-    names = [(f"`{state}`", f"`{STATUS_003[state]}`") for state in JobState]
+    names = [
+        (f"`{name}`", ", ".join(f"`{state}`" for state in JobState if STATUS_003[state] == name))
+        for name in dict.fromkeys(STATUS_003.values())
+    ]
     paths = [
         ("`" + path.replace(str(USER), "{user_id}").replace(str(DOCUMENT), "{document_id}") + "`", what)
         for path, what in (
@@ -52,13 +55,15 @@ def page_003() -> str:
         )
     ]
     others = ",\n".join(f"  {json.dumps(one)}" for one in SHORTER)
-    return f"""{NOTE}# "003" payloads
+    return f"""{NOTE}# The "003" pipeline
 
-The webhook payloads, state names and storage paths of the ["003" pipeline](../pipeline-003.md).
+"003" is the upload pipeline that preceded Parsegate. Its webhooks, state names, paths and [settings](../settings.md)
+still work. **If you run no service that was written for it, ignore everything marked "003".**
 
 ## Webhooks
 
-`POST /api/v1/webhooks/llamaparse` and `POST /webhook/llamaparse/{{job_id}}` accept an event. The
+`POST /api/v1/webhooks/llamaparse` and `POST /webhook/llamaparse/{{job_id}}` accept an event, so let the sender
+reach them. The
 `X-Webhook-Signature` header is the lower-case hex HMAC-SHA256 of the raw body, keyed with `LLAMAPARSE_WEBHOOK_SECRET`.
 
 ```json
@@ -78,15 +83,15 @@ match its UTF-8 content. These forms are also accepted, together with the ids:
 The response is 200 with `success`, `message`, `job_id`, `document_id` and `processed_at`. A missing or wrong signature
 gets 401, and an invalid event gets 422; `parsegate webhooks rejected` shows why. A result or failure is accepted only
 if the body contains the `job_id` and the `parse_job_id` that the job is waiting for. Any other event only makes
-Parsegate fetch the job's status from the provider.
+Parsegate fetch the job's status from the provider. Such a result has only Markdown and text, and does not
+[continue](../parsing.md#continuation) past its page limit.
 
 ## States
 
-Jobs and events carry the "003" name of their state in `status_003`.
-
-{table(("State", "`status_003`"), *names)}
+{table(("`status_003`", "States"), *names)}
 ## Paths
 
-Paths are relative to `PARSEGATE_RESULTS_URL`, or to `store` in the data directory.
+Paths are relative to `PARSEGATE_RESULTS_URL`, or to `store` in the data directory. An id that is not a UUID is
+replaced by a derived one.
 
 {table(("Path", "Content"), *paths)}"""

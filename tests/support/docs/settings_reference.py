@@ -20,17 +20,6 @@ as unset. To read a value from a file, add `_FILE` to the setting's name.
 or an unreadable `.env` stops every command with an error.
 
 """
-AFTER: Final = """
-## Price changes
-
-`PARSEGATE_PRICES` and `PARSEGATE_USD_PER_CREDIT` accept a start date for each price, in the budget's time zone:
-`agentic=10; 2026-12-01: agentic=12` and `0.00125; 2026-12-01: 0.0015`. Earlier jobs keep their prices, and
-`parsegate usage` converts each day at that day's rate. Always give a new price a date: one without a date applies to
-the past too, and changes the dollar amounts in old reports.
-
-A change of `PARSEGATE_PLAN` applies from the moment when a process starts with it, and earlier work keeps its dollars.
-Give every process the same plan. If the plan was wrong all along, set `PARSEGATE_USD_PER_CREDIT` without a date.
-"""
 UNSET: Final = " Unset: "
 """What begins the last sentence about a setting whose default is no value."""
 
@@ -44,7 +33,7 @@ def settings_page() -> str:
         rows.append(
             (names, unset or f"`{_written(Settings.model_fields[field].default)}`", description.removesuffix("."))
         )
-    return NOTE + BEFORE + table(*rows) + AFTER
+    return NOTE + BEFORE + table(*rows)
 
 
 def _documented() -> Iterator[tuple[str, str]]:

@@ -20,8 +20,8 @@ from click.testing import CliRunner
 from domain.settings import Settings, read_settings, setting_names
 from domain.wire.messages import validate_message
 from parsegate.cli import cli
+from tests.support.docs.command_reference import commands_of
 from tests.support.docs.markdown import FILES, anchors_of, blocks_of, links_of, manual
-from tests.support.docs.reference import commands_of
 from tests.support.docs.settings_reference import settings_page
 from tests.support.system.servers import ROOT
 

@@ -14,7 +14,7 @@ from domain.wire.messages import EVENTS_EXCHANGE, QUEUES, SUBMIT_EXCHANGE
 from llamaparse.simulator import SimulatorSettings, serve
 from parsegate.cli import cli
 from tests.integration.gateway.dashboard.test_access import table
-from tests.support.docs.reference import commands_of
+from tests.support.docs.command_reference import commands_of
 
 COMMANDS = """
 demo

@@ -63,8 +63,6 @@ def test_every_reader_option_is_listed_as_it_is_handled():
     page = listed("Reader options")
     for name, option in OPTIONS.items():
         assert page[name][0] == ("refused" if isinstance(option, Refused) else STATUSES[type(option)]), name
-        if isinstance(option, Copied | Combined):
-            assert page[name][1] == f"`{option.target}`", name
 
 
 def test_the_tier_table_is_what_the_options_select():
