@@ -20,6 +20,8 @@ UUID_TEXT: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 """A UUID in its canonical lower-case form."""
 
 DEFAULT_TENANT: Final = "default"
+NO_USER: Final = UUID(int=0)
+"""The `user_id` of submissions that have none."""
 MAX_ID_CHARS: Final = 128
 ID_RULE: Final = f"a string of 1 to {MAX_ID_CHARS} characters without control characters"
 PLAIN_TEXT_PATTERN: Final = r"^[^\u0000-\u001f\u007f-\u009f]+$"

@@ -383,6 +383,8 @@ class Budget(Base):
     configured = TextField(null=True)
     changed_at = UtcField()
     changed_by = TextField()
+    inherited = BooleanField(default=False)
+    """The user has no limit of their own, so this one is a copy of that of ``each-user``."""
 
 
 class BudgetWindow(Base):

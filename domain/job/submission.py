@@ -15,14 +15,13 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, 
 
 from domain.config.values import MAX_CALLBACK_BYTES
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
+from domain.ids import NO_USER as NO_USER
 from domain.ids import CallerId, external_id, internal_id, private_id
 from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode, Routing
 from domain.spelling import spelled_as
 
-NO_USER: Final = UUID(int=0)
-"""The `user_id` of submissions that have none."""
 MAX_NAME: Final = 255
 
 ShortText = Annotated[str, StringConstraints(min_length=1, max_length=MAX_NAME)]

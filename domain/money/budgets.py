@@ -18,18 +18,23 @@ from urllib.parse import unquote
 from zoneinfo import ZoneInfo
 
 from domain.errors import RequestRejected
-from domain.ids import DEFAULT_TENANT, ID_RULE, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
+from domain.ids import DEFAULT_TENANT, ID_RULE, NO_USER, CallerId, internal_id, is_derived, loose_uuid, parse_caller_id
 from domain.money.amounts import Millicredits, parse_amount_or_unlimited
 from domain.spelling import canonical_name
 
 
 class BudgetScope(StrEnum):
-    """What a budget applies to: all spending, a tenant, a user or a token."""
+    """What a budget applies to: all spending, a tenant, a user, a token, or each user who has no limit of their own."""
 
     GLOBAL = "global"
     TENANT = "tenant"
     USER = "user"
     TOKEN = "token"
+    EACH_USER = "each-user"
+
+    @property
+    def has_subject(self) -> bool:
+        return self not in {BudgetScope.GLOBAL, BudgetScope.EACH_USER}
 
 
 class Period(StrEnum):
@@ -44,10 +49,10 @@ class BudgetKey:
     """Identifies a budget: ``global/day``, ``tenant:acme/month``, ``user:12345/day``, ``token:uploads/day``.
 
     ``user@acme:12345/day`` applies in that tenant only. If a key names no tenant, a UUID applies in every tenant, and
-    any other id in the default one.
+    any other id in the default one. ``each-user/day`` is the limit of every user who has none of their own.
 
     Args:
-        subject: the tenant name, token name or user id as given; empty for the global budget.
+        subject: the tenant name, token name or user id as given; empty for ``global`` and ``each-user``.
         tenant: the only tenant in which a user's budget applies; otherwise empty.
     """
 
@@ -77,12 +82,25 @@ class BudgetKey:
         """The subject as jobs store it: for a user, the internal UUID."""
         return str(internal_id(self.tenant, parse_caller_id(self.subject))) if self.tenant else self.subject
 
+    @cached_property
+    def limit_sources(self) -> tuple[BudgetKey, ...]:
+        """The budgets that decide which limit a user in a tenant inherits; none for any other budget.
+
+        The first is ``each-user``. For a UUID, the second is the user's budget in every tenant, which wins over it.
+        """
+        if not self.tenant or self.subject == str(NO_USER):
+            return ()
+        default, user_id = each_user_budget(self.period), parse_caller_id(self.subject)
+        return (default,) if isinstance(user_id, str) else (default, user_budget(None, user_id, self.period))
+
     @property
     def description(self) -> str:
         """A phrase for messages, such as ``the daily budget of tenant acme``."""
         adjective = "daily" if self.period is Period.DAY else "monthly"
         if self.scope is BudgetScope.GLOBAL:
             return f"the {adjective} budget"
+        if self.scope is BudgetScope.EACH_USER:
+            return f"the {adjective} budget of each user"
         where = f" in tenant {self.tenant}" if self._names_tenant else ""
         return f"the {adjective} budget of {self.scope.value} {self.subject}{where}"
 
@@ -93,6 +111,8 @@ class BudgetKey:
 
 
 GLOBAL_DAY: Final = BudgetKey(BudgetScope.GLOBAL, Period.DAY)
+DEFAULT_LIMIT: Final = "default"
+"""Given as a user's limit, it removes that limit, so that ``each-user`` applies."""
 
 
 @lru_cache(maxsize=1024)
@@ -119,10 +139,11 @@ def parse_budget_key(text: str) -> BudgetKey:
     is_valid_tenant = tenant is None or (0 < len(tenant) <= 255 and "\0" not in tenant)
     is_known_scope = scope in {item.value for item in BudgetScope} and is_valid_tenant
     is_bad_subject = len(subject) > 255 or ("/" in subject and not has_period)
-    if not is_known_scope or is_bad_subject or (scope == BudgetScope.GLOBAL) == bool(subject):
+    if not is_known_scope or is_bad_subject or BudgetScope(scope).has_subject != bool(subject):
         raise RequestRejected(
             f"Invalid budget {text[:80]!r}. "
-            "Use global, tenant:NAME, token:NAME, user:ID or user@TENANT:ID, optionally followed by /day or /month. "
+            "Use global, tenant:NAME, token:NAME, each-user, user:ID or user@TENANT:ID, "
+            "optionally followed by /day or /month. "
             "A name or id that contains a slash needs the period."
         )
     if scope == BudgetScope.USER:
@@ -139,6 +160,11 @@ def user_budget(tenant: str | None, user_id: CallerId, period: Period) -> Budget
         return BudgetKey(BudgetScope.USER, period, user_id, tenant or DEFAULT_TENANT)
     assert not is_derived(user_id), "a budget is named by the user's id as given"
     return BudgetKey(BudgetScope.USER, period, str(user_id), tenant or "")
+
+
+def each_user_budget(period: Period) -> BudgetKey:
+    """Return the key of the limit for users who have none of their own."""
+    return BudgetKey(BudgetScope.EACH_USER, period)
 
 
 def applicable_budgets(tenant: str, user_id: CallerId, token: str | None) -> Sequence[BudgetKey]:

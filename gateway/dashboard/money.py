@@ -18,10 +18,10 @@ from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
-from gateway.v1.money.budget import can_see_budget
+from gateway.v1.money.budget import MAX_LISTED_USERS, can_see_budget, users_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
 from models.money import drifts
-from models.money.budgets import Balance, list_balances
+from models.money.budgets import Balance, find_balances
 from models.money.dollar_limits import Dollars, in_dollars
 from models.money.forecasts import forecast_budgets
 from models.money.price_history import budget_rate_history, past_prices
@@ -73,6 +73,8 @@ class BudgetView:
     key: str
     name: str
     is_global: bool
+    is_each_user: bool
+    is_inherited: bool
     limit: Amount | None
     allowed: Amount | None
     spent: Amount
@@ -88,6 +90,28 @@ class BudgetView:
     forecast: str
     ends: str
     resets: str
+
+
+@dataclass(frozen=True)
+class UserView:
+    """A user's balance under ``each-user``. `key` is that of the user's budget."""
+
+    key: str
+    user: str
+    tenant: str
+    used: Amount
+    remaining: Amount | None
+    is_full: bool
+
+
+@dataclass(frozen=True)
+class UsersView:
+    """The users who have reserved or spent under an ``each-user`` budget. `listed` has those who spent most."""
+
+    period: Period
+    active: int
+    exhausted: int
+    listed: Sequence[UserView]
 
 
 @dataclass(frozen=True)
@@ -134,6 +158,7 @@ class MoneyOverview:
 
     Args:
         audience: the tenants or user whose spending is shown.
+        users: for an admin, the users under each ``each-user`` budget, by its key.
         others: the number of tenants beyond those shown and their total, if any.
         open_drifts: the number of unexplained discrepancies.
     """
@@ -146,6 +171,7 @@ class MoneyOverview:
     rate: CreditRate
     has_no_daily_budget: bool
     budgets: Sequence[BudgetView]
+    users: Mapping[str, UsersView]
     total: Amount
     hours: Sequence[HourView]
     tenants: Sequence[TenantView]
@@ -227,12 +253,12 @@ class Formatter:
         return moment.astimezone(self.zone).isoformat(" ", "milliseconds")[:23]
 
 
-def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOverview:
+def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_users: bool = False) -> MoneyOverview:
     """Load today's figures as visible to a token."""
     viewer, zone = Viewer(bearer), settings.budget_timezone
     formatter, day = Formatter.at(now, settings), window_at(Period.DAY, now, zone)
-    all_balances = list_balances(now, zone)
-    visible = [balance for balance in all_balances if viewer.can_see(balance)]
+    visible = [one for one in visible_balances(bearer, now, zone) if viewer.can_see(one) and not one.is_placeholder]
+    users = users_by_default(bearer, visible, now, zone)
     by_budget = forecast_budgets(visible, now, zone)
     spent = _spent_today(day, viewer, formatter)
     tenants, others = tenant_views(spent.tenants)
@@ -243,8 +269,9 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         at=f"{now.astimezone(zone):%H:%M:%S %Z}",
         is_simulated=settings.api_key is not None and settings.api_key.get_secret_value() == SIMULATOR_KEY,
         rate=settings.prices_at(now).rate,
-        has_no_daily_budget=all(balance.key != GLOBAL_DAY for balance in all_balances),
+        has_no_daily_budget=all(balance.is_placeholder for balance in find_balances([GLOBAL_DAY], now, zone)),
         budgets=[budget_view(each, by_budget[each.key], settings.thresholds, formatter) for each in visible],
+        users={str(key): _users_view(key.period, found, formatter, all_users) for key, found in users.items()},
         total=Amount.of(spent.total.usd, spent.total.billed),
         hours=hour_views(day, spent.days, formatter),
         tenants=tenants,
@@ -252,6 +279,18 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings) -> MoneyOve
         open_drifts=drifts.count_open(reach=viewer.reach),
         is_admin=viewer.is_admin,
     )
+
+
+def _users_view(period: Period, balances: Sequence[Balance], formatter: Formatter, all_users: bool) -> UsersView:
+    rates = budget_rate_history(formatter.settings)
+    listed = []
+    for balance in balances if all_users else balances[:MAX_LISTED_USERS]:
+        key, dollars = balance.key, in_dollars(balance, rates, formatter.now)
+        used = Amount.of(dollars.spent + dollars.reserved, balance.used)
+        _, _, remaining = _format_allowances(balance, dollars)
+        listed.append(UserView(str(key), key.subject, key.tenant, used, remaining, is_full=balance.remaining == 0))
+    exhausted = sum(balance.remaining == 0 for balance in balances)
+    return UsersView(period, len(balances), exhausted, listed)
 
 
 def describe_day(day: Window, zone: ZoneInfo) -> str:
@@ -272,10 +311,10 @@ def budget_view(balance: Balance, forecast: Forecast, thresholds: Sequence[int],
     base_limit, allowed, remaining = _format_allowances(balance, dollars)
     return BudgetView(
         key=str(balance.key),
-        name=balance.key.description.removeprefix("the ").capitalize()
-        if not balance.key.subject
-        else _budget_title(balance),
+        name=_budget_title(balance),
         is_global=balance.key.scope is BudgetScope.GLOBAL,
+        is_each_user=balance.key.scope is BudgetScope.EACH_USER,
+        is_inherited=balance.is_inherited,
         limit=base_limit,
         allowed=allowed,
         spent=Amount.of(dollars.spent, balance.spent),

@@ -19,6 +19,8 @@ from gateway.http.bodies import validate_object
 from gateway.http.problems import capitalize_detail
 from gateway.http.threads import run_in
 from gateway.resource import requires
+from gateway.v1.admin.operations import ModeResource
+from gateway.v1.money.budget import ALL_USERS
 from gateway.v1.money.drifts import MAX_EXPLANATION_LENGTH, DriftService, Explanation
 from models.admin.tokens import TokenScope
 from models.money import drifts
@@ -29,7 +31,13 @@ class BudgetsPage(Page):
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        await self._render_page(req, resp, "budgets.html", _load_today)
+        all_users = ALL_USERS.parse(req)
+
+        def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            today = load_overview(viewer.bearer, formatter.now, self._settings, all_users=all_users)
+            return {"today": today, "mode": ModeResource(self._dependencies).show().mode}
+
+        await self._render_page(req, resp, "budgets.html", load)
 
 
 class DriftsPage(Page):
@@ -38,10 +46,6 @@ class DriftsPage(Page):
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         await self._render_page(req, resp, "drifts.html", _load_drifts)
-
-
-def _load_today(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-    return {"today": load_overview(viewer.bearer, formatter.now, formatter.settings)}
 
 
 def _load_drifts(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:

@@ -250,6 +250,8 @@ def _is_outside(key: BudgetKey) -> Any:
     match key.scope:
         case BudgetScope.GLOBAL:
             return Value(False)
+        case BudgetScope.EACH_USER:  # It limits jobs only through their users' budgets.
+            return Value(True)
         case BudgetScope.TENANT:
             return Job.tenant != key.subject
         case BudgetScope.USER if key.tenant:

@@ -7,11 +7,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
 from typing import Any, Final
-from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import structlog
-from peewee import Select, Value, fn
 
 from domain.clock import format_utc
 from domain.errors import NotFound, RequestRejected
@@ -23,18 +21,24 @@ from domain.money.budgets import (
     Period,
     Window,
     applicable_budgets,
+    each_user_budget,
     parse_budget_key,
     window_at,
 )
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
-from models.money.ledger import find_budgets, lock_exclusively, open_window
+from models.money import each_user
+from models.money.backfill import backfill_window
+from models.money.budget_rows import find_budgets, store_inherited
+from models.money.ledger import lock_exclusively, open_window
 from models.service_tables import Token
-from models.tables import Attempt, Budget, BudgetWindow, Document, Job, LedgerEntry
+from models.tables import Budget, BudgetWindow, Document, Job
 
 CHANGED_BY_SETTING: Final = "setting"
 """The `changed_by` value of a limit that comes from the settings."""
+
+_SCOPES_OF_USERS: Final = frozenset({BudgetScope.USER, BudgetScope.EACH_USER})
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -47,6 +51,8 @@ class Balance:
         amount: the limit per window; None means unlimited.
         usd, extra_usd: the limit and the increase as entered, if they were given in dollars.
         extra: the temporary increase; 0 once it has expired.
+        is_inherited: the user has no limit of their own, so this one is that of ``each-user``.
+        is_placeholder: no daily budget was ever set, so its limit is zero.
     """
 
     key: BudgetKey
@@ -60,6 +66,8 @@ class Balance:
     changed_by: str
     changed_at: datetime
     extra_usd: Decimal | None = None
+    is_inherited: bool = False
+    is_placeholder: bool = False
 
     @property
     def in_credits(self) -> bool:
@@ -74,6 +82,10 @@ class Balance:
     def remaining(self) -> Millicredits | None:
         """The amount that can still be reserved, never negative. None means unlimited."""
         return None if self.limit is None else Millicredits(max(0, self.limit - self.reserved - self.spent))
+
+    @property
+    def used(self) -> Millicredits:
+        return Millicredits(self.reserved + self.spent)
 
 
 def configure_daily_budget(
@@ -115,21 +127,53 @@ def set_budget(
     usd_text = None if usd is None else f"{usd:f}"
     window = window_at(key.period, now, zone)
     with transaction():
-        if not _is_set(key):
+        if key.scope in _SCOPES_OF_USERS or not _is_set(key):
             # Block concurrent ledger postings while the existing reservations are counted.
             lock_exclusively()
         existing = Budget.get_or_none(Budget.budget == str(key))
-        before = None if existing is None else _audit_value(existing.amount, existing.usd)
+        before = None if existing is None or existing.inherited else _audit_value(existing.amount, existing.usd)
         record_change(
             ChangeKind.BUDGET_LIMIT, str(key), who=who, now=now, before=before, after=_audit_value(amount, usd_text)
         )
-        if existing is not None:
+        if existing is None:
+            Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=who).execute()
+            open_window(str(key), window.name)
+            if key.scope is not BudgetScope.EACH_USER:
+                backfill_window(key, window, now)
+        else:
             Budget.update(usd=usd_text).where(Budget.budget == str(key)).execute()
             _update_budget(key, window, now, who, amount=amount)
+            if existing.inherited:
+                _set_inherited(existing, window, now, who, inherited=False)
+        if key.scope in _SCOPES_OF_USERS:
+            each_user.apply_default(key.period, window, who=who, now=now)
+
+
+def remove_own_limit(key: BudgetKey, *, who: str, now: datetime, zone: ZoneInfo) -> None:
+    """Remove a user's own limit, so that ``each-user`` applies, now or once it is set. The user's spending is kept."""
+    assert key.scope is BudgetScope.USER
+    window = window_at(key.period, now, zone)
+    with transaction():
+        lock_exclusively()
+        existing = Budget.get_or_none(Budget.budget == str(key))
+        if existing is None or existing.inherited:
             return
-        Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=who).execute()
-        open_window(str(key), window.name)
-        _backfill_window(key, window, now)
+        before = _audit_value(existing.amount, existing.usd)
+        after = {"follows": str(each_user_budget(key.period))}
+        record_change(ChangeKind.BUDGET_LIMIT, str(key), who=who, now=now, before=before, after=after)
+        _set_inherited(existing, window, now, who, inherited=True)
+        each_user.apply_default(key.period, window, who=who, now=now)
+
+
+def _set_inherited(row: Budget, window: Window, now: datetime, who: str, *, inherited: bool) -> None:
+    """Start or stop inheriting. The increase of ``each-user`` comes and goes with its limit, and an own one stays."""
+    key = parse_budget_key(row.budget)
+    default = Budget.get_or_none(Budget.budget == str(each_user_budget(key.period)))
+    increase = each_user.increase_of(default if inherited else None)
+    if each_user.has_own_increase(row, default, now):
+        increase = each_user.increase_of(row)
+    Budget.update(inherited=inherited, extra_usd=increase["extra_usd"]).where(Budget.budget == row.budget).execute()
+    _update_budget(key, window, now, who, extra=increase["extra"], extra_until=increase["extra_until"])
 
 
 def _audit_value(amount: int | None, usd: str | None) -> dict[str, Any]:
@@ -159,24 +203,43 @@ def grant_extra(
         raise RequestRejected(
             f"The increase would end at {until:%Y-%m-%d %H:%M} UTC, which has passed. Use a later time."
         )
+    window = window_at(key.period, now, zone)
     with transaction():
-        if Budget.get_or_none(Budget.budget == str(key)) is None:
-            raise NotFound(f"No limit is set for {key.description}.")
+        if key.scope in _SCOPES_OF_USERS:
+            lock_exclusively()
+        before = _get_row(key)
+        store_inherited(str(key))
         after = {"credits": float(to_credits(extra)), "until": format_utc(until)}
         record_change(ChangeKind.BUDGET_INCREASE, str(key), who=who, now=now, after=after)
         Budget.update(extra_usd=None if usd is None else f"{usd:f}").where(Budget.budget == str(key)).execute()
-        _update_budget(key, window_at(key.period, now, zone), now, who, extra=extra, extra_until=until)
+        _update_budget(key, window, now, who, extra=extra, extra_until=until)
+        if key.scope is BudgetScope.EACH_USER:
+            each_user.apply_increase(before, window, now)
 
 
 def list_balances(now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
-    """Return every budget's current balance, global budgets first."""
+    """Return the current balance of every budget that was set, global budgets first. Inherited ones are left out."""
     with reading():
-        found = _load_balances(list(Budget.select().order_by(Budget.budget)), now, zone)
+        found = _load_balances(list(Budget.select().where(~Budget.inherited)), now, zone)
     return sorted(found, key=lambda balance: (balance.key.scope is not BudgetScope.GLOBAL, str(balance.key)))
 
 
+def list_inherited_balances(period: Period, now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
+    """Return the balances of the users who have reserved or spent under ``each-user`` in its window, highest first."""
+    window = window_at(period, now, zone)
+    query: Any = Budget.select(Budget, BudgetWindow)
+    query = query.join(BudgetWindow, on=BudgetWindow.budget == Budget.budget, attr="state")
+    is_used = BudgetWindow.reserved + BudgetWindow.spent > 0
+    query = query.where(
+        Budget.inherited, Budget.amount.is_null(False), BudgetWindow.window_name == window.name, is_used
+    )
+    with reading():
+        found = [_build_balance(row, window, row.state, now) for row in query]
+    return sorted(found, key=lambda balance: (-balance.used, str(balance.key)))
+
+
 def find_balances(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> Sequence[Balance]:
-    """Return the current balances of those `keys` that have a budget."""
+    """Return the current balances of those `keys` that have a budget, which may be inherited."""
     with reading():
         return _load_balances(find_budgets(keys), now, zone)
 
@@ -184,10 +247,18 @@ def find_balances(keys: Sequence[BudgetKey], now: datetime, zone: ZoneInfo) -> S
 def get_balance(key: BudgetKey, now: datetime, zone: ZoneInfo) -> Balance:
     """Return a budget's current balance, or raise `NotFound` if the budget is not set."""
     with reading():
-        row = Budget.get_or_none(Budget.budget == str(key))
-        if row is None:
-            raise NotFound(f"No limit is set for {key.description}.")
-        return _load_balances([row], now, zone)[0]
+        return _load_balances([_get_row(key)], now, zone)[0]
+
+
+def _get_row(key: BudgetKey) -> Budget:
+    """Return a budget's row, or raise `NotFound` if the budget is neither set nor inherited."""
+    for row in find_budgets([key]):
+        if not row.inherited or row.amount is not None:
+            return row
+    hint = ""
+    if key.scope is BudgetScope.USER and not key.tenant:
+        hint = f" What the user inherits from each-user is named user@TENANT:{key.subject}/{key.period}."
+    raise NotFound(f"No limit is set for {key.description}.{hint}")
 
 
 def is_known_subject(key: BudgetKey) -> bool:
@@ -195,7 +266,7 @@ def is_known_subject(key: BudgetKey) -> bool:
     subject = key.internal_subject
     queries: Sequence[Any]
     match key.scope:
-        case BudgetScope.GLOBAL:
+        case BudgetScope.GLOBAL | BudgetScope.EACH_USER:
             return True
         case BudgetScope.TENANT:
             queries = Token.select().where(Token.tenant == subject), Job.select().where(Job.tenant == subject)
@@ -225,64 +296,6 @@ def _update_budget(key: BudgetKey, window: Window, now: datetime, who: str, **ch
 
 def _is_set(key: BudgetKey) -> bool:
     return bool(Budget.select().where(Budget.budget == str(key)).exists())
-
-
-def _backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
-    """Post the window's existing reservations and spending to a new budget, even if they exceed its limit."""
-    in_scope: Any = True
-    if key.scope is BudgetScope.TENANT:
-        in_scope = Job.tenant == key.subject
-    elif key.scope is BudgetScope.USER:
-        in_scope = Document.user_id == UUID(key.internal_subject)
-        if key.tenant:
-            in_scope &= Job.tenant == key.tenant
-    elif key.scope is BudgetScope.TOKEN:
-        in_scope = Job.token == key.subject
-    # An attempt reserves the same amount in each of its budgets.
-    closing = LedgerEntry.alias("closing")
-    is_closed = fn.EXISTS(closing.select(Value(1)).where(closing.closes == LedgerEntry.entry_id))
-    reservations = LedgerEntry.select(LedgerEntry.attempt, fn.MAX(LedgerEntry.amount).alias("amount")).join(Attempt)
-    reservations = reservations.where(LedgerEntry.kind == "reserve", Attempt.settled_at.is_null(), ~is_closed)
-    reservations = reservations.group_by(LedgerEntry.attempt)
-    bills = Attempt.select(Attempt.attempt_id, Attempt.billed.alias("amount"))
-    bills = bills.where(Attempt.settled_at >= window.starts_at, Attempt.billed > 0)
-    reserved, settled = (
-        query.switch(Attempt).join(Job).join(Document).where(in_scope) for query in (reservations, bills)
-    )
-    for kind, amounts in (("reserve", reserved), ("adjust", settled)):
-        _post_amounts(key, window, amounts.alias("taken"), kind, now)
-
-
-def _post_amounts(key: BudgetKey, window: Window, amounts: Any, kind: str, now: datetime) -> None:
-    """Post each attempt's amount to a window, as reserved (``reserve``) or spent (``adjust``)."""
-    is_window = (BudgetWindow.budget == str(key)) & (BudgetWindow.window_name == window.name)
-    before: BudgetWindow = BudgetWindow.get(is_window)
-    is_reservation, amount = kind == "reserve", amounts.c.amount
-    running_total = fn.SUM(amount).over(order_by=[amounts.c.attempt_id])
-    columns: dict[Any, Any] = {
-        LedgerEntry.attempt: amounts.c.attempt_id,
-        LedgerEntry.budget: Value(str(key)),
-        LedgerEntry.window_name: Value(window.name),
-        LedgerEntry.kind: Value(kind),
-        LedgerEntry.amount: amount,
-        LedgerEntry.reserved_change: amount if is_reservation else Value(0),
-        LedgerEntry.spent_change: Value(0) if is_reservation else amount,
-        LedgerEntry.reserved_after: running_total if is_reservation else Value(before.reserved),
-        LedgerEntry.spent_after: Value(before.spent) if is_reservation else running_total,
-        LedgerEntry.carried: Value(is_reservation),
-        LedgerEntry.drift: Value(False),
-        LedgerEntry.at: Value(LedgerEntry.at.db_value(now)),
-        LedgerEntry.why: Value(f"{'reserved' if is_reservation else 'settled'} before this budget was set"),
-    }
-    rows = Select([amounts], list(columns.values())).order_by(amounts.c.attempt_id)
-    LedgerEntry.insert_from(rows, list(columns)).execute()
-    change = LedgerEntry.reserved_change if is_reservation else LedgerEntry.spent_change
-    total = LedgerEntry.select(fn.COALESCE(fn.SUM(change), 0)).where(
-        LedgerEntry.budget == str(key), LedgerEntry.window_name == window.name
-    )
-    BudgetWindow.update({BudgetWindow.reserved if is_reservation else BudgetWindow.spent: total}).where(
-        is_window
-    ).execute()
 
 
 _WINDOW: Final[Prepared[BudgetWindow]] = Prepared(
@@ -323,7 +336,14 @@ def _build_balance(row: Budget, window: Window, state: BudgetWindow | None, now:
         changed_by=row.changed_by,
         changed_at=row.changed_at,
         extra_usd=Decimal(row.extra_usd) if has_extra and row.extra_usd is not None else None,
+        is_inherited=row.inherited,
+        is_placeholder=is_placeholder(row),
     )
+
+
+def is_placeholder(row: Budget) -> bool:
+    """True for the limit of zero that the daily budget has until it is set."""
+    return row.changed_by == CHANGED_BY_SETTING and row.configured is None and row.amount == 0
 
 
 def budget_keys(job: Job) -> tuple[BudgetKey, ...]:

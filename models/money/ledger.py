@@ -5,7 +5,7 @@ and the limit is part of the UPDATE that reserves, so two processes cannot both 
 
 The lock order is job, attempt, then budget windows by name. Every posting also takes an advisory lock in shared mode.
 Creating a budget takes it exclusively, before any other lock, because it counts existing reservations and must not miss
-a concurrent one.
+a concurrent one. So does a change of what users inherit from ``each-user``.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from domain.money.amounts import Millicredits, from_usd
 from domain.money.budgets import BudgetKey, Window, parse_budget_key, window_at
 from models.db.compiled_queries import Prepared, create
 from models.db.database import advisory_lock, is_postgres, reading, transaction
+from models.money.budget_rows import find_budgets, store_inherited
 from models.tables import Budget, BudgetWindow, LedgerEntry
 
 _POSTING: Final = 0x6C656467
@@ -195,23 +196,8 @@ def entries(attempt_id: UUID) -> Sequence[LedgerEntry]:
 
 
 def active_budgets(keys: Sequence[BudgetKey]) -> Sequence[BudgetKey]:
-    """The budgets in `keys` that are set, in lock order."""
+    """The budgets in `keys` that are set or inherited, in lock order."""
     return [parse_budget_key(row.budget) for row in find_budgets(keys)]
-
-
-def find_budgets(keys: Sequence[BudgetKey]) -> Sequence[Budget]:
-    """The rows of the budgets in `keys` that are set, sorted by name."""
-    if not keys:
-        return []
-    with reading():
-        found = _named(len(keys)).rows(*map(str, keys))
-    return sorted(found, key=lambda row: row.budget)
-
-
-@cache
-def _named(count: int) -> Prepared[Budget]:
-    """A query for `count` budgets by name."""
-    return Prepared(lambda *names: Budget.select().where(Budget.budget.in_(names)), *[Budget.budget] * count)
 
 
 def limit_at(now: datetime) -> Any:
@@ -229,6 +215,8 @@ def open_window(budget: str, window_name: str, usd_per_credit: Decimal | None = 
         return
     with transaction():
         query = Budget.select().where(Budget.budget == budget)
+        if not query.exists():
+            store_inherited(budget)
         row = (query.for_update() if is_postgres() else query).get()
         amount = row.amount
         if row.usd is not None and usd_per_credit is not None:

@@ -100,7 +100,7 @@ def quote_notes(quote: Mapping[str, Any]) -> Iterator[str]:
     if any(file["pages_guessed"] for file in quote["files"]):
         yield "~ is an estimate and <= the page limit. The limit's price is reserved, but only parsed pages are billed."
     if not is_paid:
-        yield "In mock mode, documents are parsed locally at no cost. The prices shown are for LlamaParse."
+        yield "In local mode, documents are parsed locally at no cost. The prices shown are for LlamaParse."
         return
     if not quote["fits"] and quote["pages"]:
         yield from _over_budget_notes(quote)
@@ -140,8 +140,15 @@ def budget_tables(budgets: Sequence[Mapping[str, Any]]) -> Iterator[Table]:
                 heading, justify="right" if right_aligned else "left", overflow="fold", no_wrap=not is_name
             )
         for budget in budgets:
-            table.add_row(*(_BUDGET_COLUMNS[heading](budget) for heading in headings))
+            table.add_row(*(_budget_cell(budget, heading) for heading in headings))
         yield table
+
+
+def _budget_cell(budget: Mapping[str, Any], heading: str) -> str:
+    """Format a cell. ``each-user`` has a limit, but its users' own rows have the spending."""
+    if budget["budget"].startswith("each-user/") and heading in {"spent", "reserved", "remaining", "forecast"}:
+        return "-"
+    return _BUDGET_COLUMNS[heading](budget)
 
 
 def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
@@ -149,6 +156,10 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
     if response["daily_limit_usd"] is None:
         yield str(response["note"])
     for budget in response["budgets"]:
+        if budget.get("users"):
+            yield _describe_users(budget, response["budgets"])
+        if budget.get("inherited"):
+            continue
         if budget["note"]:
             yield f"{printable(budget['budget'])}: {budget['note']}"
         if budget["extra_until"]:
@@ -158,6 +169,15 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
         if exhausted_at and not budget["note"]:
             name, when = printable(budget["budget"]), _format_time(exhausted_at)
             yield f"{name}: At the current rate, the budget runs out around {when}."
+
+
+def _describe_users(default: Mapping[str, Any], budgets: Sequence[Mapping[str, Any]]) -> str:
+    """Say how many users have spent under ``each-user``, and how to see those who are not listed."""
+    users, window = default["users"], default["window"]
+    active = pluralize(users["active"], "user")
+    note = f"{default['budget']}: Used by {active} so far, and used up by {users['exhausted']:,}."
+    listed = sum(budget["inherited"] and budget["window"] == window for budget in budgets)
+    return f"{note} To list them all, use 'parsegate budget show --all-users'." if listed < users["active"] else note
 
 
 def usage_table(report: Mapping[str, Any]) -> str:
@@ -204,7 +224,8 @@ def _format_limit(budget: Mapping[str, Any]) -> str:
     if budget["limit_usd"] == "unlimited":
         return "unlimited"
     extra = f" + {_format_amount(budget, 'extra')}" if budget["extra_usd"] else ""
-    return _format_amount(budget, "limit") + extra
+    origin = " (default)" if budget.get("inherited") else ""
+    return _format_amount(budget, "limit") + extra + origin
 
 
 def _format_amount(budget: Mapping[str, Any], name: str) -> str:

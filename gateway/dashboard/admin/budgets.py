@@ -12,7 +12,15 @@ import falcon.asgi
 from domain.clock import format_utc
 from domain.errors import RequestRejected
 from domain.money.amounts import Amount, to_credits
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, parse_budget_key, user_budget
+from domain.money.budgets import (
+    DEFAULT_LIMIT,
+    GLOBAL_DAY,
+    BudgetKey,
+    BudgetScope,
+    Period,
+    parse_budget_key,
+    user_budget,
+)
 from domain.wire.strict_json import check_text
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
 from gateway.dashboard.frame import Page, PageLoader, redirect, single_param, text_params
@@ -78,10 +86,9 @@ class NewBudgetPage(_BudgetForm):
     def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
         key, limit = _parse_key(fields), parse_money("Limit", fields.get("limit", ""))
         wanted = None if limit is None else limit.millicredits(self._settings.prices_at(now).usd_per_credit)
+        found = find_balances([key], now, self._settings.budget_timezone)
         # The same limit is accepted, so that a form sent twice is no error.
-        if any(
-            found.amount not in {None, wanted} for found in find_balances([key], now, self._settings.budget_timezone)
-        ):
+        if any(one.amount not in {None, wanted} and not one.is_inherited and not one.is_placeholder for one in found):
             raise RequestRejected(f"{key.description} already has a limit. Edit it in the list of budgets.")
         return _amount_body(key, "limit", limit)
 
@@ -99,7 +106,8 @@ class EditBudgetPage(_BudgetForm):
                 "budget": budget_view(balance, forecast, self._settings.thresholds, formatter),
                 "fields": {"limit": _limit_text(balance), **fields},
                 "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
-                "is_required": balance.key == GLOBAL_DAY,
+                "is_users": balance.key.scope is BudgetScope.USER,
+                "may_remove": _may_remove(balance),
                 "zone": formatter.zone.key,
             }
 
@@ -110,6 +118,8 @@ class EditBudgetPage(_BudgetForm):
         match fields.get("do"):
             case "limit":
                 return _amount_body(key, "limit", parse_money("Limit", fields.get("limit", "")))
+            case "remove_limit" if key.scope is BudgetScope.USER:
+                return {"budget": str(key), "limit_usd": DEFAULT_LIMIT}
             case "remove_limit":
                 return _amount_body(key, "limit", None)
             case "increase":
@@ -119,6 +129,13 @@ class EditBudgetPage(_BudgetForm):
             case "remove_increase":
                 return {"budget": str(key), "extra_usd": "0"}
         raise RequestRejected("Unknown action. Reload the page and try again.")
+
+
+def _may_remove(balance: Balance) -> bool:
+    """Whether there is a limit to remove. A user's own ``unlimited`` is one, because it overrides ``each-user``."""
+    if balance.key.scope is BudgetScope.USER:
+        return not balance.is_inherited
+    return balance.amount is not None and balance.key != GLOBAL_DAY
 
 
 def _amount_body(key: BudgetKey, field: str, amount: Amount | None) -> dict[str, str]:
@@ -140,7 +157,7 @@ def _key_of(req: falcon.asgi.Request) -> BudgetKey:
 def _parse_key(fields: Mapping[str, str]) -> BudgetKey:
     scope = parse_choice("Applies to", fields.get("scope", ""), BudgetScope)
     period, subject = parse_choice("Resets", fields.get("period", ""), Period), fields.get("subject", "")
-    if scope is BudgetScope.GLOBAL:
+    if not scope.has_subject:
         return BudgetKey(scope, period)
     if scope is BudgetScope.USER:
         given_tenant = fields.get("tenant", "").strip()

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
+from domain.money.budgets import Period
 from domain.ratelimit.breaker import BreakerState
 from domain.settings import Mode
 from gateway.dashboard.job_view import JOBS_PATH
@@ -74,7 +75,9 @@ def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
 
 
 def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
-    if today.has_no_daily_budget and mode is not Mode.MOCK:
+    if mode is Mode.MOCK:
+        return  # The local parser needs no budget.
+    if today.has_no_daily_budget:
         title, detail = "No daily budget is set", "No documents are sent to LlamaParse until an admin sets one."
         if today.is_admin:
             link = url(BUDGETS_PATH, "new", scope="global")
@@ -96,6 +99,12 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
     if others := low[MAX_BUDGETS:]:
         title = f"{counted(len(others), 'more budget')} running low"
         yield Item("budgets", title, "Each is close to its limit or used up.", "View budgets", url(BUDGETS_PATH))
+    for users in today.users.values():
+        if users.exhausted:
+            adjective = "daily" if users.period is Period.DAY else "monthly"
+            title = f"{counted(users.exhausted, 'user')} used up their {adjective} budget"
+            name = f"users-{users.period}"
+            yield Item(name, title, "They have the default limit.", "View users", f"{url(BUDGETS_PATH)}#{name}")
 
 
 def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:

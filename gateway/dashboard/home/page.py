@@ -52,7 +52,7 @@ class HomeFigures(Page):
             "today": today,
             "mode": mode.mode,
             # An admin sees every budget, and only the global ones limit all that is shown here.
-            "budgets": [budget for budget in today.budgets if budget.is_global or not viewer.is_admin],
+            "budgets": [one for one in today.budgets if one.is_global or not (viewer.is_admin or one.is_each_user)],
             "attention": attention_items(viewer, formatter, today, mode, dead_letters),
             "jobs": job_views(jobs, formatter),
             "submit_url": origin + url("/v1/documents"),

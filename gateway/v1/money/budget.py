@@ -6,14 +6,16 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import falcon.asgi
 
 from domain.errors import NotFound
 from domain.money.amounts import ZERO
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, window_at
+from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, each_user_budget, user_budget, window_at
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import NotFinite, media_type, parse_json, read_body
+from gateway.http.parameters import BoolParameter
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
@@ -25,12 +27,25 @@ from models.admin.runtime_settings import clear_exhausted
 from models.admin.tokens import Bearer, TokenScope
 from models.db.database import transaction
 from models.jobs.queue import Blocked, next_waiting, wake_deferred
-from models.money.budgets import Balance, get_balance, grant_extra, is_known_subject, list_balances, set_budget
+from models.money.budgets import (
+    Balance,
+    find_balances,
+    get_balance,
+    grant_extra,
+    is_known_subject,
+    list_balances,
+    list_inherited_balances,
+    remove_own_limit,
+    set_budget,
+)
 from models.money.dollar_limits import in_dollars
 from models.money.forecasts import forecast_budgets
 from models.money.price_history import budget_rate_history
 
 MAX_BODY: Final = 64 * 1024
+MAX_LISTED_USERS: Final = 10
+"""How many of the users under ``each-user`` a list shows, so that it stays readable with hundreds."""
+ALL_USERS: Final = BoolParameter("all_users", "List every user who has spent under `each-user`. Needs an admin token.")
 _EXPIRE_IMMEDIATELY: Final = timedelta(seconds=1)
 
 
@@ -38,14 +53,16 @@ class BudgetResource(Resource):
     """``GET|PUT /v1/budget``. A change takes effect in every process as soon as it commits."""
 
     @requires(TokenScope.READ)
-    @operation("getBudget", {200: json_response(BudgetsResponse)})
+    @operation("getBudget", {200: json_response(BudgetsResponse)}, errors=(400,), parameters=[ALL_USERS.openapi])
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get budgets.
 
         Returns the global daily budget and every budget visible to the token, each with its current window.
-        For a private token, the top-level amounts are those of its user.
+        For a private token, the top-level amounts are those of its user. Of the users under `each-user`, an admin
+        token gets the ten who have spent most.
         """
-        resp.media = await run_in(self._pool, self._list_budgets, bearer_of(req))
+        all_users = ALL_USERS.parse(req)
+        resp.media = await run_in(self._pool, lambda: self._list_budgets(bearer_of(req), all_users=all_users))
 
     @requires(TokenScope.ADMIN)
     @operation(
@@ -73,15 +90,22 @@ class BudgetResource(Resource):
             await self._dependencies.enqueue("check_budget", job_id=next_job_id)
         return key
 
-    def _list_budgets(self, bearer: Bearer, changed: BudgetKey | None = None) -> BudgetsResponse:
-        now = self._clock()
-        visible = [
-            entry for entry in list_balances(now, self._settings.budget_timezone) if can_see_budget(bearer, entry)
-        ]
-        expected = forecast_budgets(visible, now, self._settings.budget_timezone)
+    def _list_budgets(
+        self, bearer: Bearer, changed: BudgetKey | None = None, *, all_users: bool = False
+    ) -> BudgetsResponse:
+        now, zone = self._clock(), self._settings.budget_timezone
+        visible = visible_balances(bearer, now, zone)
+        users = users_by_default(bearer, visible, now, zone)
+        for balances in users.values():
+            visible += balances if all_users else balances[:MAX_LISTED_USERS]
+        if changed is not None and (balance := self._find_balance(changed, now)) is not None:
+            visible.append(balance)
+        visible = list({entry.key: entry for entry in visible}.values())
+        expected = forecast_budgets(visible, now, zone)
         rates = budget_rate_history(self._settings)
         budgets = [
-            BudgetResponse.from_balance(entry, expected[entry.key], in_dollars(entry, rates, now)) for entry in visible
+            BudgetResponse.from_balance(entry, expected[entry.key], in_dollars(entry, rates, now), users.get(entry.key))
+            for entry in visible
         ]
         if changed is not None and not is_known_subject(changed):
             _warn_unknown_subject(changed, budgets)
@@ -94,24 +118,31 @@ class BudgetResource(Resource):
         now = self._clock()
         change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit, now)
         with transaction():
-            before = self._find_balance(change, now)
+            before = self._find_balance(change.key, now)
             self._apply(change, who, now)
-            after = get_balance(change.key, now, self._settings.budget_timezone)
-        if not _was_raised(before, after):
+            after = self._find_balance(change.key, now)
+        if not _was_raised(change.key, before, after) and not self._may_override_default(change.key, now):
             return change.key, None
         # Outside the transaction above, because the lock order is job first, then budget window.
         clear_exhausted()
         first = next_waiting(Blocked()) if wake_deferred(now) else None
         return change.key, None if first is None else first.job_id
 
-    def _find_balance(self, change: BudgetChange, now: datetime) -> Balance | None:
+    def _find_balance(self, key: BudgetKey, now: datetime) -> Balance | None:
         try:
-            return get_balance(change.key, now, self._settings.budget_timezone)
+            return get_balance(key, now, self._settings.budget_timezone)
         except NotFound:
             return None
 
+    def _may_override_default(self, key: BudgetKey, now: datetime) -> bool:
+        """True for a user's budget in every tenant, while ``each-user`` is set. It lifts the inherited limits."""
+        is_in_every_tenant = key.scope is BudgetScope.USER and not key.tenant
+        return is_in_every_tenant and self._find_balance(each_user_budget(key.period), now) is not None
+
     def _apply(self, change: BudgetChange, who: str, now: datetime) -> None:
-        if not change.is_extra:
+        if change.is_default:
+            remove_own_limit(change.key, who=who, now=now, zone=self._settings.budget_timezone)
+        elif not change.is_extra:
             set_budget(change.key, change.amount, who=who, now=now, zone=self._settings.budget_timezone, usd=change.usd)
         else:
             until = change.until or now + _EXPIRE_IMMEDIATELY
@@ -140,6 +171,25 @@ def _warn_unknown_subject(key: BudgetKey, budgets: Sequence[BudgetResponse]) -> 
             budget.note = " ".join(filter(None, [budget.note, hint]))
 
 
+def visible_balances(bearer: Bearer, now: datetime, zone: ZoneInfo) -> list[Balance]:
+    """Return the budgets that were set and that a token can see, and those that the token's user inherits."""
+    visible = [entry for entry in list_balances(now, zone) if can_see_budget(bearer, entry)]
+    if bearer.given_user_id is not None:
+        own = find_balances([user_budget(bearer.tenant, bearer.given_user_id, period) for period in Period], now, zone)
+        visible += (entry for entry in own if entry.is_inherited and entry.amount is not None)
+    return visible
+
+
+def users_by_default(
+    bearer: Bearer, visible: Sequence[Balance], now: datetime, zone: ZoneInfo
+) -> dict[BudgetKey, Sequence[Balance]]:
+    """Return the users who have spent under each ``each-user`` budget, highest first. Only an admin sees any."""
+    if not bearer.has_scope(TokenScope.ADMIN):
+        return {}
+    defaults = (entry.key for entry in visible if entry.key.scope is BudgetScope.EACH_USER and entry.amount is not None)
+    return {key: list_inherited_balances(key.period, now, zone) for key in defaults}
+
+
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
     """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's.
 
@@ -152,21 +202,23 @@ def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
         BudgetScope.TENANT: bearer.tenant,
         BudgetScope.USER: str(bearer.user_id),
         BudgetScope.TOKEN: bearer.name,
+        # A user's token sees the user's inherited budget instead.
+        BudgetScope.EACH_USER: "" if bearer.user_id is None else None,
     }
     is_own = entry.key.internal_subject == own[entry.key.scope] and entry.key.tenant in {"", bearer.tenant}
     return bearer.has_scope(TokenScope.ADMIN) or is_own
 
 
-def _was_raised(before: Balance | None, after: Balance) -> bool:
+def _was_raised(key: BudgetKey, before: Balance | None, after: Balance | None) -> bool:
     """True if deferred jobs may now fit.
 
     Nothing runs without a global daily budget; any other new budget only restricts.
     """
     if before is None:
-        return after.key == GLOBAL_DAY
+        return key == GLOBAL_DAY
     if before.limit is None:
         return False
-    return after.limit is None or after.limit > before.limit
+    return after is None or after.limit is None or after.limit > before.limit
 
 
 async def _read_json(req: falcon.asgi.Request) -> Any:

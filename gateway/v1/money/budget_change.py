@@ -22,7 +22,8 @@ from domain.money.amounts import (
     parse_amount,
     parse_amount_or_unlimited,
 )
-from domain.money.budgets import GLOBAL_DAY, BudgetKey, parse_budget_key
+from domain.money.budgets import DEFAULT_LIMIT, GLOBAL_DAY, BudgetKey, BudgetScope, parse_budget_key
+from domain.spelling import canonical_name
 from gateway.http.text_formats import DurationText, TimeText
 
 LIMIT_FIELDS: Final = ("daily_limit_usd", "limit_usd", "limit_credits")
@@ -45,8 +46,8 @@ PositiveCredits = Annotated[float, Field(gt=0, le=float(MAX_CREDITS))] | AmountT
 BudgetName = Annotated[
     str,
     Field(
-        pattern=rf"^((global|(tenant|token):[^/\n]{{1,250}}|{_USER})(/day|/month)?|{_USER_WITH_SLASH})$",
-        examples=["global/day", "tenant:acme/month", "token:uploads/day", "user:12345/day", "user@acme:12345/day"],
+        pattern=rf"^((global|each-user|(tenant|token):[^/\n]{{1,250}}|{_USER})(/day|/month)?|{_USER_WITH_SLASH})$",
+        examples=["global/day", "tenant:acme/month", "token:uploads/day", "each-user/day", "user@acme:12345/day"],
     ),
 ]
 
@@ -79,6 +80,15 @@ class LimitCredits(_BudgetSelector):
     limit_credits: Credits | Literal["unlimited"]
 
 
+class DefaultLimit(TypedDict):
+    """Remove a user's own limit, so that `each-user` applies."""
+
+    __pydantic_config__ = _FORBID_EXTRA  # type: ignore[misc]
+
+    budget: BudgetName
+    limit_usd: Literal["default"]
+
+
 class ExtraUsd(_BudgetSelector):
     """Increase a limit by an amount in dollars until the given time."""
 
@@ -107,7 +117,9 @@ class NoExtraCredits(_BudgetSelector):
     until: NotRequired[TimeText]
 
 
-BudgetChangeBody = DailyLimitUsd | LimitUsd | LimitCredits | ExtraUsd | ExtraCredits | NoExtraUsd | NoExtraCredits
+BudgetChangeBody = (
+    DailyLimitUsd | LimitUsd | LimitCredits | DefaultLimit | ExtraUsd | ExtraCredits | NoExtraUsd | NoExtraCredits
+)
 """A request sets exactly one limit or one increase."""
 
 
@@ -119,6 +131,7 @@ class BudgetChange:
         amount: the new limit, or the temporary increase if `is_extra`. None means unlimited.
         usd: the limit or increase in dollars, if it was given in dollars.
         until: when the increase expires. None for a limit, or when an increase is removed.
+        is_default: the user's own limit is removed, so that ``each-user`` applies.
     """
 
     key: BudgetKey
@@ -126,6 +139,7 @@ class BudgetChange:
     is_extra: bool = False
     until: datetime | None = None
     usd: Decimal | None = None
+    is_default: bool = False
 
 
 def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | None = None) -> BudgetChange:
@@ -145,15 +159,23 @@ def parse_budget_change(body: object, usd_per_credit: Decimal, now: datetime | N
     name, is_extra = amount_fields[0], amount_fields[0] in EXTRA_FIELDS
     if name == "daily_limit_usd" and "budget" in body:
         raise RequestRejected("daily_limit_usd sets only the global daily budget. For other budgets, use limit_usd.")
+    if "until" in body and not is_extra:
+        raise RequestRejected("until applies only to extra_usd or extra_credits. A limit does not expire.")
+    if not is_extra and canonical_name(body[name], [DEFAULT_LIMIT]) == DEFAULT_LIMIT:
+        return _default_limit(_parse_key(body))
     amount = _parse_amount(name, body[name], allow_unlimited=not is_extra)
     needs_until = is_extra and ((amount is not None and amount.value > 0) or "until" in body)
     until = _parse_until(body, now or datetime.now(UTC)) if needs_until else None
-    if "until" in body and not is_extra:
-        raise RequestRejected("until applies only to extra_usd or extra_credits. A limit does not expire.")
     if amount is None:
         return BudgetChange(_parse_key(body), None)
     usd = amount.value if amount.unit is Unit.USD else None
     return BudgetChange(_parse_key(body), amount.millicredits(usd_per_credit), is_extra, until, usd)
+
+
+def _default_limit(key: BudgetKey) -> BudgetChange:
+    if key.scope is not BudgetScope.USER:
+        raise RequestRejected("Only a user's limit can be 'default'. To remove another limit, set it to unlimited.")
+    return BudgetChange(key, None, is_default=True)
 
 
 def _parse_key(body: Mapping[str, Any]) -> BudgetKey:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from decimal import Decimal
 from typing import Literal, Self
 
@@ -51,6 +52,17 @@ class ForecastResponse(ResponseModel):
         )
 
 
+class UsersResponse(ResponseModel):
+    """The users to whom `each-user` applies, counted for each tenant."""
+
+    active: int = Field(description="How many have reserved or spent anything in this window.")
+    exhausted: int = Field(description="How many of them have nothing left.")
+
+    @classmethod
+    def from_balances(cls, balances: Sequence[Balance]) -> Self:
+        return cls(active=len(balances), exhausted=sum(balance.remaining == 0 for balance in balances))
+
+
 class BudgetSummary(ResponseModel):
     """The fields of the global daily budget that are repeated at the top level of the response."""
 
@@ -65,7 +77,7 @@ class BudgetSummary(ResponseModel):
 class BudgetResponse(BudgetSummary):
     """A budget and its current window. A limit is a number or `unlimited`; if unlimited, `free_*` is null.
 
-    `unit` is the unit in which the limit was set.
+    Nothing is booked to `each-user` itself: each user's spending is in a budget that is `inherited` from it.
     """
 
     budget: str = Field(description="The budget's key, such as `tenant:acme/month`.")
@@ -81,9 +93,13 @@ class BudgetResponse(BudgetSummary):
     free_credits: Number | None = Field(description="Credits that remain for new jobs.")
     changed_by: str = Field(description="Who last changed the budget.")
     changed_at: Time = Field(description="When the budget was last changed.")
+    inherited: bool = Field(description="Whether this is a user's budget with the limit of `each-user`.")
+    users: UsersResponse | None = Field(description="For `each-user` and an admin token, its users. Otherwise null.")
 
     @classmethod
-    def from_balance(cls, balance: Balance, forecast: Forecast, dollars: Dollars) -> Self:
+    def from_balance(
+        cls, balance: Balance, forecast: Forecast, dollars: Dollars, users: Sequence[Balance] | None = None
+    ) -> Self:
         return cls(
             budget=str(balance.key),
             name=balance.key.description,
@@ -104,6 +120,8 @@ class BudgetResponse(BudgetSummary):
             forecast=ForecastResponse.from_forecast(forecast, dollars),
             changed_by=balance.changed_by,
             changed_at=balance.changed_at,
+            inherited=balance.is_inherited,
+            users=None if users is None else UsersResponse.from_balances(users),
         )
 
 

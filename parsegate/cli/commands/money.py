@@ -16,9 +16,10 @@ import click
 from domain.clock import format_utc, parse_deadline
 from domain.errors import RequestRejected
 from domain.money.amounts import MILLI, Amount, format_credits_with_unit, parse_amount_or_unlimited
-from domain.money.budgets import parse_budget_key
+from domain.money.budgets import DEFAULT_LIMIT, parse_budget_key
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Settings, read_settings
+from domain.spelling import canonical_name
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect, has_server
 from parsegate.cli.data_choice import reads_money
@@ -158,14 +159,16 @@ def budget() -> None:
 
 
 @budget.command("show")
+@click.option("--all-users", is_flag=True, help="List every user who has spent under each-user, not only the top ten.")
 @json_option
 @reads_money
-def show_budget(as_json: bool) -> None:
+def show_budget(all_users: bool, as_json: bool) -> None:
     """Show each budget's limit, spending and forecast.
 
     Example: parsegate budget show
     """
-    print_result(call_once("GET", "/v1/budget"), _print_budgets, as_json=as_json)
+    params = {"all_users": "true"} if all_users else {}
+    print_result(call_once("GET", "/v1/budget", params=params), _print_budgets, as_json=as_json)
 
 
 # Parse -1 as an (invalid) amount rather than as an option.
@@ -176,7 +179,7 @@ def show_budget(as_json: bool) -> None:
     "name",
     default="global/day",
     show_default=True,
-    help="global, tenant:NAME, token:NAME, user:ID or user@TENANT:ID, followed by /day or /month.",
+    help="global, tenant:NAME, token:NAME, each-user, user:ID or user@TENANT:ID, followed by /day or /month.",
 )
 @click.option("--extra", default=None, metavar="AMOUNT", help="Grant a temporary increase instead; 0 ends it.")
 @click.option(
@@ -189,6 +192,9 @@ def set_budget(amount: str | None, name: str, extra: str | None, until: str | No
     AMOUNT is dollars (12.50), credits (8000credits) or unlimited. The change applies to every process at once, and
     waiting jobs start as soon as they fit. A limit in dollars follows the price of a credit. A temporary increase is
     converted to credits when you grant it.
+
+    each-user is the limit of every user who has none of their own, counted for each tenant and user. It does not apply
+    to jobs without a user. A user's own limit wins, even if it is unlimited. The AMOUNT default removes it.
 
     Example: parsegate budget set 100 --budget tenant:acme/month
     """
@@ -203,6 +209,8 @@ def _confirmation(change: Mapping[str, Any]) -> str:
     """Describe a budget change in the unit that it was given in."""
     field = next(name for name in change if name.startswith(("limit_", "extra_")))
     value, name = change[field], change["budget"]
+    if value == DEFAULT_LIMIT:
+        return f"{name} has no limit of its own now, and follows each-user."
     if value == "unlimited":
         return f"Set {name} to unlimited."
     amount = format_dollars(value) if field.endswith("_usd") else format_credits_with_unit(round(value * MILLI))
@@ -214,6 +222,8 @@ def _confirmation(change: Mapping[str, Any]) -> str:
 def _build_change(amount: str | None, name: str, extra: str | None, until: str | None) -> dict[str, Any]:
     if (amount is None) == (extra is None):
         raise click.UsageError("Give either a limit (12.50, 8000credits or unlimited) or --extra AMOUNT --until TIME.")
+    if until is None and canonical_name(amount, [DEFAULT_LIMIT]) == DEFAULT_LIMIT:
+        return {"budget": _parse_key(name), "limit_usd": DEFAULT_LIMIT}
     parsed = _parse_amount(amount or extra or "")
     if extra is not None and parsed is None:
         raise click.UsageError("A temporary increase cannot be unlimited. Set the budget itself to unlimited.")

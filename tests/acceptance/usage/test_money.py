@@ -50,8 +50,8 @@ def test_quote_and_dry_run_agree_and_submit_nothing(run: Start) -> None:
     assert (as_json["credits"], as_json["fits"]) == (21, True)
     assert said(run("submit", "7.pdf", "--dry-run", "--json")) == as_json
     mocked = output_of(run("submit", "7.pdf", "--mode", "mock", "--dry-run"))
-    assert "mock" in mocked
-    assert "mock" not in output_of(run("submit", "7.pdf", "--dry-run"))
+    assert "local mode" in mocked
+    assert "local mode" not in output_of(run("submit", "7.pdf", "--dry-run"))
     assert said(run("usage", "--json"))["rows"] == []
 
 

@@ -60,7 +60,7 @@ def test_documents_that_fit_get_no_note() -> None:
 def test_mock_mode_starts_now_regardless_of_budget() -> None:
     response = quote(LATER, "never", mode="mock")
     (line,) = quote_notes(response)
-    assert "mock" in line
+    assert "local mode" in line
     shown = io.StringIO()
     Console(file=shown, width=100).print(quote_table(response))
     assert shown.getvalue().count(" now") == 3

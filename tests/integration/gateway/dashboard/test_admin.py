@@ -9,15 +9,19 @@ from uuid import uuid4
 
 from structlog.testing import capture_logs
 
-from domain.money.budgets import parse_budget_key
+from domain.money.budgets import applicable_budgets, parse_budget_key
+from domain.settings import Mode
 from gateway.dashboard.admin.deliveries import PAGE_SIZE
 from models.admin.audit_log import list_changes
+from models.admin.runtime_settings import configure_mode
 from models.admin.tokens import TokenScope, create_token, find_bearer
+from models.db.database import transaction
+from models.money import ledger
 from models.money.budgets import get_balance, list_balances
 from models.tables import Delivery, Endpoint, Token
 from tests.browser.day import BERLIN, NOON, delivery
 from tests.integration.gateway.dashboard.test_access import detail_of
-from tests.support.money import create_job
+from tests.support.money import add_attempt, create_job
 
 
 def balance(key):
@@ -178,3 +182,22 @@ def test_disabled_receiver_is_enabled_by_its_tenant(site):
         assert (endpoint in session.get("deliveries").text) == (status == 303)
         assert session.send("deliveries", endpoint=endpoint).status_code == status
     assert not Endpoint.select().exists()
+
+
+def test_a_user_gets_a_limit_of_their_own_and_returns_to_that_of_each_user(site):
+    admin, edit = site.log_in(), "budgets/edit?budget=user:ada/day"
+    admin.send("budgets/new", scope="each-user", subject="ignored", period="day", limit="5 credits")
+    configure_mode(Mode.REAL, now=NOON)
+    attempt = add_attempt(create_job(NOON, user_id="ada"), 5000, NOON)
+    with transaction():
+        ledger.reserve(
+            attempt.attempt_id, 5000, applicable_budgets("default", "ada", None), now=NOON, zone=BERLIN, why=""
+        )
+    assert "budgets/edit?budget=user%3Aada/day" in admin.get("budgets").text
+    assert '<li id="users-day">' in admin.get("money").text
+    assert 'form="remove-limit"' not in admin.get(edit).text
+
+    assert admin.send("budgets/new", scope="user", subject="ada", period="day", limit="9 credits").status_code == 303
+    assert balance("user:ada").remaining == 4000
+    admin.send(edit, do="remove_limit")
+    assert (balance("user:ada").remaining, balance("user:ada").is_inherited) == (0, True)

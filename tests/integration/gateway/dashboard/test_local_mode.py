@@ -1,11 +1,16 @@
-"""A local result is shown as a fallback only if the job was meant for the provider."""
+"""Local mode is no fault: the dashboard warns neither of its budget nor of its results."""
+
+import re
 
 import pytest
 
 from domain.job.fallback import is_fallback
-from domain.settings import Mode
+from domain.settings import Mode, read_settings
 from gateway.dashboard.job_view import job_views
 from gateway.dashboard.money import Formatter
+from models.admin.runtime_settings import configure_mode
+from models.db.startup import configure_budget
+from tests.browser.day import NOON
 from tests.support.database import state_of
 from tests.support.world import world_of
 
@@ -28,3 +33,15 @@ def test_only_a_job_that_was_meant_for_the_provider_is_a_fallback(simulator, tmp
 
     assert (job.provenance, view.source) == ("mock", source)
     assert is_fallback(job) == view.is_fallback == (source == "Local fallback")
+
+
+@pytest.mark.parametrize(("mode", "items"), [(Mode.MOCK, []), (Mode.REAL, ["no-budget"])])
+def test_a_budget_that_was_never_set_is_not_used_up(site, mode, items):
+    configure_budget(read_settings({}), NOON)
+    configure_mode(mode, now=NOON)
+    admin = site.log_in()
+
+    home = admin.get("money").text
+    assert re.findall(r'<li id="([\w-]*budget[\w-]*)"', home) == items
+    assert not re.search(r'class="(budget )?full"', home + admin.get("budgets").text)
+    assert admin.send("budgets/new", scope="global", period="day", limit="5").status_code == 303

@@ -12,7 +12,7 @@ import pytest
 from domain.clock import format_utc, parse_utc
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
-from models.admin.tokens import TokenScope
+from models.admin.tokens import TokenScope, create_token
 from models.tables import Job
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
@@ -192,3 +192,45 @@ def test_invalid_budget_is_rejected_and_changes_nothing(gateway: Gateway, body: 
     assert answer.json()["detail"]
     assert gateway.client(TokenScope.READ).get("/v1/budget").json()["daily_limit_usd"] == 1
     assert gateway.client(TokenScope.ADMIN).put("/v1/budget", content="{}").status_code == 415
+
+
+def test_each_user_lists_only_the_users_who_spent_most(gateway: Gateway) -> None:
+    limit(GLOBAL_DAY, None)
+    http = gateway.client(TokenScope.ADMIN)
+    http.put("/v1/budget", json={"budget": "each-user/day", "limit_credits": 12})
+    users = {UUID(int=credits): credits for credits in range(1, 13)}
+    for user, credits in users.items():
+        reserve_credits(credits, user_id=str(user))
+
+    _, default, *listed = http.get("/v1/budget").json()["budgets"]
+
+    assert (default["budget"], default["users"]) == ("each-user/day", {"active": 12, "exhausted": 1})
+    assert [(one["inherited"], one["free_credits"]) for one in listed] == [(True, left) for left in range(10)]
+    assert len(http.get("/v1/budget?all_users=true").json()["budgets"]) == 2 + len(users)
+    of_tenant = gateway.client(TokenScope.READ).get("/v1/budget?all_users=true").json()["budgets"]
+    assert [(one["budget"], one["users"]) for one in of_tenant] == [("global/day", None), ("each-user/day", None)]
+    http.headers["Authorization"] = f"Bearer {create_token('ada', TokenScope.READ, now=host_now(), user_id='ada')}"
+    _, own = http.get("/v1/budget").json()["budgets"]
+    assert (own["budget"], own["free_credits"]) == ("user:ada/day", 12)
+
+
+@pytest.mark.parametrize("user", ["ada", UUID(int=7)])
+def test_whatever_gives_a_user_more_than_each_user_did_wakes_deferred_jobs(gateway: Gateway, user: object) -> None:
+    http, job = gateway.client(TokenScope.ADMIN), create_job(host_now(), user_id=str(user))
+
+    def wakes(budget: str, limit_usd: object) -> bool:
+        defer(job, tomorrow())
+        assert http.put("/v1/budget", json={"budget": budget, "limit_usd": limit_usd}).status_code == 200
+        return Job.get_by_id(job.job_id).due_at <= host_now()
+
+    assert [wakes("each-user", 2), wakes("each-user", 1), wakes("each-user", 3)] == [False, False, True]
+    assert wakes(f"user:{user}", 4)
+    wakes(f"user:{user}", 1)
+    assert wakes(f"user:{user}", "default")
+    assert wakes("each-user", "unlimited")
+
+
+@pytest.mark.parametrize("budget", ["global", "each-user", "tenant:acme", "each-user:ada"])
+def test_only_a_user_can_return_to_the_default(gateway: Gateway, budget: str) -> None:
+    body = {"budget": budget, "limit_usd": "default"}
+    assert gateway.client(TokenScope.ADMIN).put("/v1/budget", json=body).status_code == 422

@@ -1,0 +1,54 @@
+"""Looks up the budgets that apply, including those that users inherit from ``each-user``.
+
+Nothing is posted to ``each-user`` itself. A user gets a budget with a copy of its limit, marked `inherited`, which the
+ledger treats like any other. The row is stored with the user's first reservation, and is only made up until then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import cache
+
+from domain.money.budgets import BudgetKey, parse_budget_key
+from models.db.compiled_queries import Prepared
+from models.db.database import reading
+from models.tables import Budget
+
+
+def find_budgets(keys: Sequence[BudgetKey]) -> Sequence[Budget]:
+    """The rows of the budgets in `keys` that are set or inherited, sorted by name."""
+    if not keys:
+        return []
+    names = {str(related) for key in keys for related in (key, *key.limit_sources)}
+    with reading():
+        stored = {row.budget: row for row in _named(len(names)).rows(*names)}
+    found = (stored.get(str(key)) or _inherited_row(key, stored) for key in sorted(set(keys), key=str))
+    return [row for row in found if row is not None]
+
+
+def store_inherited(budget: str) -> None:
+    """Store an inherited budget's row, unless it exists. Hold the posting lock, so that the default cannot change."""
+    for row in find_budgets([parse_budget_key(budget)]):
+        Budget.insert(row.__data__).on_conflict_ignore().execute()
+
+
+def default_for(key: BudgetKey, stored: Mapping[str, Budget]) -> Budget | None:
+    """The row of ``each-user``, if it limits a budget that has no limit of its own. `stored` has rows by name."""
+    if not key.limit_sources:
+        return None
+    default, *in_every_tenant = (stored.get(str(source)) for source in key.limit_sources)
+    has_own_limit = any(row is not None and not row.inherited for row in in_every_tenant)
+    return None if default is None or default.amount is None or has_own_limit else default
+
+
+def _inherited_row(key: BudgetKey, stored: Mapping[str, Budget]) -> Budget | None:
+    default = default_for(key, stored)
+    if default is None:
+        return None
+    return Budget(**default.__data__ | {"budget": str(key), "inherited": True})
+
+
+@cache
+def _named(count: int) -> Prepared[Budget]:
+    """A query for `count` budgets by name."""
+    return Prepared(lambda *names: Budget.select().where(Budget.budget.in_(names)), *[Budget.budget] * count)

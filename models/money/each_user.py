@@ -1,0 +1,94 @@
+"""Keeps the budgets that users inherit in line with ``each-user``. Call these with the ledger locked exclusively.
+
+While ``each-user`` has a limit, every user who has reserved or spent anything in its current window has a budget. So a
+user's first reservation can start from zero, and needs no exclusive lock.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final
+
+from peewee import chunked
+
+from domain.money.budgets import BudgetKey, Period, Window, each_user_budget, parse_budget_key, user_budget
+from models.db.database import is_postgres
+from models.money.backfill import backfill_window, users_with_spending
+from models.money.budget_rows import default_for, store_inherited
+from models.money.ledger import open_window
+from models.tables import Budget, BudgetWindow
+
+NO_INCREASE: Final[Mapping[str, Any]] = {"extra": 0, "extra_usd": None, "extra_until": None}
+_NAMES_PER_STATEMENT: Final = 500
+_WINDOW_COLUMNS: Final = ("amount", "extra", "extra_until")
+
+
+def apply_default(period: Period, window: Window, *, who: str, now: datetime) -> None:
+    """Give every user without a limit of their own the limit of ``each-user``, or none if it has none."""
+    stored = {row.budget: row for row in Budget.select().where(_has_period(period))}
+    outdated: dict[tuple[int | None, str | None], list[str]] = defaultdict(list)
+    for name, row in stored.items():
+        if not row.inherited:
+            continue
+        default = default_for(parse_budget_key(name), stored)
+        limit = (None, None) if default is None else (default.amount, default.usd)
+        if (row.amount, row.usd) != limit:
+            outdated[limit].append(name)
+    for (amount, usd), names in outdated.items():
+        _update(names, window, {"amount": amount, "usd": usd, "changed_by": who, "changed_at": now})
+    _add_missing_users(period, window, stored, now)
+
+
+def apply_increase(before: Budget, window: Window, now: datetime) -> None:
+    """Copy the increase of ``each-user`` to the users who have none of their own. `before` is its row until now."""
+    period = parse_budget_key(before.budget).period
+    rows = Budget.select().where(Budget.inherited, _has_period(period))
+    names = [row.budget for row in rows if not has_own_increase(row, before, now)]
+    _update(names, window, increase_of(Budget.get_by_id(before.budget)))
+
+
+def has_own_increase(row: Budget, default: Budget | None, now: datetime) -> bool:
+    """True if a user's budget has a running increase that is not a copy of that of ``each-user``."""
+    is_running = row.extra > 0 and row.extra_until is not None and row.extra_until > now
+    is_copy = row.inherited and default is not None and increase_of(row) == increase_of(default)
+    return is_running and not is_copy
+
+
+def increase_of(row: Budget | None) -> Mapping[str, Any]:
+    """The columns of a budget's temporary increase."""
+    return NO_INCREASE if row is None else {name: getattr(row, name) for name in NO_INCREASE}
+
+
+def _has_period(period: Period) -> Any:
+    return Budget.budget.endswith(f"/{period}")
+
+
+def _add_missing_users(period: Period, window: Window, stored: Mapping[str, Budget], now: datetime) -> None:
+    default = stored.get(str(each_user_budget(period)))
+    if default is None or default.amount is None:
+        return
+    keys: set[BudgetKey] = {user_budget(tenant, user_id, period) for tenant, user_id in users_with_spending(window)}
+    for key in sorted(keys):
+        if str(key) not in stored and default_for(key, stored) is not None:
+            store_inherited(str(key))
+            open_window(str(key), window.name)
+            backfill_window(key, window, now)
+
+
+def _update(names: Sequence[str], window: Window, changes: Mapping[str, Any]) -> None:
+    """Change budgets, and their current and later windows."""
+    for chunk in chunked(names, _NAMES_PER_STATEMENT):
+        Budget.update(**changes).where(Budget.budget.in_(chunk)).execute()
+    is_open = BudgetWindow.window_name >= window.name
+    if is_postgres() and names:
+        # In the order in which the scheduler claims their thresholds, or the two could deadlock.
+        is_inherited = BudgetWindow.budget.in_(Budget.select(Budget.budget).where(Budget.inherited))
+        windows = BudgetWindow.select(BudgetWindow.budget).where(is_open, is_inherited)
+        list(windows.order_by(BudgetWindow.budget).for_update())
+    window_changes = {name: changes[name] for name in _WINDOW_COLUMNS if name in changes}
+    for chunk in chunked(names, _NAMES_PER_STATEMENT):
+        BudgetWindow.update(**window_changes, exhausted_at=None).where(
+            BudgetWindow.budget.in_(chunk), is_open
+        ).execute()
