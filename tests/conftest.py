@@ -104,10 +104,17 @@ def _clean_up_temp_files(config: pytest.Config) -> None:
 
 
 def server_url(variable: str) -> str:
-    """The address of a test server; a test that needs one fails without it, and is never skipped."""
+    """The address of a test server. Without it the test fails; only a quick run leaves such a test out."""
+    if tiers.is_quick_run():
+        pytest.skip("needs a server: scripts/test runs it")
     url = os.environ.get(variable)
     if not url:
-        pytest.fail(f"{variable} is not set: run scripts/test", pytrace=False)
+        server = "PostgreSQL" if "DATABASE" in variable else "RabbitMQ"
+        pytest.fail(
+            f"This test needs {server}, and {variable} is not set. Run `scripts/test PATH`, which starts the servers, "
+            "or add --quick to leave out the tests that need them.",
+            pytrace=False,
+        )
     return url
 
 

@@ -1,157 +1,139 @@
-"""Assigns every test to a tier, and selects the tests of the tier that was asked for.
+"""Assigns every test to a tier, and selects the tests that were asked for.
 
-    scripts/test           the default tier: at most 8 minutes on two cores
-    scripts/test --full    the default tier and the full tier
-    scripts/test --soak    the soak tier only
+    pytest, pytest --quick    the quick tests: the default tier's tests in `QUICK_PATHS` that need no server
+    pytest --default          the default tier, as `scripts/test` runs it
+    pytest --full             the default and the full tier
+    pytest --soak             the soak tier; together with --full, every test
+    pytest PATH               every test in the path, or those of them that one of these options selects
 
 A test's tier is decided by the first of these that applies:
 
 1. Its marker, such as ``@pytest.mark.tier("full")``.
-2. The first pattern in `BY_NAME` that matches it.
-3. It is in the full tier if it uses one of `FULL_FIXTURES`.
-4. It is in the full tier if it repeats a SQLite or embedded test on servers, unless it tests locks or races.
+2. Its folder, if that is in `FOLDERS`.
+3. It is in the full tier if it uses one of `DOWNLOADING_FIXTURES`.
+4. It is in the full tier if it repeats a SQLite or embedded case on servers, unless it is marked ``both_databases``.
 5. Otherwise it is in the default tier.
-
-Paths on the command line select all of their tests, unless ``--full`` or ``--soak`` is given too.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable
-from fnmatch import fnmatchcase
+from pathlib import Path
 
 import pytest
 
 DEFAULT, FULL, SOAK = TIERS = ("default", "full", "soak")
+QUICK = "quick"
+TESTS = Path(__file__).parent
 
-# Patterns match "folder/file.py::function". A file or folder stands for all of its tests.
-BY_NAME = {
-    # One end-to-end run each: embedded, on RabbitMQ and PostgreSQL, and in the browser.
-    "acceptance/usage/test_embedded.py::test_fifty_documents_embedded": DEFAULT,
-    "acceptance/usage/test_distributed.py::test_fifty_documents_by_http_and_by_message": DEFAULT,
-    "browser/test_work.py::test_submit_document_then_view_result_and_timeline": DEFAULT,
-    # Chaos
-    "acceptance/faults/test_chaos.py": SOAK,
-    "acceptance/faults/test_outage.py": SOAK,
-    # Load
-    "acceptance/load/test_fairness.py": SOAK,
-    "acceptance/load/test_load_limits.py": SOAK,
-    # Rate limits in real time
-    "acceptance/load/test_*rate_limit.py": SOAK,
-    "integration/models/ratelimit/test_middleware.py::test_threads_respect_the_rate_limit_in_real_time": SOAK,
-    # Hostile requests and documents
-    "acceptance/faults/test_hostile.py": SOAK,
-    "acceptance/faults/test_bombs.py": SOAK,
-    # Benchmark smoke tests
-    "acceptance/load/test_bench*.py": SOAK,
-    # Whole installations
-    "acceptance/": FULL,
-    "browser/": FULL,
-    "simulation/test_simulation.py::test_every_mutant_is_detected": FULL,
-    # These need a RabbitMQ of their own, which takes 10 to 20 seconds to start.
-    "integration/actors/test_rabbitmq_users.py": FULL,
-    "integration/parsegate/test_monitoring.py::test_rabbitmq_exports_dead_letters_at_the_scraped_path": FULL,
-    "integration/gateway/test_publisher.py::test_outage_fails_fast_and_recovers": FULL,
-    "integration/gateway/test_publisher.py::test_send_times_out_without_confirm": FULL,
-    "integration/gateway/test_publisher.py::test_timed_out_sends_count_as_outstanding_until_confirmed": FULL,
-    "integration/gateway/test_publisher.py::test_lost_connection_fails_unconfirmed_sends": FULL,
-    "integration/gateway/test_publisher.py::test_disk_alarm_fails_sends_until_cleared": FULL,
-    "integration/gateway/test_publisher.py::test_connects_to_broker_that_starts_later": FULL,
-    "integration/gateway/test_publisher.py::test_webhook_is_204_when_queued_*": FULL,
-    # The SDK polls once a second. test_served_results.py covers its main path in the default tier.
-    "integration/gateway/llamacloud/test_sdk.py": FULL,
-    # These measure time, or wait for timeouts in real time.
-    "integration/models/ratelimit/test_breakers.py::test_routing_takes_less_than_a_millisecond": FULL,
-    "integration/actors/test_broker.py::test_a_queue_that_is_lost_under_a_worker_is_declared_again": FULL,
-    "integration/actors/test_broker.py::test_deleted_submit_queue_is_redeclared_with_its_binding": FULL,
-    "integration/llamaparse/test_client_failures.py::test_the_deadline_ends_every_call": FULL,
-    "integration/gateway/test_timeouts.py": FULL,
-    "integration/models/ratelimit/test_permit_leases.py::test_a_running_worker_renews_*": FULL,
-    "integration/models/test_database.py::test_threads_of_a_frozen_process_block_others_for_one_timeout_only": FULL,
-    "integration/actors/test_broker.py::test_idle_connections_keep_their_heartbeat": FULL,
-    "unit/llamaparse/simulator/test_server.py::test_a_long_parse_does_not_hold_up_other_calls": FULL,
-    "unit/parsegate_local/test_office.py::test_html_parsing_is_not_quadratic": FULL,
-    # These try hundreds of inputs. The ledger's model and the signatures stay in the default tier.
-    "property/test_rate_limiter.py": FULL,
-    "property/test_parsers.py::test_*_input_is_parsed_or_rejected_quickly": FULL,
-    "unit/parsegate_local/test_office.py::test_a_document_overwritten_anywhere": FULL,
-    "unit/parsegate_local/test_office.py::test_office_files_with_a_part_that_is_missing_or_odd": FULL,
-    # These fill large tables or start several processes.
-    "integration/parsegate/test_monitoring.py::test_every_queried_metric_exists": FULL,
-    "integration/models/test_query_plans.py::test_no_query_scans_a_growing_table": FULL,
-    "integration/models/ratelimit/test_overrides.py::test_*command_line_*": FULL,
-    "simulation/test_simulation.py::test_replay_is_deterministic": FULL,
-    # These take 10 seconds or more to reach a limit.
-    "integration/actors/steps/test_hostile_documents.py::test_a_document_that_eats_memory_*": FULL,
-    "unit/parsegate_local/test_child.py::test_a_document_that_eats_memory_fails_alone": FULL,
-    "unit/parsegate_local/test_child.py::test_the_time_limit_applies_to_each_step": FULL,
-    "unit/parsegate_local/test_child.py::test_a_stuck_child_is_replaced": FULL,
+FOLDERS = {
+    "acceptance/load": SOAK,
+    "acceptance": FULL,
+    "browser": FULL,
 }
+"""The first folder that holds a test applies."""
 
-# These download packages: see third_party.py and conda.py.
-FULL_FIXTURES = {"rabbitmq4", "seaweedfs", "reader_python", "apps_python", "node_modules"}
+QUICK_PATHS = (
+    "unit/actors",
+    "unit/domain",
+    "unit/gateway",
+    "unit/models",
+    "unit/parsegate",
+    "unit/project",
+    "integration/lifecycle",
+    "integration/reuse",
+    "integration/routing",
+    "acceptance/usage/test_embedded.py",
+)
+"""A quick run imports no other test file. It must take under two minutes in one process, without system packages."""
+
+DOWNLOADING_FIXTURES = {"rabbitmq4", "seaweedfs", "reader_python", "apps_python", "node_modules"}
+SERVER_FIXTURES = {"postgres_url", "module_postgres_url", "amqp_url", "fresh_amqp_url", "management_url", "browser"}
 
 # Parameter values that choose the backend.
 WITHOUT_SERVERS = {"sqlite", "embedded"}
 WITH_SERVERS = {"postgresql", "distributed"}
 
-# SQLite has a single writer, so it can't show lock order or lost updates. These run on both databases in every tier:
-# tests with one of these words in their name, and the tests listed below.
-LOCK_WORDS = re.compile(
-    r"_(races?|racing|concurrent(ly)?|simultaneous(ly)?|(dead)?lock(s|ed)?|threads|same_moment|migrat[a-z]+)(_|$)"
-)
-LOCK_TESTS = (
-    "integration/models/test_database.py",
-    "integration/lifecycle/test_paused_workers.py",
-    "integration/models/test_ledger_rules.py",
-    "integration/lifecycle/test_lost_races.py",
-    "integration/lifecycle/test_state.py",
-    "integration/actors/admission/test_wakeups.py",
-    "integration/actors/steps/test_erasure.py::test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended",
-    "integration/actors/results/test_ingest_003.py::test_*_when_two_events_overlap",
-    "integration/actors/recovery/test_restore_submissions.py::test_*_during_its_fetch_*",
-)
+OPTIONS = {
+    QUICK: "run the quick tests, which need no server (the default when no path is given)",
+    DEFAULT: "run the default tier",
+    FULL: "run the default and the full tier",
+    SOAK: "run the soak tier; with --full, every test",
+}
+MARKERS = {
+    "tier(name)": f"put a test in one of the tiers {', '.join(TIERS)}",
+    "both_databases": "run the PostgreSQL case in the default tier too: SQLite can't show lock order or lost updates",
+    "slow": "leave a test of the default tier out of the quick tests",
+}
 
 DEFAULT_TIER_SHARE_OF_EXAMPLES = 0.2
-_share_of_examples = 1.0
+_wanted: set[str] = set(TIERS)
+"""The tiers of this run, and `QUICK` if it is a quick one. Hypothesis's decorators need it before a fixture exists."""
 
 
 def examples(count: int) -> int:
     """How many examples a slow property test tries: `count`, or a share of it if only the default tier runs."""
-    return round(count * _share_of_examples)
+    if _wanted & {FULL, SOAK}:
+        return count
+    return round(count * DEFAULT_TIER_SHARE_OF_EXAMPLES)
+
+
+def is_quick_run() -> bool:
+    """True if this run must use no server."""
+    return QUICK in _wanted
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--full", action="store_true", help="run the default and the full tier (see tests/tiers.py)")
-    parser.addoption("--soak", action="store_true", help="run the soak tier; with --full, every test")
+    group = parser.getgroup("tiers", "tiers (see tests/tiers.py)")
+    for name, description in OPTIONS.items():
+        group.addoption(f"--{name}", action="store_true", help=description)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    global _share_of_examples  # Hypothesis's decorators need it before any fixture exists.
-    _share_of_examples = DEFAULT_TIER_SHARE_OF_EXAMPLES if _wanted_tiers(config) == [DEFAULT] else 1.0
-    config.addinivalue_line("markers", f"tier(name): put a test in one of the tiers {', '.join(TIERS)}")
+    global _wanted
+    _wanted = _wanted_by(config)
+    for name, description in MARKERS.items():
+        config.addinivalue_line("markers", f"{name}: {description}")
+
+
+def pytest_report_header() -> str | None:
+    return "quick tests only; scripts/test runs the default tier" if is_quick_run() else None
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Skip the files that a quick run does not need: importing all of them takes 20 seconds."""
+    if not is_quick_run() or _has_paths(config):
+        return None
+    for name in QUICK_PATHS:
+        if collection_path.is_relative_to(TESTS / name) or (TESTS / name).is_relative_to(collection_path):
+            return None
+    return True
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    wanted = _wanted_tiers(config)
-    run_without_servers = {_name(item) for item in items if _parameters(item) & WITHOUT_SERVERS}
+    run_without_servers = {_function(item) for item in items if _parameters(item) & WITHOUT_SERVERS}
     selected, others = [], []
     for item in items:
-        is_repeat = bool(_parameters(item) & WITH_SERVERS) and _name(item) in run_without_servers
-        (selected if _tier_of(item, is_repeat) in wanted else others).append(item)
+        is_repeat = bool(_parameters(item) & WITH_SERVERS) and _function(item) in run_without_servers
+        is_wanted = _tier_of(item, is_repeat) in _wanted and (_is_quick(item) or not is_quick_run())
+        (selected if is_wanted else others).append(item)
     config.hook.pytest_deselected(items=others)
     items[:] = selected
 
 
-def matches(name: str, pattern: str) -> bool:
-    """Whether "folder/file.py::function" is the test that `pattern` names, or is in that file or folder."""
-    return fnmatchcase(name, pattern if "::" in pattern else f"{pattern}*")
+def _wanted_by(config: pytest.Config) -> set[str]:
+    options = {name for name in OPTIONS if config.getoption(name)}
+    if QUICK in options and len(options) > 1:
+        raise pytest.UsageError("--quick can't be combined with --default, --full or --soak.")
+    if not options:
+        options = set(TIERS) if _has_paths(config) else {QUICK}
+    if options & {QUICK, FULL}:
+        options.add(DEFAULT)
+    return options
 
 
-def _wanted_tiers(config: pytest.Config) -> Iterable[str]:
-    flagged = [*([DEFAULT, FULL] if config.getoption("full") else []), *([SOAK] if config.getoption("soak") else [])]
-    return flagged or (TIERS if config.getoption("file_or_dir") else [DEFAULT])
+def _has_paths(config: pytest.Config) -> bool:
+    """True if paths were given, or pytest was started in a subfolder."""
+    return config.args_source != pytest.Config.ArgsSource.TESTPATHS
 
 
 def _tier_of(item: pytest.Item, is_repeat: bool) -> str:
@@ -159,21 +141,23 @@ def _tier_of(item: pytest.Item, is_repeat: bool) -> str:
         if len(marker.args) != 1 or marker.args[0] not in TIERS:
             raise pytest.UsageError(f"{item.nodeid}: unknown tier {marker.args}. Use one of {', '.join(TIERS)}.")
         return marker.args[0]
-    name = _name(item)
-    for pattern, tier in BY_NAME.items():
-        if matches(name, pattern):
+    for folder, tier in FOLDERS.items():
+        if item.path.is_relative_to(TESTS / folder):
             return tier
-    if FULL_FIXTURES.intersection(item.fixturenames):
+    if DOWNLOADING_FIXTURES.intersection(item.fixturenames):
         return FULL
-    return FULL if is_repeat and not _tests_locks(name) else DEFAULT
+    if is_repeat and not item.get_closest_marker("both_databases"):
+        return FULL
+    return DEFAULT
 
 
-def _tests_locks(name: str) -> bool:
-    return bool(LOCK_WORDS.search(name.partition("::")[2])) or any(matches(name, pattern) for pattern in LOCK_TESTS)
+def _is_quick(item: pytest.Item) -> bool:
+    needs_server = _parameters(item) & WITH_SERVERS or SERVER_FIXTURES.intersection(item.fixturenames)
+    return not needs_server and not item.get_closest_marker("slow")
 
 
-def _name(item: pytest.Item) -> str:
-    return item.nodeid.removeprefix("tests/").partition("[")[0]
+def _function(item: pytest.Item) -> str:
+    return item.nodeid.partition("[")[0]
 
 
 def _parameters(item: pytest.Item) -> set[str]:

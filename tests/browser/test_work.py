@@ -33,6 +33,7 @@ from tests.support.money import create_job
 LETTER: Path = sample_path(SAMPLES[0])
 
 
+@pytest.mark.tier("default")
 @BOTH_WAYS
 def test_submit_document_then_view_result_and_timeline(visit: Visit) -> None:
     page = visit.log_in(TokenScope.SUBMIT)

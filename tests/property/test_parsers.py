@@ -314,6 +314,7 @@ def bodies(draw: st.DrawFn, valid: list[Any]) -> bytes:
     return draw(st.sampled_from([body] * 6 + [body[:at], body[:at] + b"\xff" + body[at:]]))
 
 
+@pytest.mark.tier("full")  # tries hundreds of inputs
 @pytest.mark.parametrize("name", PARSERS)
 @checked
 @given(st.data())
@@ -391,6 +392,7 @@ LARGE: Final[dict[str, Parser]] = {
 }
 
 
+@pytest.mark.tier("full")  # tries hundreds of inputs
 @pytest.mark.parametrize("name", LARGE)
 def test_large_input_is_parsed_or_rejected_quickly(name: str) -> None:
     for what, body in large(MAX_EVENT_BYTES).items():

@@ -35,6 +35,8 @@ from models.service_tables import Permit, RateLimitState
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, make_submission, state_of
 
+pytestmark = pytest.mark.tier("full")  # tries hundreds of inputs
+
 START: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
 EXAMPLES: Final = {"sqlite": 130, "postgresql": 80}
 STEPS: Final = 50

@@ -42,6 +42,7 @@ def test_simulated_runs_keep_every_invariant(first: int, count: int) -> None:
     assert int(summary[3].replace(",", "")) > count, "too few crashes: expected more than one per history"
 
 
+@pytest.mark.tier("full")  # starts several processes
 def test_replay_is_deterministic() -> None:
     first, second = (simulate("--replay", "13").stdout for _ in range(2))
     assert first.count("\n") > 100
@@ -54,6 +55,7 @@ def test_replay_logs_kills_and_provider_jobs() -> None:
     assert "the provider makes" in output
 
 
+@pytest.mark.tier("full")
 @pytest.mark.timeout(1200)
 def test_every_mutant_is_detected() -> None:
     assert len(load_mutants()) >= MIN_MUTANTS

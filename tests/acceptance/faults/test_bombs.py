@@ -16,6 +16,8 @@ from tests.support.hostile.target import Target, check_afterwards, check_log, no
 from tests.support.load import MB, p99_ms, process_tree
 from tests.support.samples.bombs import bombs
 
+pytestmark = pytest.mark.tier("soak")
+
 BOMBS = bombs()
 PARSE_S = 5
 """Parser timeout, reduced from 45 s because a bomb occupies a core until it expires."""

@@ -20,7 +20,7 @@ from tests.chaos.truth import Row
 DOCUMENTS = 40
 PATIENCE_S = 5.0
 """Jobs still unfinished after this time are awaited at the end, and so also suffer the later scenarios' faults."""
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.timeout(900), pytest.mark.tier("soak")]
 
 
 @pytest.fixture(scope="module")

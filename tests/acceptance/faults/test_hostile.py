@@ -18,6 +18,8 @@ from tests.support.hostile import forms, http, texts, urls
 from tests.support.hostile.target import Corpus, Target, check_afterwards, check_log, run_all, running_target
 from tests.support.system.raw_server import RawServer, answering, reply
 
+pytestmark = pytest.mark.tier("soak")
+
 KINDS: dict[str, tuple[Corpus, int]] = {
     "two ways to read a length": (http.framing, 200),
     "odd first lines": (http.lines, 45),

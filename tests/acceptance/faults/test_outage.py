@@ -25,7 +25,7 @@ from tests.support.system.servers import free_port
 from tests.support.system.tcp_proxy import proxy_to
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.alone
+pytestmark = [pytest.mark.alone, pytest.mark.tier("soak")]
 SUBMISSIONS_PER_S = 5
 """Submissions per second."""
 BEFORE_S, OUTAGE_S, AFTER_S = 12, 30, 20

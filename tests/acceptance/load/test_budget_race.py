@@ -20,6 +20,8 @@ from tests.support.system.installation import Start, installation, run_to_end
 from tests.support.system.processes import Program
 from tests.support.time_zone import noon_zone
 
+pytestmark = pytest.mark.tier("full")
+
 DOCUMENTS = 1000
 FIT, FIT_AFTERWARDS = 100, 300
 CREDITS = 3000

@@ -19,6 +19,8 @@ from models.tables import LedgerEntry
 from tests.support.money import pdf
 from tests.support.system.installation import Start, installation, run_to_end
 
+pytestmark = pytest.mark.tier("full")
+
 WORKERS = [("worker", "--processes", "4", "--threads", "4")]
 SIMULATOR = ("simulator", "--port", "0", "--parse-limit", "500/1", "--upload-limit", "500/1")
 SETTINGS = {"PARSEGATE_PARSE_LIMIT": "500/1", "PARSEGATE_UPLOAD_LIMIT": "500/1"}

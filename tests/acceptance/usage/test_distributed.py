@@ -40,6 +40,7 @@ def system(start_program: Start, amqp_url: str, postgres_url: str, tmp_path: Pat
         yield built
 
 
+@pytest.mark.tier("default")
 def test_fifty_documents_by_http_and_by_message(system: Installation, tmp_path: Path) -> None:
     documents = fifty(tmp_path / "documents")
     ids = [uuid4() for _ in documents]

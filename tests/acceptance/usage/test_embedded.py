@@ -36,6 +36,7 @@ def settings_of(tmp_path: Path, simulator_url: str) -> dict[str, str]:
     }
 
 
+@pytest.mark.tier("default")
 def test_fifty_documents_embedded(start_program: Start, tmp_path: Path) -> None:
     simulator = start_program("simulator", "--port", "0", "--parse-limit", "500/1")
     simulator_url = simulator.wait_for(r"ready on (http://\S+)")[1]

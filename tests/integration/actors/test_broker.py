@@ -356,6 +356,7 @@ def test_the_embedded_broker_runs_the_same_actors() -> None:
     assert broker.dead_letters == []
 
 
+@pytest.mark.tier("full")  # runs in real time
 def test_a_queue_that_is_lost_under_a_worker_is_declared_again(fresh_amqp_url: str, channel: Any) -> None:
     came, before = threading.Event(), open_connections()
 
@@ -374,6 +375,7 @@ def test_a_queue_that_is_lost_under_a_worker_is_declared_again(fresh_amqp_url: s
     assert open_connections() <= before, "one for each try would be left"
 
 
+@pytest.mark.tier("full")  # runs in real time
 def test_deleted_submit_queue_is_redeclared_with_its_binding(fresh_amqp_url: str, channel: Any) -> None:
     """Otherwise RabbitMQ would confirm and then drop every submission sent to the exchange."""
     broker = rabbit(fresh_amqp_url, never)
@@ -450,6 +452,7 @@ def seen(url: str, queue: str) -> tuple[int, int]:
         return int(found.message_count), int(found.consumer_count)
 
 
+@pytest.mark.tier("full")  # runs in real time
 def test_idle_connections_keep_their_heartbeat(fresh_amqp_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Workers and the scheduler send messages and events through this broker. RabbitMQ drops a silent connection."""
     opened, connect = [], pika.BlockingConnection

@@ -28,6 +28,8 @@ from tests.support.system.rabbitmq4 import RabbitMQ4
 from tests.support.system.servers import ROOT, RabbitMQ
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.tier("full")  # starts a RabbitMQ of its own
+
 USERS: Final = ("admin", "gateway", "worker", "clock", "uploads", "events")
 MAX_BYTES: Final = 4 * 1024 * 1024
 FULL_AT: Final = 3

@@ -117,6 +117,7 @@ def test_another_tenant_or_user_cannot_correct_a_document(site):
     assert stored(site) == [BROKEN]
 
 
+@pytest.mark.both_databases
 def test_of_concurrent_corrections_one_wins_and_its_file_is_parsed(site):
     failed_job(site)
     contents = [pdf(pages) for pages in range(1, 6)]

@@ -318,6 +318,7 @@ def frozen(broker: RabbitMQ) -> Iterator[None]:
             os.killpg(broker.main.pid, signal.SIGCONT)
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_outage_fails_fast_and_recovers(broker: RabbitMQ) -> None:
     """Stopped and started again: a refusal without waiting, then the same publisher works, and nothing was lost."""
     before, after = event(), event()
@@ -341,6 +342,7 @@ def test_outage_fails_fast_and_recovers(broker: RabbitMQ) -> None:
     assert [validate_message(body, QUEUE) for _, body in take_all(broker.url)] == [before, after]
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_send_times_out_without_confirm(broker: RabbitMQ) -> None:
     """With the broker frozen, the send waits for the configured timeout and no longer."""
 
@@ -356,6 +358,7 @@ def test_send_times_out_without_confirm(broker: RabbitMQ) -> None:
     assert take_all(broker.url)
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_timed_out_sends_count_as_outstanding_until_confirmed(broker: RabbitMQ) -> None:
     """With a limit of three, a fourth send waits even after the first three have timed out."""
 
@@ -374,6 +377,7 @@ def test_timed_out_sends_count_as_outstanding_until_confirmed(broker: RabbitMQ) 
     assert len(take_all(broker.url)) == 3 + 9
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_lost_connection_fails_unconfirmed_sends(broker: RabbitMQ) -> None:
     """When the broker is killed, pending sends fail immediately rather than at the timeout."""
 
@@ -396,6 +400,7 @@ def test_lost_connection_fails_unconfirmed_sends(broker: RabbitMQ) -> None:
     assert take_all(broker.url)
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_disk_alarm_fails_sends_until_cleared(broker: RabbitMQ) -> None:
     """A disk alarm: not ready, and refused without waiting; afterwards what was under way arrives too."""
     under_way, after = event(), event()
@@ -417,6 +422,7 @@ def test_disk_alarm_fails_sends_until_cleared(broker: RabbitMQ) -> None:
     assert [validate_message(body, QUEUE) for _, body in take_all(broker.url)] == [under_way, after]
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_connects_to_broker_that_starts_later(broker: RabbitMQ) -> None:
     """Started before the broker: not ready, then ready, with everything declared."""
     broker.stop_app()
@@ -432,6 +438,7 @@ def test_connects_to_broker_that_starts_later(broker: RabbitMQ) -> None:
     assert len(take_all(broker.url)) == 1
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 def test_webhook_is_204_when_queued_and_503_while_broker_is_down(broker: RabbitMQ, tmp_path: Path) -> None:
     """The whole way: socket, signature, confirm. `/readyz` says the same."""
     jobs = [str(uuid4()) for _ in range(3)]

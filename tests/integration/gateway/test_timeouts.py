@@ -27,6 +27,8 @@ from tests.support.database import state_of
 from tests.support.gateway_harness import EVENT, Gateway, RawConnection, running_gateway, settings_of, sign
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.tier("full")  # runs in real time
+
 JOB = "6f1ed002-ab5e-4f3a-9d2c-1f0f0a0b0c0d"
 HALF_EVENT = (
     f"POST /webhooks/llamaparse/{JOB} HTTP/1.1\r\nHost: x\r\nContent-Length: 500\r\n"

@@ -29,6 +29,8 @@ from tests.support.money import add_attempt, create_job, limit, reserve_credits
 from tests.support.races import overtaken
 from tests.support.refusals import raises_reason
 
+pytestmark = pytest.mark.both_databases
+
 NOW: Final = datetime(2026, 11, 24, 12, tzinfo=UTC)
 ZONE: Final = ZoneInfo("UTC")
 

@@ -46,6 +46,8 @@ from tests.support.database import KINDS, state_of
 from tests.support.time_zone import noon_zone
 from tests.support.world import World, world_of
 
+pytestmark = pytest.mark.both_databases
+
 
 @pytest.fixture(params=KINDS)
 def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:

@@ -30,6 +30,8 @@ from models.tables import TABLES, Attempt, Document, History, Job
 from tests.support import arrange
 from tests.support.database import KINDS, database_of, make_submission, state_of
 
+pytestmark = pytest.mark.both_databases
+
 NOW = datetime(2026, 11, 24, 12, 0, 0, 123456, tzinfo=UTC)
 
 

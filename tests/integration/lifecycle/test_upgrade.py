@@ -49,6 +49,7 @@ def job_of(filename):
     return Job.select(Job, Document).join(Document).where(Document.filename == filename).get()
 
 
+@pytest.mark.both_databases
 def test_a_migrated_result_is_served_in_every_format(upgraded, tmp_path):
     job_id = job_of("letter.txt").job_id
     with running_gateway(tmp_path / "store") as gateway:
@@ -61,6 +62,7 @@ def test_a_migrated_result_is_served_in_every_format(upgraded, tmp_path):
         assert http.get(f"/api/v2/parse/{job_id}?expand=markdown_full").json()["markdown_full"] == "A finished letter."
 
 
+@pytest.mark.both_databases
 def test_the_migration_erases_error_texts_of_deleted_documents_only(upgraded):
     def quotes_name(filename):
         return any("private.txt" in step.why for step in records.history(job_of(filename).job_id))
@@ -68,6 +70,7 @@ def test_the_migration_erases_error_texts_of_deleted_documents_only(upgraded):
     assert (quotes_name("kept.txt"), quotes_name("deleted")) == (True, False)
 
 
+@pytest.mark.both_databases
 def test_a_migrated_deferred_job_is_estimated_again_and_completes(upgraded, simulator, tmp_path):
     with world_of(simulator, tmp_path) as world:
         deferred = job_of("waiting.txt")

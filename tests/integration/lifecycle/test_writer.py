@@ -122,6 +122,7 @@ def test_with_abort_a_refusal_fails_the_whole_transaction():
     assert not Attempt.select().exists()
 
 
+@pytest.mark.both_databases
 def test_a_cancellation_that_races_with_the_billable_call_keeps_the_reservation():
     snapshot = apply(new_job(), admission()).snapshot
     outcome = overtaken(
@@ -132,6 +133,7 @@ def test_a_cancellation_that_races_with_the_billable_call_keeps_the_reservation(
     assert BudgetWindow.get().reserved == 3000
 
 
+@pytest.mark.both_databases
 def test_lock_waiter_sees_the_changes_of_the_previous_holder():
     snapshot = apply(new_job(), admission()).snapshot
 

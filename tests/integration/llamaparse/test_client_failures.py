@@ -95,6 +95,7 @@ def drip_body(conversation: Conversation) -> None:
     conversation.drip(b" " * 500)
 
 
+@pytest.mark.tier("full")  # runs in real time
 @pytest.mark.parametrize("script", [drip_headers, drip_body, Conversation.hang])
 @every_call
 def test_the_deadline_ends_every_call(ask: Ask, paid: bool, script: Script) -> None:

@@ -26,6 +26,8 @@ from models.migrations import _LOCK, migrate
 from parsegate.runtime.data_folder import lock_data_dir, write_private
 from tests.support.database import state_of
 
+pytestmark = pytest.mark.both_databases
+
 
 @pytest.fixture
 def postgres(tmp_path: Path) -> Iterator[str]:
@@ -95,6 +97,7 @@ def test_lock_wait_times_out_before_the_holder_is_terminated(postgres: str) -> N
     write()
 
 
+@pytest.mark.tier("full")  # runs in real time
 def test_threads_of_a_frozen_process_block_others_for_one_timeout_only(postgres: str) -> None:
     """One session locks a budget row and two wait for it. A waiter that times out in a savepoint keeps its other lock.
 

@@ -26,6 +26,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
         yield
 
 
+@pytest.mark.both_databases
 def test_only_one_concurrent_request_binds_a_key() -> None:
     key_id, barrier = uuid4(), threading.Barrier(6)
 

@@ -44,6 +44,7 @@ def test_a_lease_is_renewed_while_rows_arrive(lease):
     assert lease.acquire(times[-1] + LEASE)
 
 
+@pytest.mark.both_databases
 def test_only_one_concurrent_caller_acquires_a_lease(lease):
     barrier = Barrier(6)
 

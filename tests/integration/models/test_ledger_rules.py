@@ -27,6 +27,8 @@ from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
 from tests.support.races import overtaken
 
+pytestmark = pytest.mark.both_databases
+
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
 ZONE = ZoneInfo("UTC")
 BUDGET_KEYS = [parse_budget_key(name) for name in ("global/day", "global/month", "tenant:default/day")]

@@ -78,6 +78,7 @@ def scanned(plan: Any) -> Iterator[str]:
         yield from scanned(part)
 
 
+@pytest.mark.tier("full")  # fills large tables
 @pytest.mark.timeout(180)
 def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: Path) -> None:
     queries: dict[str, Any] = {}

@@ -78,6 +78,7 @@ def test_retry_creates_the_job_if_the_original_failed() -> None:
     assert called(1)[1]
 
 
+@pytest.mark.both_databases
 def test_concurrent_retries_create_one_job() -> None:
     barrier = threading.Barrier(6)
 

@@ -57,6 +57,7 @@ def exported_metrics(text: str) -> set[str]:
     }
 
 
+@pytest.mark.tier("full")  # starts several processes
 def test_every_queried_metric_exists(tmp_path: Path, fresh_amqp_url: str) -> None:
     port = free_port()
     settings = {
@@ -100,6 +101,7 @@ class ScrapedRabbitMQ(RabbitMQ):
         (self.folder / "conf.d" / "95-metrics.conf").write_text(where)
 
 
+@pytest.mark.tier("full")  # starts a RabbitMQ of its own
 @pytest.mark.timeout(180)
 def test_rabbitmq_exports_dead_letters_at_the_scraped_path(tmp_path: Path, request: pytest.FixtureRequest) -> None:
     jobs = yaml.safe_load((DEPLOY / "prometheus" / "prometheus.yml").read_text())["scrape_configs"]

@@ -12,6 +12,7 @@ from tests.support.races import overtaken
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 
+@pytest.mark.both_databases
 @pytest.mark.parametrize("has_earlier_bill", [False, True])
 def test_concurrent_equal_requests_claim_one_saving(both, has_earlier_bill):
     site, content = both.site, mixed_pdf("pp")

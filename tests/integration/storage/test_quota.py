@@ -130,6 +130,7 @@ def test_clients_do_not_retry_the_refusal(gateway):
     assert error.value.code == REASON
 
 
+@pytest.mark.both_databases
 def test_concurrent_uploads_never_exceed_the_quota(gateway):
     http = gateway.client()
     with ThreadPoolExecutor(12) as threads:
@@ -138,6 +139,7 @@ def test_concurrent_uploads_never_exceed_the_quota(gateway):
     assert (used_bytes("default"), len(gateway.files())) == (600, 1)
 
 
+@pytest.mark.both_databases
 def test_concurrent_merges_lose_no_change(state):
     def add_and_merge(_):
         for _ in range(10):

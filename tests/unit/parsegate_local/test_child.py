@@ -118,6 +118,7 @@ def test_pages_asked_for_reach_the_child(pool: ParserPool) -> None:
         pool.parse(text, "a.txt", target_pages="2-x")
 
 
+@pytest.mark.tier("full")  # takes 10 seconds or more to reach the limit
 def test_a_document_that_eats_memory_fails_alone(pool: ParserPool) -> None:
     """2 KB of forms in forms, and a catalog of a gigabyte; the next document is read as ever."""
     assert refused(pool, nested_forms()) == "DOCUMENT_TOO_LARGE"
@@ -140,6 +141,7 @@ def test_a_page_that_takes_too_long_fails_alone() -> None:
     ]
 
 
+@pytest.mark.tier("full")  # takes 10 seconds or more to reach the limit
 def test_the_time_limit_applies_to_each_step(pool: ParserPool) -> None:
     """The document needs several times the limit, and has more pages than liteparse reads by default."""
     parsed(pool, NOTE, "a.txt")
@@ -157,6 +159,7 @@ def test_time_without_a_processor_does_not_count(pool: ParserPool) -> None:
     assert (document.text, children()) == ("A note.", {child})
 
 
+@pytest.mark.tier("full")  # takes 10 seconds or more to reach the limit
 def test_a_stuck_child_is_replaced() -> None:
     pool = ParserPool(stall_s=1.0)
     parsed(pool, NOTE, "a.txt")

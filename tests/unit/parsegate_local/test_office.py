@@ -285,6 +285,7 @@ def test_zip_bombs_and_xml_entities_are_rejected(name: str, monkeypatch: pytest.
             assert refused(make(), name) == "DOCUMENT_TOO_LARGE", limit
 
 
+@pytest.mark.tier("full")  # tries hundreds of inputs
 @pytest.mark.parametrize("name", OFFICE)
 def test_office_files_with_a_part_that_is_missing_or_odd(name: str) -> None:
     make, main, _ = OFFICE[name]
@@ -304,6 +305,7 @@ def test_an_archive_whose_parts_begin_before_the_file() -> None:
     assert refused(bytes(content), "a.docx") == "UNSUPPORTED_FILE_TYPE"
 
 
+@pytest.mark.tier("full")  # runs in real time
 @pytest.mark.parametrize(
     "markup",
     [
@@ -376,6 +378,7 @@ def test_a_document_cut_anywhere(number: int, data: st.DataObject, suffix: str) 
     is_text_or_refused(content[: data.draw(st.integers(0, len(content)))], name + suffix)
 
 
+@pytest.mark.tier("full")  # tries hundreds of inputs
 @pytest.mark.filterwarnings("ignore::UserWarning:PIL")  # Pillow warns of a damaged TIFF before it rejects it
 @given(number=st.integers(0, 13), data=st.data(), junk=st.binary(min_size=1, max_size=12))
 @settings(max_examples=250, deadline=None)

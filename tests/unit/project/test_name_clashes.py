@@ -11,6 +11,8 @@ import pytest
 from tests.support.system.processes import run_in
 from tests.support.system.servers import ROOT
 
+pytestmark = pytest.mark.slow
+
 NAMES = ("actors", "domain", "gateway", "llamaparse", "models")
 
 

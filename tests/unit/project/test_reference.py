@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from domain import errors
 from domain.errors import ParsegateError
 from domain.wire.events import EventType
@@ -43,6 +45,7 @@ def test_every_reason_code_has_a_description() -> None:
     assert [name for name, one in reasons().items() if not one.words and name not in DESCRIPTIONS] == []
 
 
+@pytest.mark.slow
 def test_the_site_is_built_and_every_link_leads_somewhere(tmp_path: Path) -> None:
     build = [sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", str(tmp_path)]
     done = subprocess.run(build, cwd=ROOT, capture_output=True, text=True, check=False)

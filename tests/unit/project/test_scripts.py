@@ -15,6 +15,8 @@ import pytest
 
 from tests.support.system.processes import Program, ProgramFailed
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[3]
 SCRIPTS = ("scripts/demo", "scripts/test", "scripts/lock", "scripts/simulate", "scripts/chaos", ".ci/run")
 PROVIDED = {"PARSEGATE_TEST_AMQP_URL": "amqp://given", "PARSEGATE_TEST_DATABASE_URL": "postgresql://given"}
@@ -301,7 +303,7 @@ def test_temporary_files_of_child_programs_are_removed_after_the_run(tmp_path: P
 @pytest.mark.parametrize(
     ("arguments", "expected", "is_parallel"),
     [
-        ("", "", True),
+        ("", "--default", True),
         ("--full -x", "--full -x", True),
         ("--soak --debug --junitxml=/tmp/tests/out.xml", "--soak --junitxml=/tmp/tests/out.xml", True),
         ("-x tests/unit/test_a.py::test_b", "-x tests/unit/test_a.py::test_b", False),
@@ -321,3 +323,12 @@ def test_tiers_run_in_parallel_and_paths_in_one_process(
     assert for_pytest.strip().endswith(expected)
     assert ("--numprocesses" in for_pytest) == is_parallel
     assert ("--debug" in for_servers) == ("--debug" in arguments)
+
+
+def test_the_quick_tests_need_neither_servers_nor_root(checkout: Path, ordinary_user: str) -> None:
+    (checkout / "pytest.py").write_text("import sys\nprint(*sys.argv[1:])")
+    (checkout / "tests").mkdir()
+    (checkout / "tests/with_servers.py").write_text("print('rabbitmq-server')")
+    done = library(f"'{checkout}/scripts/test' --quick", checkout, PATH=ordinary_user)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.split()[-1] == "--quick"

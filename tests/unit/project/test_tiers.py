@@ -1,4 +1,4 @@
-"""Which tests `scripts/test`, `--full`, `--soak` and explicit paths select."""
+"""Which tests plain pytest, `--quick`, `--default`, `--full`, `--soak` and explicit paths select."""
 
 import re
 import subprocess
@@ -9,6 +9,8 @@ import pytest
 from tests import tiers
 from tests.support.system.servers import ROOT
 
+pytestmark = pytest.mark.slow
+
 SAMPLE = """
 import pytest
 
@@ -17,13 +19,25 @@ both = pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 @pytest.fixture
 def reader_python(): ...
 
+@pytest.fixture
+def amqp_url(): ...
+
 def test_plain(): ...
 
 @both
 def test_query(kind): ...
 
 @both
-def test_concurrent_updates(kind): ...
+def test_concurrent_words_in_a_name(kind): ...
+
+@both
+@pytest.mark.both_databases
+def test_lock_order(kind): ...
+
+def test_broker(amqp_url): ...
+
+@pytest.mark.slow
+def test_long(): ...
 
 @pytest.mark.parametrize("kind", ["postgresql"])
 def test_one_database(kind): ...
@@ -33,26 +47,28 @@ def test_reader(reader_python): ...
 @pytest.mark.tier("soak")
 def test_marked(): ...
 """
-DEFAULT = {
-    "test_plain",
-    "test_query[sqlite]",
-    "test_concurrent_updates[sqlite]",
-    "test_concurrent_updates[postgresql]",
+QUICK = {"test_plain", "test_query[sqlite]", "test_concurrent_words_in_a_name[sqlite]", "test_lock_order[sqlite]"}
+DEFAULT = QUICK | {
+    "test_lock_order[postgresql]",
     "test_one_database[postgresql]",
+    "test_broker",
+    "test_long",
+    "test_route",
 }
-FULL = {"test_query[postgresql]", "test_reader", "test_installation"}
-SOAK = {"test_marked", "test_broken_server"}
+FULL = {"test_query[postgresql]", "test_concurrent_words_in_a_name[postgresql]", "test_reader", "test_installation"}
+SOAK = {"test_marked", "test_load"}
 
 
 @pytest.fixture
 def run(tmp_path):
     """Run pytest with only the tiers plugin on a small project."""
     files = {
-        "pytest.ini": "[pytest]\ntestpaths = tests\n",
-        "tests/integration/test_new.py": SAMPLE,
+        "pytest.ini": "[pytest]\ntestpaths = tests\npythonpath = tests\n",
+        "tests/integration/lifecycle/test_new.py": SAMPLE,
+        "tests/integration/gateway/test_routes.py": "def test_route(): ...",
         "tests/acceptance/test_other.py": "def test_installation(): ...",
-        "tests/acceptance/faults/test_chaos.py": "def test_broken_server(): ...",
-        "tiers.py": (ROOT / "tests" / "tiers.py").read_text(),
+        "tests/acceptance/load/test_many.py": "def test_load(): ...",
+        "tests/tiers.py": (ROOT / "tests" / "tiers.py").read_text(),
     }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
@@ -64,12 +80,14 @@ def run(tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        ("", DEFAULT),
-        ("-p xdist -n 1", DEFAULT),
+        ("", QUICK),
+        ("--quick -p xdist -n 1", QUICK),
+        ("--quick tests/integration/gateway", {"test_route"}),
+        ("--default", DEFAULT),
         ("--full", DEFAULT | FULL),
         ("--soak", SOAK),
         ("--full --soak", DEFAULT | FULL | SOAK),
-        ("tests/acceptance", {"test_installation", "test_broken_server"}),
+        ("tests/acceptance", {"test_installation", "test_load"}),
         ("--full tests/acceptance", {"test_installation"}),
     ],
 )
@@ -78,7 +96,9 @@ def test_arguments_select_the_tests_of_a_tier(run, arguments, expected):
     assert set(re.findall(r"^PASSED \S+::(\S+)", done.stdout, re.MULTILINE)) == expected, done.stdout + done.stderr
 
 
-@pytest.mark.parametrize(("arguments", "expected"), [("", 100), ("--full", 500), ("tests/test_examples.py", 500)])
+@pytest.mark.parametrize(
+    ("arguments", "expected"), [("--default", 100), ("--full", 500), ("tests/test_examples.py", 500)]
+)
 def test_only_the_default_tier_tries_fewer_examples(run, tmp_path, arguments, expected):
     source = f"import tiers\nCOUNT = tiers.examples(500)\ndef test_count(): assert COUNT == {expected}"
     (tmp_path / "tests" / "test_examples.py").write_text(source)
@@ -88,15 +108,14 @@ def test_only_the_default_tier_tries_fewer_examples(run, tmp_path, arguments, ex
 
 def test_a_misspelled_tier_stops_the_run(run, tmp_path):
     (tmp_path / "tests" / "test_typo.py").write_text("import pytest\n@pytest.mark.tier('ful')\ndef test_a(): ...")
-    assert run().returncode == pytest.ExitCode.USAGE_ERROR
+    assert run("--default").returncode == pytest.ExitCode.USAGE_ERROR
 
 
-def test_every_pattern_matches_a_test():
-    """Otherwise a renamed test would change tiers unnoticed."""
-    names = [
-        f"{path.relative_to(ROOT / 'tests')}::{function}"
-        for path in (ROOT / "tests").rglob("test_*.py")
-        for function in re.findall(r"^def (test_\w+)", path.read_text(), re.MULTILINE)
-    ]
-    patterns = [*tiers.BY_NAME, *tiers.LOCK_TESTS]
-    assert [pattern for pattern in patterns if not any(tiers.matches(name, pattern) for name in names)] == []
+def test_a_quick_run_imports_no_other_test_file(run, tmp_path):
+    (tmp_path / "tests/integration/gateway/test_routes.py").write_text("raise RuntimeError")
+    assert run().returncode == pytest.ExitCode.OK
+
+
+def test_every_listed_path_exists():
+    """Otherwise moved tests would change tiers unnoticed."""
+    assert [name for name in [*tiers.FOLDERS, *tiers.QUICK_PATHS] if not (tiers.TESTS / name).exists()] == []

@@ -26,6 +26,8 @@ from tests.support.money import limit
 from tests.support.time_zone import noon_zone
 from tests.support.world import World, world_of
 
+pytestmark = pytest.mark.both_databases
+
 FOUR_CREDITS = "0.005"
 """In dollars; a page costs three."""
 

@@ -27,7 +27,7 @@ from models.jobs import attempts, records
 from models.money import budgets, ledger
 from models.outbox import deliveries
 from models.storage import erasures
-from models.tables import Attempt, Delivery, Drift, Erasure, Job
+from models.tables import Attempt, Delivery, Drift, Erasure, History, Job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
@@ -195,7 +195,7 @@ def test_crashing_cost_lookup_is_rescheduled(world: World) -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "kwargs",
     [
         {"job_id": str(uuid4())},
         {"delivery_id": str(uuid4())},
@@ -203,8 +203,19 @@ def test_crashing_cost_lookup_is_rescheduled(world: World) -> None:
         {"document_id": str(uuid4()), "source": "file:///srv/a.pdf"},
     ],
 )
-def test_crash_for_an_unknown_id_changes_nothing(world: World, said: dict[str, str]) -> None:
-    record_crash(world.services, said, ERROR)
+def test_crash_for_an_unknown_id_changes_nothing(world: World, kwargs: dict[str, str]) -> None:
+    job = submit_sample(world)
+    before = all_rows()
+    assert [row["job_id"] for row in before[Job]] == [job.job_id]
+
+    record_crash(world.services, kwargs, ERROR)
+
+    assert all_rows() == before
+
+
+def all_rows():
+    """The rows of every table in which a crash is counted."""
+    return {table: list(table.select().dicts()) for table in (Job, Attempt, History, Delivery, Erasure)}
 
 
 def test_job_completes_normally_after_a_recorded_crash(world: World) -> None:

@@ -261,6 +261,7 @@ def after_the_next_write(monkeypatch: pytest.MonkeyPatch, act: Callable[[], obje
     monkeypatch.setattr(Store, "write", overtaken)
 
 
+@pytest.mark.both_databases
 def test_job_adopted_during_its_fetch_discards_the_fetched_bytes(
     copies: Backups, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -281,6 +282,7 @@ def test_job_adopted_during_its_fetch_discards_the_fetched_bytes(
         assert b"Old words." in store.read(str(ended.parsed_path))
 
 
+@pytest.mark.both_databases
 def test_job_cancelled_during_its_fetch_keeps_the_fetched_bytes(
     copies: Backups, monkeypatch: pytest.MonkeyPatch
 ) -> None:

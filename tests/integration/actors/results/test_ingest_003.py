@@ -174,6 +174,7 @@ def test_event_for_an_unsent_job_is_rejected(world: World) -> None:
     assert rejected_webhooks.count_rejections() == {"no_such_parse": 1}
 
 
+@pytest.mark.both_databases
 def test_stored_result_matches_the_recorded_one_when_two_events_overlap(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

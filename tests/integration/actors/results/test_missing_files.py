@@ -208,6 +208,7 @@ def test_the_originals_archive_is_read_by_one_thread(files, monkeypatch):
     assert (files.stored(copy), readers) == (COMPLETE, {threading.current_thread()})
 
 
+@pytest.mark.both_databases
 @pytest.mark.parametrize("files", KINDS, indirect=True)
 def test_the_migration_schedules_the_missing_files_of_earlier_releases(files, monkeypatch):
     encode = archive_format._encode_artifact

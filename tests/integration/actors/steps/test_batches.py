@@ -146,6 +146,7 @@ def test_cancelled_failed_and_rejected_jobs_count_as_finished(world: World) -> N
     assert Batch.get_by_id(request.batch_id).finished_at is not None
 
 
+@pytest.mark.both_databases
 def test_jobs_finishing_concurrently_publish_one_batch_event(world: World) -> None:
     """Each ends in a transaction that also changes money, as jobs do: attempt and windows after the job."""
     limit(GLOBAL_DAY, 1000)

@@ -232,6 +232,7 @@ def test_duplicate_cancelled_just_before_the_claim_is_not_paid_again(
     assert world.stats()["jobs_created"] == 1
 
 
+@pytest.mark.both_databases
 def test_a_leader_that_completes_before_it_is_locked_is_copied_at_once(world, monkeypatch):
     leader = world.run_until(world.submit_sample(), JobState.PARSING)
     follower = world.submit_sample()

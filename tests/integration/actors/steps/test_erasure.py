@@ -229,6 +229,7 @@ def test_an_upload_that_ends_after_the_deletion_is_removed_too(world: World) -> 
     assert erasure_of(job).finished_at is not None
 
 
+@pytest.mark.both_databases
 def test_concurrent_fetch_and_deletion_do_not_deadlock(world: World) -> None:
     job = world.submit_sample()
     Document.update(raw_sha256=None, raw_bytes=None).execute()
@@ -357,6 +358,7 @@ def test_one_unremovable_file_does_not_prevent_removing_others(world: World) -> 
     assert [file.path for file in UploadFile.select()] == ["files/uploads/1"]
 
 
+@pytest.mark.both_databases
 def test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended(world: World) -> None:
     """On PostgreSQL the deletion waits for the job's row lock. On SQLite the transactions are serialized."""
     job = world.submit_sample()

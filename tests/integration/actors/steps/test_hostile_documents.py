@@ -54,6 +54,7 @@ def with_pool(world: World, pool: ParserPool) -> ParserPool:
     return pool
 
 
+@pytest.mark.tier("full")  # takes 10 seconds or more to reach the limit
 def test_a_document_that_eats_memory_fails_and_the_next_is_parsed(world: World) -> None:
     with_pool(world, ParserPool(memory_bytes=512 * 1024 * 1024))
     hostile, note = world.folder / "forms.pdf", world.folder / "note.txt"

@@ -62,6 +62,7 @@ def test_review_promises_no_maximum_for_estimated_pages(site):
     assert "cost up to" not in user.send("jobs/bulk", do="retry", **ticked(job)).text
 
 
+@pytest.mark.both_databases
 def test_concurrent_and_repeated_confirmations_retry_each_job_once(site):
     jobs, user = [failed_job() for _ in range(3)], site.log_in(TokenScope.SUBMIT)
     form = confirmation(user.send("jobs/bulk", do="retry", all="on", state="failed"))

@@ -50,6 +50,8 @@ from tests.support.decoy import SECOND_LOOPBACK, decoy_server
 from tests.support.provider.simulator_control import QUICK, Provider, Received, Receiver, finished, parse, until, upload
 from tests.support.system.processes import Program
 
+pytestmark = pytest.mark.tier("full")  # the SDK polls once a second
+
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
 
 

@@ -373,6 +373,7 @@ def test_different_submission_with_same_document_id_is_409(either: Gateway, othe
     assert either.store.read(job.document.raw_path) == PDF
 
 
+@pytest.mark.both_databases
 def test_racing_submissions_of_one_document_id_store_only_the_winners_file(either: Gateway) -> None:
     """16 uploads with 4 contents at once: one content wins, its senders get one job, the others 409."""
     token = either.token()

@@ -336,6 +336,7 @@ def test_the_clock_wakes_who_waits_when_it_opens(worker: Worker) -> None:
     assert {worker.run_until(job).provenance for job in Job.select()} == {Provenance.MOCK}
 
 
+@pytest.mark.tier("full")  # runs in real time
 @pytest.mark.alone
 def test_routing_takes_less_than_a_millisecond(worker: Worker) -> None:
     """The state of the breakers is read from the database twice a second, not for every document."""

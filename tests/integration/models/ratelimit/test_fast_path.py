@@ -141,6 +141,7 @@ def test_hung_call_still_counts_but_no_longer_blocks_its_holder(any_database):
     assert isinstance(limiter.acquire(EndpointGroup.UPLOAD, uuid4()), Scheduled)
 
 
+@pytest.mark.both_databases
 def test_upkeep_learns_from_calls_that_never_took_the_lock(any_database):
     now = START
     limiter = new_limiter(5000, 10, lambda: now)

@@ -326,6 +326,7 @@ def test_in_flight_limit_is_enforced(world: World) -> None:
     assert isinstance(limiter.acquire(EndpointGroup.CREATE, last.attempt_id, late.job_id), Granted)
 
 
+@pytest.mark.tier("soak")
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 @pytest.mark.parametrize(("limit", "told"), [("30/3", "30/3"), ("30/3", "5000/3")])
 def test_threads_respect_the_rate_limit_in_real_time(tmp_path: Path, kind: str, limit: str, told: str) -> None:

@@ -197,6 +197,7 @@ def test_only_optional_limits_accept_none() -> None:
         prepare_overrides({"upload": "none"}, "me")
 
 
+@pytest.mark.tier("full")  # starts several processes
 def test_the_command_line_shows_and_sets(start_program: Callable[..., Program], tmp_path: Path) -> None:
     start_program("up", "--port", "0").wait_for("ready on")
 
@@ -218,6 +219,7 @@ def test_the_command_line_shows_and_sets(start_program: Callable[..., Program], 
     assert run("set", "speed", "1/1")[0] == 2
 
 
+@pytest.mark.tier("full")  # starts several processes
 def test_command_line_lists_each_waiting_job(start_program: Callable[..., Program], tmp_path: Path) -> None:
     start_program("up", "--simulator", "--port", "0").wait_for("ready on")
 

@@ -95,6 +95,7 @@ def test_a_permit_whose_end_could_not_be_recorded_expires(processes: Processes, 
     assert processes.may_call_after(6)
 
 
+@pytest.mark.tier("full")  # runs in real time
 def test_a_running_worker_renews_its_permits_also_after_an_outage(
     simulator: RunningSimulator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

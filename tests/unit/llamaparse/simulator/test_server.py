@@ -154,6 +154,7 @@ def test_a_file_that_grows_too_large_is_not_kept(tmp_path: Path, monkeypatch: py
     assert os.listdir(tmp_path) == []
 
 
+@pytest.mark.tier("full")  # runs in real time
 def test_a_long_parse_does_not_hold_up_other_calls(tmp_path: Path) -> None:
     """20 MB of text take a while to read; meanwhile the loop answers."""
     with serve(SimulatorSettings(latency_s=0)) as server:
