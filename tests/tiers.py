@@ -37,7 +37,6 @@ QUICK_PATHS = (
     "unit/domain",
     "unit/gateway",
     "unit/models",
-    "unit/parsegate",
     "unit/project",
     "integration/lifecycle",
     "integration/reuse",

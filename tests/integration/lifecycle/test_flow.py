@@ -158,6 +158,7 @@ def test_empty_listing_within_doubt_period_does_not_resolve_doubt(world: World) 
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
 
 
+@pytest.mark.slow
 def test_a_job_that_is_made_five_seconds_after_its_504_is_paid_once(tmp_path: Path) -> None:
     slow = serve(SimulatorSettings(latency_s=0.01, late_create_s=5))
     try:

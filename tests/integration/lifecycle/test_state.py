@@ -74,6 +74,7 @@ def test_the_tables_are_those_of_the_migrations(state: str) -> None:
                 assert columns[column_name].null == field.null, f"{name}.{column_name}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_two_processes_may_migrate_at_once(kind: str, tmp_path: Path) -> None:
     with database_of(kind, tmp_path) as url:

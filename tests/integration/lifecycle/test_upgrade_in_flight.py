@@ -26,6 +26,7 @@ def release(tmp_path_factory):
     return extract_release(RELEASE, tmp_path_factory.mktemp("release"))
 
 
+@pytest.mark.slow
 @pytest.mark.both_databases
 @pytest.mark.parametrize("kind", KINDS)
 def test_migrated_jobs_in_every_state_complete_and_are_paid_once(kind, release, simulator, tmp_path):

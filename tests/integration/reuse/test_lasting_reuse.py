@@ -248,6 +248,7 @@ def test_a_selection_that_the_provider_numbers_from_one_gets_the_documents_numbe
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("site", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("options", [{}, NEW_PARSE], ids=["copies", "new parses"])
 def test_the_lookup_takes_the_same_steps_however_often_a_file_was_submitted(site, options):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from typing import Final
 
 from tests.support.docs.reference_tables import first
@@ -29,12 +30,16 @@ def reasons(folders: tuple[str, ...] = FOLDERS) -> dict[str, Reason]:
     """Each reason that is given somewhere."""
     found: dict[str, Reason] = {}
     for folder in folders:
-        for path in sorted((ROOT / folder).rglob("*.py")):
-            tree = ast.parse(path.read_text())
-            for reason, entry in (*_calls_in(tree), *_classes_in(tree)):
-                if reason not in found or not found[reason].words:
-                    found[reason] = entry
+        for reason, entry in _reasons_in(folder):
+            if reason not in found or not found[reason].words:
+                found[reason] = entry
     return dict(sorted(found.items(), key=lambda one: one[0].lower()))
+
+
+@cache
+def _reasons_in(folder: str) -> list[tuple[str, Reason]]:
+    trees = (ast.parse(path.read_text()) for path in sorted((ROOT / folder).rglob("*.py")))
+    return [found for tree in trees for found in (*_calls_in(tree), *_classes_in(tree))]
 
 
 def _classes_in(tree: ast.Module) -> Iterator[tuple[str, Reason]]:

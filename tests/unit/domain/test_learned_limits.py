@@ -7,6 +7,8 @@ from domain.ratelimit.policy import EndpointGroup
 from llamaparse.simulator.settings import LIMIT_ALGORITHMS
 from tests.support.provider.virtual_account import VirtualAccount
 
+pytestmark = pytest.mark.slow
+
 UPLOAD, CREATE, READ = EndpointGroup.UPLOAD, EndpointGroup.CREATE, EndpointGroup.READ
 HOUR = 3600
 

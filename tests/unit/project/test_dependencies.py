@@ -7,6 +7,7 @@ import sys
 import tomllib
 from importlib.metadata import packages_distributions, version
 
+import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
@@ -40,6 +41,7 @@ def imported_distributions():
     return {name: set(map(canonicalize_name, providers.get(name, [name]))) for name in third_party}
 
 
+@pytest.mark.slow
 def test_imports_and_declarations_agree():
     imported = imported_distributions()
     assert [name for name, providers in imported.items() if not providers & {*REQUIRED, *OPTIONAL}] == []

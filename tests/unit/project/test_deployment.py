@@ -111,6 +111,7 @@ def test_each_part_knows_only_its_own_password_of_rabbitmq() -> None:
         assert f"amqp://{part}:${{RABBITMQ_{part.upper()}_PASSWORD:?" in COMPOSE
 
 
+@pytest.mark.slow
 def test_the_command_in_the_example_makes_every_secret(tmp_path: Path) -> None:
     command = re.search(r"^#   (while .*\n(?:#     .*\n)+)", EXAMPLE, re.MULTILINE)
     assert command is not None

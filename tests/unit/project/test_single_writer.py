@@ -94,6 +94,7 @@ def forbidden_writes(source):
     return found
 
 
+@pytest.mark.slow
 def test_no_other_module_writes_job_or_attempt_state():
     paths = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py") if path != WRITER]
     found = {str(path.relative_to(ROOT)): forbidden_writes(path.read_text()) for path in paths}

@@ -77,6 +77,7 @@ def test_projection_stops_at_the_horizon(monkeypatch: pytest.MonkeyPatch) -> Non
     assert (far.fits, far.starts_at, bool(far.reason)) == (False, None, True)
 
 
+@pytest.mark.slow
 def test_thousands_of_documents_are_projected_with_bounded_work() -> None:
     """Each search resumes where the previous one ended. Documents beyond the work limit get no start time."""
     found = fits([10_000] * 3000, day(10_000))

@@ -196,11 +196,13 @@ json_values = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.sampled_from(sorted(submit_body())), json_values)
 def test_arbitrary_field_values_raise_only_message_refused(field: str, value: Any) -> None:
     assert_valid_or_rejected(encoded(submit_body(**{field: value})), "submit")
 
 
+@pytest.mark.slow
 @given(st.data(), st.sampled_from(sorted(ACTORS)))
 def test_arbitrary_payloads_raise_only_message_refused(data: st.DataObject, actor_name: str) -> None:
     spec = ACTORS[actor_name]
