@@ -146,6 +146,12 @@ class Databases:
             return EmbeddedDatabase(str(sqlite_path(self._url)))
         return ServerDatabase(self._url)
 
+    def connect_to_trial(self) -> EmbeddedDatabase | ServerDatabase:
+        """Return the trial's database, which must exist, without binding the models to it."""
+        if self._schema is None:
+            return EmbeddedDatabase(str(trial_file(sqlite_path(self._url))))
+        return ServerDatabase(with_schema(self._url, trial_schema(self._schema)))
+
 
 def _current_schema() -> str:
     with reading():

@@ -26,50 +26,56 @@ STDOUT_ERRNOS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno
 
 @dataclass(frozen=True)
 class LazyCommand:
-    """A command's import location and one-line help."""
+    """A command's module in this package, its name there, and its one-line help."""
 
     module: str
     name: str
     help: str
 
 
-COMMANDS: Final = {
-    "parse": LazyCommand("parsegate.cli.parse.command", "parse", "Parse files, folders and URLs, or print one result."),
-    "compare": LazyCommand(
-        "parsegate.cli.compare.command", "compare", "Compare the local parser with LlamaParse on sampled pages."
-    ),
-    "demo": LazyCommand("parsegate.cli.commands.demo", "demo", "Parse the bundled samples with the simulator."),
-    "up": LazyCommand("parsegate.cli.commands.run", "up", "Run the gateway, workers and scheduler in one process."),
-    "gateway": LazyCommand("parsegate.cli.commands.run", "gateway", "Run only the HTTP gateway."),
-    "worker": LazyCommand("parsegate.cli.commands.run", "worker", "Run only workers."),
-    "clock": LazyCommand("parsegate.cli.commands.run", "clock", "Run only the scheduler."),
-    "simulator": LazyCommand("parsegate.cli.commands.run", "simulator", "Run a LlamaCloud-compatible simulator."),
-    "submit": LazyCommand("parsegate.cli.commands.client", "submit", "Submit documents for parsing."),
-    "quote": LazyCommand("parsegate.cli.commands.money", "quote", "Show what files cost, and what routing saves."),
-    "jobs": LazyCommand("parsegate.cli.commands.jobs", "jobs", "List, show, wait for, cancel, retry and delete jobs."),
-    "result": LazyCommand("parsegate.cli.commands.result", "result", "Print a job's result, or save its files."),
-    "budget": LazyCommand("parsegate.cli.commands.money", "budget", "Show or set budgets."),
-    "usage": LazyCommand(
-        "parsegate.cli.commands.money", "usage", "Report costs by day, month, tenant, user, tag or tier."
-    ),
-    "storage": LazyCommand("parsegate.cli.commands.storage", "storage", "Show each tenant's storage and quota."),
-    "drifts": LazyCommand("parsegate.cli.commands.drifts", "drifts", "List and explain billing discrepancies."),
-    "limits": LazyCommand("parsegate.cli.commands.limits", "limits", "Show or set the rate limits for provider calls."),
-    "mode": LazyCommand("parsegate.cli.commands.client", "mode", "Show or set the mode: real, mock or hybrid."),
-    "webhooks": LazyCommand("parsegate.cli.commands.webhooks", "webhooks", "Inspect callbacks and rejected webhooks."),
-    "dead-letters": LazyCommand(
-        "parsegate.cli.commands.dead_letters", "dead_letters", "Inspect, replay or drop dead letters."
-    ),
-    "token": LazyCommand("parsegate.cli.commands.operate", "token", "Create, list and revoke API tokens."),
-    "audit": LazyCommand("parsegate.cli.commands.audit", "audit", "Show changes to budgets, modes, limits and tokens."),
-    "secrets": LazyCommand(
-        "parsegate.cli.commands.secrets", "secrets", "Show signing secrets and rotate the secret key."
-    ),
-    "db": LazyCommand("parsegate.cli.commands.operate", "db", "Migrate the database, or mark it as restored."),
-    "doctor": LazyCommand("parsegate.cli.commands.doctor", "doctor", "Check settings and dependencies."),
-    "live-check": LazyCommand("parsegate.cli.commands.live_check", "live_check", "Test the real provider (billable)."),
-    "completion": LazyCommand("parsegate.cli.commands.completion", "completion", "Print a shell completion script."),
+COMMAND_GROUPS: Final = {
+    "Everyday commands": {
+        "parse": LazyCommand("parse.command", "parse", "Parse files, folders and URLs, or print one result."),
+        "quote": LazyCommand("commands.money", "quote", "Show what files cost, and what routing saves."),
+        "up": LazyCommand("commands.run", "up", "Run the gateway, workers and scheduler in one process."),
+        "jobs": LazyCommand("commands.jobs", "jobs", "List, show, wait for, cancel, retry and delete jobs."),
+        "budget": LazyCommand("commands.money", "budget", "Show or set budgets."),
+        "usage": LazyCommand("commands.money", "usage", "Report costs by day, month, tenant, user, tag or tier."),
+    },
+    "Try it out": {
+        "demo": LazyCommand("commands.demo", "demo", "Parse the bundled samples with the simulator."),
+        "compare": LazyCommand(
+            "compare.command", "compare", "Compare the local parser with LlamaParse on sampled pages."
+        ),
+        "simulator": LazyCommand("commands.run", "simulator", "Run a LlamaCloud-compatible simulator."),
+        "live-check": LazyCommand("commands.live_check", "live_check", "Test the real provider (billable)."),
+    },
+    "Work with a server": {
+        "submit": LazyCommand("commands.client", "submit", "Submit documents for parsing."),
+        "result": LazyCommand("commands.result", "result", "Print a job's result, or save its files."),
+        "token": LazyCommand("commands.operate", "token", "Create, list and revoke API tokens."),
+        "mode": LazyCommand("commands.client", "mode", "Show or set the mode: real, local or hybrid."),
+        "limits": LazyCommand("commands.limits", "limits", "Show or set the rate limits for provider calls."),
+        "storage": LazyCommand("commands.storage", "storage", "Show each tenant's storage and quota."),
+    },
+    "Find and fix problems": {
+        "doctor": LazyCommand("commands.doctor", "doctor", "Check settings and dependencies."),
+        "audit": LazyCommand("commands.audit", "audit", "Show changes to budgets, modes, limits and tokens."),
+        "drifts": LazyCommand("commands.drifts", "drifts", "List and explain billing discrepancies."),
+        "webhooks": LazyCommand("commands.webhooks", "webhooks", "Inspect callbacks and rejected webhooks."),
+        "dead-letters": LazyCommand("commands.dead_letters", "dead_letters", "Inspect, replay or drop dead letters."),
+    },
+    "Deploy": {
+        "gateway": LazyCommand("commands.run", "gateway", "Run only the HTTP gateway."),
+        "worker": LazyCommand("commands.run", "worker", "Run only workers."),
+        "clock": LazyCommand("commands.run", "clock", "Run only the scheduler."),
+        "db": LazyCommand("commands.operate", "db", "Migrate the database, or mark it as restored."),
+        "secrets": LazyCommand("commands.secrets", "secrets", "Show signing secrets and rotate the secret key."),
+        "completion": LazyCommand("commands.completion", "completion", "Print a shell completion script."),
+    },
 }
+"""The commands under their headings in ``--help``."""
+COMMANDS: Final = {name: command for group in COMMAND_GROUPS.values() for name, command in group.items()}
 
 
 class LazyGroup(click.Group):
@@ -83,7 +89,7 @@ class LazyGroup(click.Group):
         if lazy is None:
             return None
         with loading_modules():
-            command = getattr(importlib.import_module(lazy.module), lazy.name)
+            command = getattr(importlib.import_module(f"{__name__}.{lazy.module}"), lazy.name)
         assert isinstance(command, click.Command)
         return command
 
@@ -93,9 +99,11 @@ class LazyGroup(click.Group):
         return names + click.Command.shell_complete(self, ctx, incomplete)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands without loading them."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, lazy.help) for name, lazy in COMMANDS.items()])
+        """List the commands by purpose, without loading them."""
+        width = max(map(len, COMMANDS))
+        for heading, commands in COMMAND_GROUPS.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), lazy.help) for name, lazy in commands.items()])
 
 
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})

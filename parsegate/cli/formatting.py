@@ -23,6 +23,11 @@ def pluralize(number: float, noun: str) -> str:
     return f"{number:,.15g} {noun}{'' if number == 1 else 's'}"
 
 
+def mode_name(value: str) -> str:
+    """Name a mode for people. The local parser is ``mock`` only in JSON."""
+    return "local" if value == "mock" else value
+
+
 def sentence(message: object) -> str:
     """Add a full stop if a message lacks one, so that another sentence can follow it."""
     text = str(message)

@@ -167,7 +167,10 @@ def _job_table(jobs: Sequence[Job], headings: Sequence[str]) -> Table:
 
 
 def _provenance(job: Job) -> str:
+    """Name a result's source. The local parser is ``mock`` only in JSON."""
     provenance = str(job["provenance"] or "-")
+    if provenance == "mock":
+        provenance = "local fallback" if job.get("is_fallback") else "local"
     return f"{provenance} (simulated)" if job.get("simulated") else provenance
 
 

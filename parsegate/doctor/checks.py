@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
@@ -37,11 +37,14 @@ from models.money.ledger_check import find_ledger_inconsistencies
 from models.recovery.checkpoint import read_restored
 from models.storage.store import Store
 from models.trial.marker import DataSet
+from models.trial.open_data import is_trial
 from models.trial.selection import open_data_to_read
 from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
+from parsegate.cli.formatting import mode_name
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.price_check import describe_rate
+from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
@@ -61,12 +64,13 @@ MAX_LEDGER_FINDINGS: Final = 20
 
 @dataclass(frozen=True)
 class Finding:
-    """The outcome of one check. `fix` is the suggested action, if there is one."""
+    """The outcome of one check. `fix` is the suggested action, if there is one. A warning is `ok` too."""
 
     name: str
     ok: bool
     message: str
     fix: str = ""
+    is_warning: bool = field(default=False, kw_only=True)
 
 
 def run_checks(settings: Settings, errors: list[str], management_url: str | None = None) -> Iterator[Finding]:
@@ -91,6 +95,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         if (leaving := describe_leaving_work(settings)) is not None:
             yield Finding("local work", True, leaving)
         yield from _check_ledger()
+        yield from _check_trial_budgets(settings)
         yield _check_clock_skew()
         yield from _check_restore(settings)
         yield _run_check(
@@ -104,9 +109,10 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         running = mode_response if settings.client_url is None and settings.amqp_url is None else None
     if running is not None:
         # The running process may have other settings than this command, such as --simulator.
-        yield Finding("mode", True, f"{running['mode']} ({running['source']}), reported by the local 'parsegate up'")
+        name = mode_name(running["mode"])
+        yield Finding("mode", True, f"{name} ({running['source']}), reported by the local 'parsegate up'")
     else:
-        yield Finding("mode", True, f"{mode.mode.value} ({mode.source})")
+        yield Finding("mode", True, f"{mode_name(mode.mode.value)} ({mode.source})")
     yield _run_check(
         "store", lambda: _check_store(settings), "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
     )
@@ -262,6 +268,15 @@ def _check_ledger() -> Iterator[Finding]:
         yield Finding("ledger", True, "every balance is the sum of its entries")
 
 
+def _check_trial_budgets(settings: Settings) -> Iterator[Finding]:
+    """Warn of budgets that live work lacks, also before its first start. A check of the trial itself does not."""
+    if is_trial() and wanted_data(settings) is not DataSet.LIVE:
+        return
+    if commands := commands_for_trial_budgets(settings):
+        fix = "\n  ".join(["while the live server runs, set them with:", *commands])
+        yield Finding("budgets", True, LEFT_IN_TRIAL, fix, is_warning=True)
+
+
 def _check_clock_skew() -> Finding:
     """Check the host's clock against the database's. A skewed host shows wrong times and rejects valid sessions."""
     skew_s = abs((server_now() - datetime.now(UTC)).total_seconds())
@@ -349,11 +364,11 @@ def _check_rabbitmq(settings: Settings) -> str:
 
 def _check_provider(settings: Settings, mode: Mode) -> str:
     if mode is settings.effective_mode is Mode.MOCK:
-        return "not used; mock mode parses documents locally"
+        return "not used; local mode parses documents locally"
     if settings.api_key is None and settings.effective_mode is Mode.MOCK:
         return "not checked; LLAMA_CLOUD_API_KEY is not set on this host"
     if settings.api_key is None:
-        raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it, or use PARSEGATE_MODE=mock.")
+        raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it, or use PARSEGATE_MODE=local.")
     timeouts = Timeouts(connect_s=TIMEOUT_S, read_s=TIMEOUT_S, write_s=TIMEOUT_S, deadline_s=2 * TIMEOUT_S)
     with LlamaParseClient(
         settings.base_url, settings.api_key.get_secret_value(), timeouts=timeouts, proxies=settings.proxies

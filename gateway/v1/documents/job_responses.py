@@ -9,6 +9,7 @@ from pydantic import Field
 
 from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
 from domain.job.earlier_releases import sources_of
+from domain.job.fallback import is_fallback
 from domain.job.local_version import local_version_of
 from domain.job.states import STATUS_003, JobState, Provenance
 from domain.money.amounts import to_credits, to_usd
@@ -89,6 +90,9 @@ class JobResponse(ResponseModel):
     credits: CreditsSoFar
     usd: UsdSoFar
     provenance: Provenance | None = Field(description=PROVENANCE)
+    is_fallback: bool = Field(
+        description="True if the local parser stood in for pages that were meant for the provider, as in an outage."
+    )
     simulated: bool = Field(
         description="True if the bundled simulator stood in for the provider. The result and cost are then not real."
     )
@@ -147,6 +151,7 @@ class JobResponse(ResponseModel):
             credits=to_credits(job.cost),
             usd=to_usd(job.cost, prices.usd_per_credit),
             provenance=job.provenance if has_result else None,
+            is_fallback=has_result and is_fallback(job),
             simulated=is_simulated(job),
             **completeness,
             reason=job.reason,

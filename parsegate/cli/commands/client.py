@@ -16,7 +16,7 @@ from parsegate.cli.commands.money import file_part, show_quote
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
-from parsegate.cli.formatting import sentence
+from parsegate.cli.formatting import mode_name, sentence
 from parsegate.cli.output import json_option, print_json
 from parsegate.cli.submission_options import check_document_id, form_fields, submission_options
 from parsegate_client import APIError, AuthenticationError, Client
@@ -107,8 +107,7 @@ def mode() -> None:
     """Show or set the mode: real, local or hybrid.
 
     In real mode, LlamaParse parses documents. In local mode, the local parser does, at no cost. Hybrid mode uses
-    LlamaParse and falls back to the local parser during an outage. Local mode is also called mock, and is reported
-    under that name.
+    LlamaParse and falls back to the local parser during an outage. In JSON, local mode is called mock.
 
     Example: parsegate mode set local
     """
@@ -143,7 +142,7 @@ def _print_mode(response: Mapping[str, Any], as_json: bool) -> None:
     if as_json:
         print_json(response, indent=None)
         return
-    click.echo(f"{response['mode']} ({response['source']})")
+    click.echo(f"{mode_name(response['mode'])} ({response['source']})")
     for endpoint in response["endpoints"]:
         if endpoint["state"] != "closed":
             since, retry_at = _format_time(endpoint["since"]), _format_time(endpoint["next_try_at"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from typing import TYPE_CHECKING
 
 import click
 from pydantic import SecretStr
@@ -14,6 +15,9 @@ from models.db.startup import configured_store_url, database_url
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import sentence
 from parsegate.cli.output import json_option, print_json
+
+if TYPE_CHECKING:
+    from parsegate.doctor.checks import Finding
 
 MASK = "********"
 
@@ -39,9 +43,7 @@ def doctor(as_json: bool, management: str | None) -> None:
     for finding in run_checks(settings, errors, management):
         findings.append(finding)
         if not as_json:
-            fix = f" Fix: {finding.fix}" if finding.fix else ""
-            outcome = f"ok, {finding.message}" if finding.ok else f"FAILED. {sentence(finding.message)}{fix}"
-            click.echo(f"{finding.name}: {outcome}")
+            click.echo(f"{finding.name}: {_describe(finding)}")
     ok = all(finding.ok for finding in findings)
     if as_json:
         checks = [
@@ -51,6 +53,14 @@ def doctor(as_json: bool, management: str | None) -> None:
         print_json({"ok": ok, "checks": checks, "settings": dict(display_settings(settings))})
     if not ok:
         raise click.exceptions.Exit(1)
+
+
+def _describe(finding: Finding) -> str:
+    if finding.ok and not finding.is_warning:
+        return f"ok, {finding.message}"
+    fix = f" Fix: {finding.fix}" if finding.fix else ""
+    outcome = "WARNING," if finding.is_warning else "FAILED."
+    return f"{outcome} {sentence(finding.message)}{fix}"
 
 
 def display_settings(settings: Settings) -> list[tuple[str, str]]:

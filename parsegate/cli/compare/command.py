@@ -136,7 +136,7 @@ def _is_report(path: Path) -> bool:
 def _check_server(server: Server, fields: Mapping[str, Any], *, dry_run: bool) -> None:
     if server.origin == Origin.LOCAL_PARSER and not dry_run:
         raise BadSetting(
-            "The server is in local (mock) mode, so the local parser would be compared with itself. "
+            "The server is in local mode, so the local parser would be compared with itself. "
             "Set LLAMA_CLOUD_API_KEY and the mode real or hybrid, or try the command with --simulator."
         )
     check_fields(server.client, fields)

@@ -115,7 +115,7 @@ def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Orig
         return Origin.LOCAL_PARSER, "the local parser, at no cost"
     if mode is None and status["mode"] == Mode.MOCK:
         advice = "" if status["provider"] else " Set LLAMA_CLOUD_API_KEY to use LlamaParse."
-        return Origin.LOCAL_PARSER, f"the local parser, at no cost (mock mode).{advice}".removesuffix(".")
+        return Origin.LOCAL_PARSER, f"the local parser, at no cost (local mode).{advice}".removesuffix(".")
     if status.get("simulator"):
         return Origin.SIMULATOR, "the simulator, so nothing is charged"
     # A gateway may have no API key, and then does not know its workers' provider.

@@ -296,7 +296,9 @@ def test_doctor_passes_on_a_healthy_installation(start_program: Start, amqp_url:
     assert re.search(r"^RabbitMQ \d+\.\d+\S* at ", checks["RabbitMQ"])
     assert re.search(r"^PostgreSQL \d+\S* at ", checks["database"])
     assert settings["LLAMA_CLOUD_BASE_URL"] in checks["provider"]
-    assert "mock" in check_line(start_program("doctor", environment=settings | {"PARSEGATE_MODE": "mock"}), "provider")
+    assert "local mode" in check_line(
+        start_program("doctor", environment=settings | {"PARSEGATE_MODE": "mock"}), "provider"
+    )
 
 
 def test_doctor_checks_gateway_with_the_client_url_and_token(start_program: Start) -> None:
@@ -388,7 +390,7 @@ def test_every_process_prints_its_mode_at_startup(
         "PARSEGATE_SECRET_KEY": SECRET_KEY,
     }
     output_of(start_program("db", "migrate", environment=settings))
-    start_program(*command, environment=settings).wait_for(r"^mode mock \(default, without LLAMA_CLOUD_API_KEY\): ")
+    start_program(*command, environment=settings).wait_for(r"^mode local \(default, without LLAMA_CLOUD_API_KEY\): ")
 
 
 def test_up_prints_how_to_log_in_without_the_token(start_program: Start, tmp_path: Path) -> None:
@@ -404,7 +406,7 @@ def test_mode_override_is_printed_at_startup(start_program: Start) -> None:
     output_of(start_program("mode", "set", "mock"))
     up.stop()
     again = start_program("up", "--simulator", "--port", "0")
-    again.wait_for(r"^mode mock \(.*admin of the data folder.* UTC\): ")
+    again.wait_for(r"^mode local \(.*admin of the data folder.* UTC\): ")
 
 
 def test_closed_pipe_and_full_disk_are_handled_cleanly(tmp_path: Path) -> None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import io
+import re
 from typing import Any
 
 import pytest
 from rich.console import Console
 
-from parsegate.cli.tables import job_notes, job_table
+from parsegate.cli.tables import job_notes, job_table, print_job_list
 
 
 def job(filename: str, **overrides: Any) -> dict[str, Any]:
@@ -84,3 +85,9 @@ def test_pages_column_prefers_the_parsed_count(said: dict[str, Any], shown: str)
 def test_failure_reason_is_listed_below_the_table() -> None:
     failed = job("a.pdf", state="failed", reason="PDF_IS_BROKEN", message="The PDF is broken.")
     assert list(job_notes([failed, job("b.pdf")])) == ["a.pdf: The PDF is broken. (PDF_IS_BROKEN)"]
+
+
+@pytest.mark.parametrize(("is_fallback", "shown"), [(False, "local"), (True, "local fallback")])
+def test_the_local_parser_is_not_called_mock(is_fallback: bool, shown: str, capsys: pytest.CaptureFixture[str]) -> None:
+    print_job_list([job("a.pdf", job_id="0b9f6c1e", provenance="mock", is_fallback=is_fallback)])
+    assert shown in re.split(r" {2,}", capsys.readouterr().out)
