@@ -96,9 +96,13 @@ def test_every_queue_is_a_quorum_queue_and_dead_letters_stay(fresh_amqp_url: str
     broker = rabbit(fresh_amqp_url, never)
     broker.declare_topology()
     for queue in QUEUES:
-        channel.queue_declare(queue, durable=True, arguments=queue_arguments(queue))
-        channel.queue_declare(f"{queue}.DQ", durable=True, arguments=queue_arguments(queue))
-        channel.queue_declare(f"{queue}.XQ", durable=True, arguments=dead_letter_arguments())
+        expected = {queue: queue_arguments(queue), f"{queue}.DQ": queue_arguments(queue)}
+        expected[f"{queue}.XQ"] = dead_letter_arguments()
+        assert "x-message-ttl" not in expected[f"{queue}.XQ"]
+        for name, arguments in expected.items():
+            assert arguments["x-queue-type"] == "quorum"
+            channel.queue_declare(name, passive=True)  # Raises if the queue is missing.
+            channel.queue_declare(name, durable=True, arguments=arguments)  # Raises if its arguments differ.
     channel.exchange_declare("parsegate.submit", passive=True)
     channel.exchange_declare("parsegate.events", passive=True)
     broker.close()

@@ -187,6 +187,7 @@ def test_an_event_that_names_an_impossible_job_changes_nothing(world: World) -> 
     world.faults(create_answer_lost=1)
     job = world.run_until(world.submit_sample(), JobState.IN_DOUBT)
     world.handle_event(EventMessage(job_id=job.job_id, provider_job_id=".."))
+    assert (Attempt.get().state, Attempt.get().provider_job_id) == (AttemptState.IN_DOUBT, None)
     assert records.get_job(job.job_id).state == JobState.IN_DOUBT
     world.faults(create_answer_lost=0)
     assert world.run_until(job).state == JobState.COMPLETED

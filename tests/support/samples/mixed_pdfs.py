@@ -1,5 +1,7 @@
 """PDFs with easy and hard pages, for routing."""
 
+from functools import cache
+
 from PIL import Image
 
 from tests.support.samples.documents import new_pdf
@@ -17,6 +19,7 @@ def marker(number, name="report"):
     return f"This is page {number} of the {name}."
 
 
+@cache
 def mixed_pdf(layout, name="report"):
     """A page for each letter of `layout`: ``p`` is prose, ``T`` has an open table, and ``S`` is a bare picture."""
     pdf = new_pdf()

@@ -20,7 +20,7 @@ from gateway.publishing.publisher import EmbeddedPublisher
 from models.jobs import attempts, records
 from models.lifecycle import Environment, apply
 from models.ratelimit.limiter import Granted, Scheduled
-from models.tables import Job
+from models.tables import Job, LedgerEntry
 from tests.support.gateway_harness import worker_threads
 from tests.support.orphan_jobs import create_unlisted_job, submit_documents
 from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, answering, nothing, once
@@ -139,6 +139,8 @@ def test_abandoned_attempts_cost_is_booked_before_the_next_reservation_is_releas
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.cost) == (JobState.COMPLETED, world.stats()["credits_billed"] * 1000)
     assert ended.cost > 0
+    kinds = [entry.kind for entry in LedgerEntry.select().order_by(LedgerEntry.entry_id)]
+    assert kinds[-2:] == ["settle", "release"]
 
 
 def test_stale_poll_response_does_not_undo_a_postponed_webhook(world: World, hooks: ProxyHooks) -> None:

@@ -41,8 +41,9 @@ def test_earlier_names_and_existing_files_are_avoided(tmp_path):
 
 def test_long_names_fit_and_stay_distinct(tmp_path):
     found = names(tmp_path, [f"{'語' * 83}{digit}.pdf" for digit in "12"])
+    assert len(set(found)) == 2
     for name in found:
-        (tmp_path / f"{name}-99.metadata.json").touch(exist_ok=False)
+        (tmp_path / f"{name}-99.metadata.json").touch()  # Raises if the name is too long.
 
 
 PIECES = st.sampled_from(["a", "A", "é", "e\u0301", ".pdf", ".md", ".items", "_files", "-2", "\udce9", "_"])
