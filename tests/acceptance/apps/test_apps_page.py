@@ -48,3 +48,15 @@ def test_the_page_has_no_other_example_and_names_the_tested_versions():
     for package in ("mistralai", "litellm", "open-webui"):
         version = re.search(rf"^{package}==(\S+)", locks, re.MULTILINE)[1]
         assert f"`{package}` {version}" in (ROOT / PAGE).read_text()
+
+
+@pytest.mark.parametrize("path", [PAGE, "docs/guides/go-live.md", ".env.example"], ids=str)
+def test_the_setup_turns_routing_on(path):
+    assert re.search(r"^(export )?PARSEGATE_ROUTING=auto\b", (ROOT / path).read_text(), re.MULTILINE)
+
+
+def test_ragflow_gets_the_address_in_its_environment_before_it_gets_the_token():
+    steps = re.findall(r"^\d\. .*", (ROOT / PAGE).read_text().partition("## RAGFlow")[2], re.MULTILINE)
+    assert "environment" in steps[0]
+    assert "MISTRAL_OCR_BASE_URL=" in steps[0]
+    assert "token" in steps[1]
