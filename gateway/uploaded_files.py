@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from uuid import UUID, uuid4
 
 from gateway.http.authorization import check_user
@@ -20,9 +21,17 @@ from models.tables import UploadFile
 
 
 class UploadedFiles(Service):
-    def save(self, upload: Upload, bearer: Bearer, purpose: str, external_file_id: str | None = None) -> UploadFile:
-        """Keep an upload. Blocks, and raises `StorageQuotaExceeded`."""
+    def save(
+        self,
+        upload: Upload,
+        bearer: Bearer,
+        purpose: str,
+        external_file_id: str | None = None,
+        lifetime: timedelta | None = None,
+    ) -> UploadFile:
+        """Keep an upload, at most for its `lifetime`. Blocks, and raises `StorageQuotaExceeded`."""
         file_id = uuid4()
+        now = self._clock()
         file = UploadFile(
             file_id=file_id,
             tenant=bearer.tenant,
@@ -34,7 +43,8 @@ class UploadedFiles(Service):
             bytes=upload.content.size,
             charset=upload.content.charset,
             path=f"files/uploads/{file_id}",
-            created_at=self._clock(),
+            created_at=now,
+            expires_at=None if lifetime is None else now + lifetime,
         )
         quotas = self._settings.storage_quotas
         with placing(self._store, file_id, {upload.path: file.path}, lambda: has_room(quotas, file.tenant, file.bytes)):

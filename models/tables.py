@@ -53,6 +53,8 @@ class Document(Base):
     `external_id` and `external_user_id` are the caller's ids if the UUID columns hold derived ones (`domain.ids`).
 
     `charset` is the encoding that the `Content-Type` of the upload or the source stated.
+
+    `user_name` and `user_email` are what an app calls the user (`models.jobs.user_names`).
     """
 
     document_id = UUIDField(primary_key=True)
@@ -71,6 +73,8 @@ class Document(Base):
     metadata = JSONField(null=True)
     pending_bytes = BigIntegerField(default=0)
     charset = TextField(null=True)
+    user_name = TextField(null=True)
+    user_email = TextField(null=True)
 
     @property
     def counted_bytes(self) -> int:
@@ -477,6 +481,7 @@ class UploadFile(Base):
     charset = TextField(null=True)
     path = TextField()
     created_at = UtcField()
+    expires_at = OptionalUtcField()
 
 
 class CompatibleApiCall(Base):

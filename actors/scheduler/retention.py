@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import timedelta
 from threading import Event
@@ -52,18 +53,14 @@ def remove_leftover_files(context: Context) -> None:
 
 
 def apply_retention(context: Context) -> bool:
-    """Delete one batch of expired data, if retention is configured. Return True if more is left."""
+    """Delete one batch of the data that is past its own expiry or the retention period. Return True if more is left."""
     days, now = context.settings.retention_days, context.clock()
+    has_more_uploads = _remove_uploads(context, files.find_past_expiry(now, BATCH))
     if days is None:
-        return False
+        return has_more_uploads
     cutoff, why = now - timedelta(days=days), f"{days}-day retention period ended"
     # Uploads go first: one has the name of the document that was made from it, and must not outlast its erasure.
-    removed = 0
-    for file in files.find_expired(cutoff, BATCH):
-        if _remove_upload(context, file, days):
-            removed += 1
-        elif context.store.remote:
-            break  # In an outage, every further file would take as long.
+    has_more_uploads |= _remove_uploads(context, files.find_expired(cutoff, BATCH))
     # Each erasure calls the provider, and competes with result downloads for its rate limit.
     capacity, opened = BATCH - erasures.count_due(context.after(SOON_S), BATCH), 0
     expired = erasures.find_expired(cutoff, capacity) if capacity else ()
@@ -73,15 +70,26 @@ def apply_retention(context: Context) -> bool:
             opened += 1
     deliveries.delete_old(cutoff)
     endpoints.delete_old(min(cutoff, now - endpoints.MIN_RETENTION))
-    return opened > 0 or not capacity or removed == BATCH
+    return opened > 0 or not capacity or has_more_uploads
 
 
-def _remove_upload(context: Context, file: UploadFile, days: int) -> bool:
+def _remove_uploads(context: Context, batch: Sequence[UploadFile]) -> bool:
+    """Remove uploaded files. Return True if that was a full batch, so that more may be left."""
+    removed = 0
+    for file in batch:
+        if _remove_upload(context, file):
+            removed += 1
+        elif context.store.remote:
+            break  # In an outage, every further file would take as long.
+    return removed == BATCH
+
+
+def _remove_upload(context: Context, file: UploadFile) -> bool:
     try:
         context.store.delete(file.path)
     except StoreUnavailable as error:
         log.warning("could not remove uploaded file", file_id=str(file.file_id), error=str(error))
         return False
     files.delete_file(file)
-    log.info("expired upload removed", file_id=str(file.file_id), days=days)
+    log.info("expired upload removed", file_id=str(file.file_id), days=context.settings.retention_days)
     return True

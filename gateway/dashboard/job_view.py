@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 from uuid import UUID
 
+from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.fallback import is_fallback
 from domain.job.states import JobState, Provenance
@@ -40,6 +41,9 @@ class JobView:
     warnings: Sequence[str]
     lacks_pages: bool
     is_simulated: bool
+    user_id: str | None
+    user_name: str | None
+    token: str | None
 
     @classmethod
     def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
@@ -59,6 +63,9 @@ class JobView:
             completeness["warnings"],
             bool(completeness["truncated"] or completeness["failed_pages"]),
             is_simulated(job),
+            user_id=None if job.document.user_id == NO_USER else str(job.document.given_user_id),
+            user_name=job.document.user_name,
+            token=job.token,
         )
 
 

@@ -9,6 +9,7 @@ from typing import Final
 from domain.errors import RequestRejected
 from domain.job.submission import NO_USER
 from gateway.dashboard.money import Amount, Viewer
+from models.jobs.user_names import UserName
 from models.money.usage import NO_TAG, NO_TOKEN, GroupBy, UsageRow
 
 GROUPINGS: Final = (GroupBy.TENANT, GroupBy.USER, GroupBy.TOKEN, GroupBy.TAG)
@@ -29,6 +30,7 @@ class SpendingView:
     saved: Amount
     usd: float
     percent: int
+    user: UserName | None
 
     @classmethod
     def from_row(cls, row: UsageRow, total: UsageRow, by: GroupBy | None = None) -> SpendingView:
@@ -40,6 +42,7 @@ class SpendingView:
             saved=Amount.of(row.saved_usd, row.saved),
             usd=float(row.usd),
             percent=round(row.billed * 100 / (total.billed or 1)),
+            user=row.user,
         )
 
 

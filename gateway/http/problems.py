@@ -32,6 +32,7 @@ from domain.errors import (
 from domain.job.submission import Submission
 from domain.wire.signatures import BadSignature
 from gateway.dashboard.html import send_error_page
+from gateway.http.chat_messages import CHAT_MESSAGE, chat_message
 from gateway.http.middleware import correlation_id, is_dashboard, route_of
 from gateway.http.text_formats import IdText
 from gateway.http.urls import url
@@ -70,8 +71,8 @@ class LlamaCloudProblem(TypedDict):
 class OcrProblem(TypedDict):
     """An error in the format of Mistral's API."""
 
-    object: Literal["error"]
     message: Annotated[str, Field(description="What happened and what to do, for people. The wording may change.")]
+    object: Literal["error"]
     type: Literal["invalid_request_error", "server_error"]
     param: Annotated[str | None, Field(description="The request field that caused the error, if it is known.")]
     code: Annotated[str, Field(description="A stable reason code.")]
@@ -213,10 +214,12 @@ def _render(
         resp.content_type = falcon.MEDIA_JSON
         return
     if is_ocr(route_of(req)):
+        if route_of(req).rstrip("/") == "/process":
+            detail = members.get(CHAT_MESSAGE) or chat_message(status, reason) or detail
         # It has no `detail`: Mistral's SDK requires a list there, and LibreChat would print that as an object.
         error = OcrProblem(
+            message=capitalize_detail(detail),  # First, because Open WebUI shows the whole body.
             object="error",
-            message=capitalize_detail(detail),
             type="server_error" if status >= 500 else "invalid_request_error",
             param=members.get("param"),
             code=reason,

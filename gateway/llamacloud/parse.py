@@ -50,6 +50,7 @@ from gateway.v1.documents.filters import decode_cursor, encode_cursor
 from gateway.v1.documents.submission import FILE
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import open_parts
+from gateway.v1.results.provenance import provenance_headers
 from models.admin.runtime_settings import instance_id
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs import attempts
@@ -346,5 +347,5 @@ def _send_job(resp: falcon.asgi.Response, job: Job) -> None:
 
 
 def _state_headers(job: Job) -> dict[str, str]:
-    provenance = {"Parsegate-Provenance": str(job.provenance)} if job.provenance and shows_result(job) else {}
+    provenance = provenance_headers(job) if job.provenance and shows_result(job) else {}
     return {"Parsegate-State": str(job.state), **provenance}

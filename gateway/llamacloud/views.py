@@ -53,7 +53,7 @@ class FileResponse(ResponseModel):
     external_file_id: str | None
     file_type: str | None
     last_modified_at: Time
-    expires_at: None
+    expires_at: Time | None
     purpose: str
 
     @classmethod
@@ -65,7 +65,7 @@ class FileResponse(ResponseModel):
             external_file_id=file.external_file_id,
             file_type=PurePosixPath(file.name).suffix.lstrip(".").lower() or None,
             last_modified_at=file.created_at,
-            expires_at=None,
+            expires_at=file.expires_at,
             purpose=file.purpose,
         )
 

@@ -28,6 +28,7 @@ from gateway.ocr.waiting import MAX_WAIT_S, RETRY_HEADERS, JobWaiter
 from gateway.resource import Service
 from gateway.v1.money.page_counts import PageCounter
 from gateway.v1.results import completeness
+from gateway.v1.results.provenance import SIMULATED_HEADER, provenance_headers
 from models.storage.store import CHUNK_BYTES
 
 MAX_CALLS: Final = 400
@@ -40,6 +41,7 @@ HEADERS: Final[Mapping[str, str]] = {
     "Parsegate-Job-Id": "The job that parsed the document.",
     "Parsegate-Provenance": "Where the result came from.",
 }
+OPTIONAL_HEADERS: Final[Mapping[str, str]] = {**completeness.HEADERS, **SIMULATED_HEADER}
 
 Renderer = Callable[[OcrResult], Iterable[bytes]]
 
@@ -79,7 +81,7 @@ class Calls(Service):
         resp.set_header("Parsegate-Job-Id", str(submitted.job.job_id))
         job = await self._waiter.wait(req, submitted.job)
         await recheck_token(req)
-        check_completed(job)
+        await run_in(self._pool, check_completed, job, self._clock(), self._settings.budget_timezone)
         try:
             async with self._rendering.permit(job.tenant, wait_s=MAX_WAIT_S):
                 body, headers = await run_in(self._pool, self._render, Submitted(job, submitted.expects_local), render)
@@ -102,7 +104,7 @@ class Calls(Service):
                 raise StoreUnavailable(f"cannot write a temporary file: {error.strerror or error}") from error
             on_error.pop_all()
         headers = completeness.completeness_headers(result.completeness)
-        return body, headers | {"Parsegate-Provenance": str(submitted.job.provenance)}
+        return body, headers | provenance_headers(submitted.job)
 
     async def _chunks(self, body: IO[bytes]) -> AsyncIterator[bytes]:
         with body:

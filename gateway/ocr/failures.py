@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Final
+from zoneinfo import ZoneInfo
 
 from domain.errors import PERMANENT_FAILURES
 from domain.job.states import JobState
+from gateway.http.chat_messages import CHAT_MESSAGE, UNREADABLE, chat_message
 from gateway.http.problems import STATUS_BY_REASON, Problem
+from gateway.ocr.budget_message import NO_CREDITS, OVER_THE_LIMIT, budget_message
+from llamaparse.identity import SIMULATOR_NO_OCR
 from models.jobs.waiting_callers import NO_BUDGET
 from models.tables import Job
 
@@ -16,19 +21,31 @@ _STATUS_BY_REASON: Final[Mapping[str, int]] = {
     **dict.fromkeys(PERMANENT_FAILURES, 422),
     **dict.fromkeys(("order_refused", "document_refused", "file_empty", "not_priced"), 422),
     **dict.fromkeys(("http_400", "http_413", "http_415", "http_422"), 422),
-    **dict.fromkeys((NO_BUDGET, "over_a_whole_window", "credits_exhausted"), 402),
+    **dict.fromkeys((NO_BUDGET, OVER_THE_LIMIT, NO_CREDITS), 402),
     "cancelled": 409,
 }
+_SIMULATED_SCAN: Final = (
+    "This is a trial with a simulator, which has no OCR and cannot read scans, so please send a document with text."
+)
 
 
-def check_completed(job: Job) -> None:
-    """Raise a `Problem` unless the job, which has ended, has a result to return."""
+def check_completed(job: Job, now: datetime, zone: ZoneInfo) -> None:
+    """Raise a `Problem` unless the job, which has ended, has a result to return. It may read the database."""
     if job.document.deleted_at is not None:
         raise Problem(410, "document_deleted", "The document was deleted while it was being parsed.")
     if job.state != JobState.COMPLETED:
         reason = job.reason or "failed"
         message = (job.message or reason).replace(", set split", "")  # These routes have no such option.
-        raise Problem(_status(job, reason), reason, f"{message.rstrip('.')}. (Job {job.job_id})")
+        status = _status(job, reason)
+        for_chat = budget_message(job, now, zone) if status == 402 else _describe_failure(job, status, reason)
+        raise Problem(status, reason, f"{message.rstrip('.')}. (Job {job.job_id})", members={CHAT_MESSAGE: for_chat})
+
+
+def _describe_failure(job: Job, status: int, reason: str) -> str:
+    """Return the sentence for a person in a chat."""
+    if SIMULATOR_NO_OCR in (job.message or ""):
+        return _SIMULATED_SCAN
+    return chat_message(status, reason) or UNREADABLE
 
 
 def _status(job: Job, reason: str) -> int:

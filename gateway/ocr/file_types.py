@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from io import BytesIO
 from typing import BinaryIO, Final
 
+from domain.ids import UUID_TEXT
 from domain.job.submission import extension, safe_filename
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
@@ -28,6 +30,7 @@ _TEXT_EXTENSIONS: Final[Mapping[str, str]] = {
     "message/rfc822": "eml",
 }
 """The media types that say more than the bytes do."""
+_OPEN_WEBUI_ID: Final = re.compile(rf"^{UUID_TEXT.pattern}_(?=.)")
 
 
 @dataclass(frozen=True)
@@ -63,6 +66,11 @@ class FileTypes(Service):
                 return TypedFile(name, "unknown")
             name = _renamed(name, _detect_extension(content, head, name, media_type))
             return TypedFile(name, file_kind(content, name))
+
+
+def without_open_webui_id(name: str) -> str:
+    """Return the name that a person gave a file. Open WebUI stores and sends it as ``ID_NAME``."""
+    return _OPEN_WEBUI_ID.sub("", name)
 
 
 def _detect_extension(content: BinaryIO, head: bytes, name: str, media_type: str) -> str | None:

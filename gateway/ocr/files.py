@@ -1,9 +1,10 @@
-"""``/v1/files``: upload a file, get a link to it, and delete it, in the format of Mistral's API."""
+"""``/v1/files``: upload a file, look it up, get a link to it, and delete it, in the format of Mistral's API."""
 
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Final, Literal
+from functools import partial
+from typing import Final, Literal, Self
 
 import falcon.asgi
 from pydantic import BaseModel, Field
@@ -12,7 +13,7 @@ from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import validate_object
 from gateway.http.parameters import IntParameter
-from gateway.http.responses import Id, ResponseModel
+from gateway.http.responses import Id, Omittable, ResponseModel
 from gateway.http.threads import run_in
 from gateway.http.uploads import UploadReceiver
 from gateway.llamacloud import links
@@ -23,8 +24,11 @@ from gateway.uploaded_files import UploadedFiles
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import TokenScope
 from models.storage.files import get_file
+from models.tables import UploadFile
 
 EXPIRY: Final = IntParameter("expiry", "The lifetime of the URL in hours. Default: 24.", default=24, maximum=168)
+MAX_LIFETIME_HOURS: Final = 100 * 365 * 24
+"""Mistral documents no maximum. This one only keeps the time within what a date can hold."""
 
 
 class OcrFileFields(BaseModel, extra="forbid"):
@@ -32,6 +36,9 @@ class OcrFileFields(BaseModel, extra="forbid"):
 
     purpose: Literal["ocr"] = "ocr"
     visibility: Literal["workspace"] = Field("workspace", description="Every token of the tenant can use the file.")
+    expiry: int | None = Field(
+        None, ge=1, le=MAX_LIFETIME_HOURS, description="The number of hours after which the upload is deleted."
+    )
 
 
 class OcrFileForm(OcrFileFields):
@@ -41,7 +48,7 @@ class OcrFileForm(OcrFileFields):
 
 
 class OcrFileResponse(ResponseModel):
-    """An uploaded file. `created_at` is a Unix timestamp."""
+    """An uploaded file. `created_at` and `expires_at` are Unix timestamps."""
 
     id: Id
     object: Literal["file"]
@@ -51,6 +58,29 @@ class OcrFileResponse(ResponseModel):
     purpose: Literal["ocr"]
     sample_type: Literal["ocr_input"]
     source: Literal["upload"]
+    expires_at: Omittable[int] = None
+
+    @classmethod
+    def from_file(cls, file: UploadFile) -> Self:
+        response = cls(
+            id=file.file_id,
+            object="file",
+            bytes=file.bytes,
+            created_at=int(file.created_at.timestamp()),
+            filename=file.name,
+            purpose="ocr",
+            sample_type="ocr_input",
+            source="upload",
+        )
+        if file.expires_at is not None:
+            response.expires_at = int(file.expires_at.timestamp())
+        return response
+
+
+class OcrFileDetails(OcrFileResponse):
+    """A file that was looked up. A deleted file is not found."""
+
+    deleted: Literal[False]
 
 
 class OcrFileUrlResponse(ResponseModel):
@@ -87,25 +117,25 @@ class OcrFiles(Resource):
         async with self._uploads.receive(req) as upload:
             given = {name: values[0] for name, values in upload.fields.items()}
             fields = validate_object(OcrFileFields, given)
-            file = await run_in(self._pool, self._files.save, upload, bearer_of(req), fields.purpose)
-        resp.media = OcrFileResponse(
-            id=file.file_id,
-            object="file",
-            bytes=file.bytes,
-            created_at=int(file.created_at.timestamp()),
-            filename=file.name,
-            purpose="ocr",
-            sample_type="ocr_input",
-            source="upload",
-        )
+            lifetime = None if fields.expiry is None else timedelta(hours=fields.expiry)
+            save = partial(self._files.save, upload, bearer_of(req), fields.purpose, lifetime=lifetime)
+            file = await run_in(self._pool, save)
+        resp.media = OcrFileResponse.from_file(file)
 
 
 class OcrFile(Resource):
-    """``DELETE /v1/files/{file_id}``."""
+    """``/v1/files/{file_id}``."""
 
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._files = UploadedFiles(dependencies)
+
+    @requires(TokenScope.READ)
+    @operation("getOcrFile", {200: json_response(OcrFileDetails)}, errors=(404,))
+    async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, file_id: str) -> None:
+        """Get an uploaded file's name, size and expiry."""
+        file = await run_in(self._pool, get_file, parse_id(file_id), bearer_of(req).tenant_reach)
+        resp.media = OcrFileDetails(**OcrFileResponse.from_file(file).to_json(), deleted=False)
 
     @requires(TokenScope.SUBMIT)
     @operation("deleteOcrFile", {200: json_response(OcrFileDeletion)}, errors=(404,))

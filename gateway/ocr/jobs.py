@@ -34,6 +34,7 @@ from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.records import accept_submission, get_job, latest_job
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import get_snapshot
+from models.jobs.user_names import UserName, record_user_name
 from models.jobs.waiting_callers import NO_BUDGET
 from models.tables import Job
 
@@ -76,7 +77,8 @@ class OcrJobs(Service):
     def _submit(self, req: falcon.asgi.Request, work: Work) -> tuple[Submitted, bool]:
         bearer = bearer_of(req)
         now = self._clock()
-        submission = self._submission(req, work)
+        user = named_user(req)
+        submission = self._submission(req, work, user.user_id)
         expects_local = self._expects_local(work.model)
         call = _call_hash(bearer, submission, work, expects_local)
         first_id = find_call_job(call, now)
@@ -90,7 +92,7 @@ class OcrJobs(Service):
                     earlier, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY
                 )
                 return Submitted(get_job(retry.job_id), expects_local), True
-        job_id, is_new = self._create(call, submission, work.upload, bearer.name, first_id)
+        job_id, is_new = self._create(call, submission, work.upload, user.name, bearer.name, first_id)
         return Submitted(get_job(job_id), expects_local), is_new
 
     def _expects_local(self, model: str) -> bool:
@@ -98,13 +100,13 @@ class OcrJobs(Service):
             return effective_mode(self._dependencies.configured_mode).mode is Mode.MOCK
         return model == Model.LOCAL
 
-    def _submission(self, req: falcon.asgi.Request, work: Work) -> Submission:
+    def _submission(self, req: falcon.asgi.Request, work: Work, user_id: object) -> Submission:
         tier = work.model if work.model in TIERS else DEFAULT_TIER
         # Any other option would make it different work from a plain submission. Linked figures are saved by default.
         options = {} if work.pages is None else {"page_ranges": {"target_pages": str(work.pages)}}
         fields = {
             "document_id": str(uuid4()),
-            "user_id": named_user(req),
+            "user_id": user_id,
             "source_url": work.url,
             "filename": work.filename,
             "tier": tier,
@@ -138,16 +140,26 @@ class OcrJobs(Service):
         return not has_outdated_pages(job) and has_fresh_pages(job, self._settings, now)
 
     def _create(
-        self, call: str, submission: Submission, upload: Upload | None, who: str, stale_id: UUID | None
+        self,
+        call: str,
+        submission: Submission,
+        upload: Upload | None,
+        user_name: UserName | None,
+        who: str,
+        stale_id: UUID | None,
     ) -> tuple[UUID, bool]:
         now = self._clock()
         quotas = self._settings.storage_quotas
 
         def accept() -> UUID:
             if upload is not None:
-                return accept_upload(submission, upload, self._store, quotas, who=who, now=now).job.job_id
-            due_at = now + FIRST_CHECK_DELAY
-            return accept_submission(submission, who=who, now=now, due_at=due_at, token=who, quotas=quotas).job.job_id
+                job = accept_upload(submission, upload, self._store, quotas, who=who, now=now).job
+            else:
+                due_at = now + FIRST_CHECK_DELAY
+                job = accept_submission(submission, who=who, now=now, due_at=due_at, token=who, quotas=quotas).job
+            if user_name is not None:
+                record_user_name(job.document_id, user_name)
+            return job.job_id
 
         with nullcontext() if upload is None else upload.placing(self._store, submission, quotas):
             return create_once(call, accept, is_repeat=True, arrived_at=now, now=now, stale=stale_id)

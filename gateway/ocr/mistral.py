@@ -15,23 +15,24 @@ from domain.wire.charsets import stated_charset
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import in_chunks, media_type
+from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
 from gateway.llamacloud.links import LinkSigner
 from gateway.llamacloud.views import parse_id
-from gateway.ocr.calls import ERRORS, HEADERS, Calls
+from gateway.ocr.calls import ERRORS, HEADERS, OPTIONAL_HEADERS, Calls
+from gateway.ocr.file_types import without_open_webui_id
 from gateway.ocr.inline import DATA_URL, MAX_REST_BYTES, InlineFileSplitter
 from gateway.ocr.jobs import Submitted, Work
 from gateway.ocr.model_names import parse_model
 from gateway.ocr.pages import ResponseWriter
 from gateway.ocr.request import OcrDocument, OcrRequest, invalid, parse_request
 from gateway.ocr.responses import OcrResponse
-from gateway.ocr.users import USER_ID, USER_JWT
+from gateway.ocr.users import USER_HEADERS
 from gateway.openapi.description import JSON, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.uploaded_files import UploadedFiles
-from gateway.v1.results import completeness
 from llamaparse.file_names import has_document_extension
 from models.admin.tokens import TokenScope
 from models.storage.files import get_file
@@ -50,9 +51,9 @@ class Ocr(Resource):
     @requires(TokenScope.SUBMIT)
     @operation(
         "ocr",
-        {200: ResponseSpec({JSON: OcrResponse}, HEADERS, completeness.HEADERS)},
+        {200: ResponseSpec({JSON: OcrResponse}, HEADERS, OPTIONAL_HEADERS)},
         errors=(*ERRORS, 415),
-        parameters=[USER_ID, USER_JWT],
+        parameters=USER_HEADERS,
         body={JSON: OcrRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -104,8 +105,10 @@ class Ocr(Resource):
 
     async def _submit_uploaded(self, req: falcon.asgi.Request, work: Work, file_id: UUID | None) -> Submitted:
         file = await run_in(self._pool, get_file, file_id, bearer_of(req).tenant_reach)
+        is_open_webui = (header_text(req, "User-Agent") or "").startswith("OpenWebUI")
+        name = without_open_webui_id(file.name) if is_open_webui else file.name
         async with self._files.staged(file) as upload:
-            return await self._submit_file(req, work, upload, file.name, "")
+            return await self._submit_file(req, work, upload, name, "")
 
     async def _submit_file(
         self, req: falcon.asgi.Request, work: Work, upload: Upload, name: str | None, declared_type: str

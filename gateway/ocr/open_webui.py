@@ -18,16 +18,16 @@ from gateway.http.bodies import media_type
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 from gateway.http.responses import JobId, ResponseModel, ResultProvenance
-from gateway.ocr.calls import ERRORS, HEADERS, Calls
+from gateway.ocr.calls import ERRORS, HEADERS, OPTIONAL_HEADERS, Calls
+from gateway.ocr.file_types import without_open_webui_id
 from gateway.ocr.images import relink
 from gateway.ocr.jobs import Work
 from gateway.ocr.model_names import Model, parse_model
 from gateway.ocr.result import OcrResult, encode, paragraphs
-from gateway.ocr.users import USER_ID, USER_JWT
+from gateway.ocr.users import USER_HEADERS
 from gateway.openapi.description import JSON, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE
-from gateway.v1.results import completeness
 from models.admin.tokens import TokenScope
 from parsegate_local.file_kind import MAX_TEXT_BYTES, text_too_large_error
 
@@ -42,7 +42,7 @@ class LoadedPageMetadata(ResponseModel):
     page_label: str = Field(description="The page's number, from 1.")
     parsegate_job_id: JobId
     parsegate_provenance: ResultProvenance
-    parsegate_simulated: bool = Field(description="True if the simulator stood in for LlamaParse.")
+    parsegate_simulated: bool = Field(description="True if the simulator made this page, not LlamaParse.")
 
 
 class LoadedPage(ResponseModel):
@@ -60,20 +60,20 @@ class Process(Resource):
     @requires(TokenScope.SUBMIT)
     @operation(
         "process",
-        {200: ResponseSpec({JSON: list[LoadedPage]}, HEADERS, completeness.HEADERS)},
+        {200: ResponseSpec({JSON: list[LoadedPage]}, HEADERS, OPTIONAL_HEADERS)},
         errors=ERRORS,
-        parameters=[FILENAME, MODEL, USER_ID, USER_JWT],
+        parameters=[FILENAME, MODEL, *USER_HEADERS],
         body={"application/octet-stream": FILE},
     )
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Parse a document and wait for it, for Open WebUI (billable).
 
         The body is the file, of any media type. Text files go to the local parser and cost nothing. Repeats,
-        disconnects and budgets are handled as in `POST /v1/ocr`.
+        disconnects and budgets are handled as in `POST /v1/ocr`. An error's `message` is for the person in the chat.
         """
         calls = self._calls
         model = parse_model(header_text(req, MODEL.name))
-        name = unquote(header_text(req, FILENAME.name) or "")
+        name = without_open_webui_id(unquote(header_text(req, FILENAME.name) or ""))
         charset = stated_charset(header_text(req, "Content-Type"))
         async with calls.permit(req):
             body = calls.body(req, self._settings.max_file_bytes)
@@ -99,7 +99,7 @@ def _pieces(result: OcrResult, *, is_plain_text: bool) -> Iterator[bytes]:
             page_label=str(page.number),
             parsegate_job_id=result.job.job_id,
             parsegate_provenance=page.provenance,
-            parsegate_simulated=result.job.simulated,
+            parsegate_simulated=page.is_simulated,
         )
         if position:
             yield b","

@@ -22,16 +22,18 @@ from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.stored import pages_of
 from gateway.http.problems import Problem
 from gateway.ocr.model_names import Model
+from llamaparse.identity import SIMULATOR_NO_OCR
 from models.storage.completeness import completeness_of
 from models.storage.result_archive import ResultArchive, open_archive
 from models.storage.results import read_pages
 from models.storage.store import Store
 from models.tables import Job
-from models.trial.open_data import is_simulated
+from models.trial.open_data import has_simulated_pages
 
 Json = dict[str, Any]
 
 SIMULATED: Final = "this is a simulated result, not LlamaParse's."
+NO_OCR: Final = "The simulator has no OCR, so it cannot read scans."
 FALLBACK: Final = "this page was read by the local parser instead of LlamaParse."
 TRUNCATED: Final = "the result ends here, but the document may have more pages."
 
@@ -49,6 +51,7 @@ class Page:
     markdown: str
     text: str
     provenance: Provenance
+    is_simulated: bool
     header: str | None
     footer: str | None
     layout: Json
@@ -71,7 +74,7 @@ class OcrResult:
         self.job = job
         self.archive = archive
         self.completeness = completeness_of(job)
-        self.is_simulated = is_simulated(job) and job.provenance not in {Provenance.MOCK, Provenance.LOCAL}
+        self.is_simulated = has_simulated_pages(job)
         self._expects_local = expects_local
         self._pages = pages_of(read_pages(store, job)).pages
         if not any(page.success for page in self._pages):
@@ -98,6 +101,7 @@ class OcrResult:
                 markdown=page.markdown or page.text,
                 text=page.text,
                 provenance=provenance,
+                is_simulated=self._is_simulated(provenance),
                 header=margin.get("header") or None,
                 footer=margin.get("footer") or None,
                 layout=_decode(layouts.get(page.page_number)),
@@ -105,17 +109,21 @@ class OcrResult:
                 notices=[notice(text) for text in self._notices(page, provenance)],
             )
 
+    def _is_simulated(self, provenance: Provenance) -> bool:
+        return self.is_simulated and provenance not in {Provenance.MOCK, Provenance.LOCAL}
+
     def _notices(self, page: ParsedPage, provenance: Provenance) -> Iterator[str]:
         if not page.success:
-            yield f"page {page.page_number} could not be parsed, so its content is missing."
+            hint = f" {NO_OCR}" if SIMULATOR_NO_OCR in (page.error or "") else ""
+            yield f"page {page.page_number} could not be parsed, so its content is missing.{hint}"
         elif provenance is Provenance.MOCK and not self._expects_local:
             yield FALLBACK
-        if page is self._pages[0]:
-            if self.is_simulated:
-                yield SIMULATED
-            # The local parser's warnings are about the text. The provider's are about other parts.
-            if self.job.provenance == Provenance.MOCK or self.job.fallback_pages:
-                yield from self.job.warnings or ()
+        # On every page, because the apps store and cite each page on its own.
+        if self._is_simulated(provenance):
+            yield SIMULATED
+        # The local parser's warnings are about the text. The provider's are about other parts.
+        if page is self._pages[0] and (self.job.provenance == Provenance.MOCK or self.job.fallback_pages):
+            yield from self.job.warnings or ()
         if page is self._pages[-1] and self.job.truncated:
             yield TRUNCATED
 

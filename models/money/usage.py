@@ -16,11 +16,13 @@ from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+from domain.ids import NO_USER, internal_id
 from domain.money.amounts import to_usd
 from domain.money.budgets import Period, Window, window_at
 from domain.money.prices import RateHistory
 from domain.settings import Settings
 from models.db.database import reading
+from models.jobs.user_names import UserName, latest_user_names
 from models.money import usage_entries
 from models.money.price_history import rate_history
 from models.money.usage_entries import span_of_entries
@@ -73,6 +75,7 @@ class UsageRow:
         usd: at the price at the time of each settlement.
         saved, saved_usd: what going straight to the provider would have cost more, in millicredits and dollars.
         routing_saved, routing_saved_usd: routing's part of `saved`.
+        user: in a report by user, what an app last called the user.
     """
 
     key: str
@@ -84,6 +87,7 @@ class UsageRow:
     saved_usd: Decimal = Decimal(0)
     routing_saved: int = 0
     routing_saved_usd: Decimal = Decimal(0)
+    user: UserName | None = None
 
     def add_amounts(self, billed: int, cached: int, routed: int, usd_per_credit: Decimal) -> None:
         """Add millicredits that were billed, saved by reuse, and saved by routing."""
@@ -152,7 +156,8 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
     found = sum_by_key(_grouping(by, buckets), filters, calendar.rates, MAX_ROWS)
     rows = [_to_row(_row_key(by, sums.key, buckets), sums) for sums in found.rows]
     if by is GroupBy.USER:
-        _name_users(rows)
+        _add_user_names(rows, filters.reach.tenant)
+        _show_given_ids(rows)
     rows.sort(key=lambda row: row.key if by.is_period else _by_cost(row))
     return Usage(_to_row(TOTAL, found.total), rows, found.omitted)
 
@@ -228,7 +233,19 @@ def _row_key(by: GroupBy, key: str, buckets: _Buckets) -> str:
             return key
 
 
-def _name_users(rows: Collection[UsageRow]) -> None:
+def _add_user_names(rows: Sequence[UsageRow], tenant: str | None) -> None:
+    user_ids = [_internal_user_id(row.key) for row in rows]
+    names = latest_user_names(set(user_ids) - {NO_USER}, tenant)
+    for row, user_id in zip(rows, user_ids, strict=True):
+        row.user = names.get(user_id)
+
+
+def _internal_user_id(user_key: str) -> UUID:
+    tenant, separator, given_id = user_key.rpartition("\n")
+    return internal_id(tenant, given_id) if separator else UUID(given_id)
+
+
+def _show_given_ids(rows: Collection[UsageRow]) -> None:
     """Show each user's id as given. If several tenants in the report use the same id, add the tenant."""
     uses = Counter(row.key.rpartition("\n")[2] for row in rows)
     for row in rows:

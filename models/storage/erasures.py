@@ -113,9 +113,9 @@ def _delete(document_id: UUID, *, who: str, why: str, now: datetime) -> None:
 
 
 def _blank(document_id: UUID, now: datetime) -> None:
-    Document.update(deleted_at=now, filename=DELETED_FILENAME, source=None, metadata=None).where(
-        Document.document_id == document_id
-    ).execute()
+    Document.update(
+        deleted_at=now, filename=DELETED_FILENAME, source=None, metadata=None, user_name=None, user_email=None
+    ).where(Document.document_id == document_id).execute()
     Job.update(
         erased_at=now,
         user_metadata=None,

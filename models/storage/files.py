@@ -61,6 +61,13 @@ def purge_deleted(now: datetime) -> None:
         purge(_PURGE_KEY, now)
 
 
+def find_past_expiry(now: datetime, limit: int) -> Sequence[UploadFile]:
+    """Files whose own expiry has passed, earliest first."""
+    query = UploadFile.select().where(UploadFile.expires_at <= now)
+    with reading():
+        return list(query.order_by(UploadFile.expires_at).limit(limit))
+
+
 def find_expired(until: datetime, limit: int) -> Sequence[UploadFile]:
     """Files uploaded by `until`, oldest first."""
     query = UploadFile.select().where(UploadFile.created_at <= until)

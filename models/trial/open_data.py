@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from peewee import Database
 
+from domain.job.states import Provenance
 from models.db.database import database
 from models.tables import Job
 from models.trial.marker import DataSet
@@ -39,6 +40,11 @@ def open_data_set() -> DataSet:
 def is_simulated(job: Job) -> bool:
     """Whether the simulator stood in for the provider. Earlier releases left such jobs in live data too."""
     return is_trial() or job.simulated
+
+
+def has_simulated_pages(job: Job) -> bool:
+    """Whether the simulator made any page of a job's result. The local parser's pages are the same in a trial."""
+    return is_simulated(job) and job.provenance not in {Provenance.MOCK, Provenance.LOCAL}
 
 
 def is_aside() -> bool:

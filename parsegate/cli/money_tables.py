@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
+from operator import itemgetter
 from typing import Any, Final
 
 from rich import box
@@ -11,6 +12,7 @@ from rich.cells import cell_len
 from rich.markup import escape
 from rich.table import Table
 
+from domain.ids import NO_USER
 from domain.money.amounts import format_usd_estimate
 from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize
 from parsegate.cli.tables import printable
@@ -186,7 +188,8 @@ def usage_table(report: Mapping[str, Any]) -> str:
     if report.get("saved_credits"):
         headings.append("credits saved")
     *dollars, total_dollars = format_dollar_column(row["usd"] for row in (*report["rows"], report))
-    rows = [(printable(row["key"]), *_usage_cells(row, usd)) for row, usd in zip(report["rows"], dollars, strict=True)]
+    label = _user_label if report["by"] == "user" else itemgetter("key")
+    rows = [(printable(label(row)), *_usage_cells(row, usd)) for row, usd in zip(report["rows"], dollars, strict=True)]
     total = ("total", *_usage_cells(report, total_dollars))
     widths = [max(cell_len(row[index]) for row in (headings, *rows, total)) for index in range(len(headings))]
 
@@ -197,6 +200,15 @@ def usage_table(report: Mapping[str, Any]) -> str:
 
     rule = " " + "-" * (len(line(headings)) - 1)
     return "\n".join(["", line(headings), rule, *map(line, rows), "", line(total), ""])
+
+
+def _user_label(row: Mapping[str, Any]) -> str:
+    """Name a user. The id stays, because names are neither unique nor verified, and a budget is set by the id."""
+    if row["key"] == str(NO_USER):
+        return "(no user)"
+    if "user_name" in row:
+        return f"{row['user_name']} ({row['key']})"
+    return str(row["key"])
 
 
 def _usage_cells(row: Mapping[str, Any], dollars: str) -> tuple[str, ...]:

@@ -35,18 +35,20 @@ def print_job_list(jobs: Sequence[Job]) -> None:
             "provenance": _provenance(job),
             "credits": f"{job['credits']:.15g}",
             "submitted": format_time(job["created_at"]),
+            "user": job.get("user_name") or "-",
             "file": job["filename"],
         }
         for job in jobs
     ]
-    headings = [heading for heading in rows[0] if heading != "reason" or any(job["reason"] for job in jobs)]
+    unused = [heading for heading in ("reason", "user") if all(row[heading] == "-" for row in rows)]
+    headings = [heading for heading in rows[0] if heading not in unused]
     if not _fits(_rows_table(rows, headings, {"file"}), console):
         short_ids = [job["job_id"][:SHORT_ID_CHARS] for job in jobs]
         # A script reads full ids from a pipe, unless it asked for a width.
         if len(set(short_ids)) == len(jobs) and (console.is_terminal or "COLUMNS" in os.environ):
             rows = [row | {"job": short_id} for row, short_id in zip(rows, short_ids, strict=True)]
     shown = [{heading: row[heading] for heading in headings} for row in rows]
-    print_rows(shown, wrap={"file"}, optional=["submitted", "provenance"])
+    print_rows(shown, wrap={"file"}, optional=["submitted", "provenance", "user"])
     for job in jobs:
         if job["state"] != "completed" and job["message"]:
             console.print(Text(printable(f"{job['job_id'][:SHORT_ID_CHARS]}: {job['message']}")), soft_wrap=True)

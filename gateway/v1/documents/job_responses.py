@@ -66,6 +66,8 @@ class JobResponse(ResponseModel):
     job_id: JobId
     document_id: DocumentId
     user_id: GivenId = Field(description="Your id for the document's owner.")
+    user_name: str | None = Field(description="The user's name, if an app sent one. It is not verified.")
+    user_email: str | None = Field(description="The user's e-mail address, if an app sent one. It is not verified.")
     tenant: Tenant
     filename: Filename
     state: JobState = Field(description="The job's state. `completed`, `failed`, `rejected` and `cancelled` are final.")
@@ -131,6 +133,8 @@ class JobResponse(ResponseModel):
             job_id=job.job_id,
             document_id=job.document.given_id,
             user_id=job.document.given_user_id,
+            user_name=job.document.user_name,
+            user_email=job.document.user_email,
             tenant=job.tenant,
             filename=job.replaced_filename or job.document.filename,
             state=job.state,

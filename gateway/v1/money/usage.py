@@ -34,6 +34,7 @@ from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from models.admin.tokens import TokenScope
+from models.jobs.user_names import UserName
 from models.money.usage import Calendar, GroupBy, Usage, UsageFilter, UsageRow, usage_report
 
 MAX_CONCURRENT_REPORTS: Final = 2
@@ -74,6 +75,8 @@ class UsageLine(UsageSums):
     """The settled usage of one group in the report. It has its own savings if the report has any."""
 
     key: str = Field(description="The group's value, such as a day or a tenant.")
+    user_name: Omittable[str] = Field(default=None, description="The name that an app last sent for this user.")
+    user_email: Omittable[str] = Field(default=None, description="The e-mail address that came with that name.")
     saved_credits: Omittable[Number] = Field(
         default=None, description="What going straight to LlamaParse would have cost more, in credits."
     )
@@ -87,6 +90,10 @@ class UsageLine(UsageSums):
         if with_savings:
             line.saved_credits = to_credits(row.saved)
             line.saved_usd = row.saved_usd
+        if row.user is not None:
+            line.user_name = row.user.name
+            if row.user.email is not None:
+                line.user_email = row.user.email
         return line
 
 
@@ -167,9 +174,9 @@ class UsageResource(Resource):
 
 
 def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
-    """Format the rows as CSV (RFC 4180). A key that a spreadsheet would run as a formula gets a leading apostrophe.
+    """Format the rows as CSV (RFC 4180). Text that a spreadsheet would run as a formula gets a leading apostrophe.
 
-    The columns with the savings are appended if the report has any.
+    The columns with the savings, and those with the names of users, are appended if the report has any.
 
     Args:
         for_excel: always add the savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
@@ -179,13 +186,30 @@ def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
     text = io.StringIO()
     text.write("\ufeff" if for_excel else "")
     writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)
-    writer.writerow([by.value, *COLUMNS[1:], *(("saved_credits", "saved_usd") if has_savings else ())])
+    has_names = any(row.user for row in report.rows)
+    headings = [by.value, *COLUMNS[1:]]
+    if has_savings:
+        headings += ["saved_credits", "saved_usd"]
+    if has_names:
+        headings += ["user_name", "user_email"]
+    writer.writerow(headings)
     for row in report.rows:
-        key = f"'{row.key}" if row.key.lstrip(" ").startswith(FORMULA_PREFIXES) else row.key
         amounts = [(row.billed, row.usd), *([(row.saved, row.saved_usd)] if has_savings else [])]
         cells = [f"{number:f}" for amount, usd in amounts for number in (to_credits(amount).normalize(), usd)]
-        writer.writerow([key, row.documents, row.pages, *cells])
+        if has_names:
+            user = row.user or UserName("")
+            cells += [_name_cell(user.name), _name_cell(user.email or "")]
+        writer.writerow([_text_cell(row.key), row.documents, row.pages, *cells])
     return text.getvalue()
+
+
+def _text_cell(text: str) -> str:
+    return f"'{text}" if text.lstrip(" ").startswith(FORMULA_PREFIXES) else text
+
+
+def _name_cell(name: str) -> str:
+    """Any user of an app can choose a name, so guard its parts too: in some locales a semicolon starts a new cell."""
+    return ";".join(_text_cell(part) for part in name.replace('"', "'").split(";"))
 
 
 def _parse_span(req: falcon.asgi.Request, now: datetime, zone: ZoneInfo) -> UsageFilter:

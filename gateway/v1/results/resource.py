@@ -37,6 +37,7 @@ from gateway.openapi.description import JSON, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import ResultParts, open_parts
+from gateway.v1.results.provenance import SIMULATED_HEADER, provenance_headers
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_of
@@ -67,6 +68,7 @@ _RESULT_HEADERS: Final[Mapping[str, str]] = {
     "ETag": "Identifies this result in this format.",
     "Parsegate-Provenance": "Where the result came from.",
 }
+_OPTIONAL_HEADERS: Final[Mapping[str, str]] = {**HEADERS, **SIMULATED_HEADER}
 _RANGE_HEADERS: Final[Mapping[str, str]] = {
     **_RESULT_HEADERS,
     "Accept-Ranges": "`bytes`: range requests are supported.",
@@ -131,13 +133,13 @@ class Result(Resource):
     @operation(
         "getResult",
         {
-            200: ResponseSpec(_CONTENT, _RANGE_HEADERS, HEADERS),
+            200: ResponseSpec(_CONTENT, _RANGE_HEADERS, _OPTIONAL_HEADERS),
             206: ResponseSpec(
                 dict.fromkeys(MEDIA_TYPES.values()),
                 {**_RANGE_HEADERS, "Content-Range": "The byte range returned and the total size."},
                 HEADERS,
             ),
-            304: ResponseSpec(headers=_RESULT_HEADERS, optional_headers=HEADERS),
+            304: ResponseSpec(headers=_RESULT_HEADERS, optional_headers=_OPTIONAL_HEADERS),
         },
         errors=(404, 409, 410, 416, 422),
         parameters=[
@@ -169,7 +171,7 @@ class Result(Resource):
             resp.content_type = MEDIA_TYPES[format_name]
         resp.etag = etag
         resp.set_headers(completeness_headers(completeness))
-        resp.set_header("Parsegate-Provenance", str(job.provenance))
+        resp.set_headers(provenance_headers(job))
         # Caches may store the result but must revalidate it with the ETag.
         resp.set_header("Cache-Control", "private, no-cache")
 

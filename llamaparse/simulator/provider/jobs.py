@@ -19,7 +19,7 @@ from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.errors import ApiError
 from llamaparse.simulator.faults import Faults
 from llamaparse.simulator.formats.documents import DocumentReader, ExtractedDocument
-from llamaparse.simulator.formats.pages import UnreadableDocument
+from llamaparse.simulator.formats.pages import NO_TEXT_LAYER, UnreadableDocument
 from llamaparse.simulator.provider.background import BackgroundTasks
 from llamaparse.simulator.provider.billing import compute_bill
 from llamaparse.simulator.provider.files import FileStore, SpooledFile, StoredFile, download_source
@@ -316,7 +316,11 @@ def _build_result(params: ParseParams, name: str, document: ExtractedDocument) -
         UnreadableDocument: more pages failed than `processing_control.job_failure_conditions` allows.
     """
     if document.failed_pages > params.allowed_page_failure_ratio * len(document.pages):
-        if document.failed_pages == len(document.pages):
-            raise UnreadableDocument("NO_DATA_FOUND_IN_FILE")
-        raise UnreadableDocument(f"TOO_MANY_FAILED_PAGES: {document.failed_pages} of {len(document.pages)}")
+        reason = "NO_DATA_FOUND_IN_FILE"
+        if document.failed_pages < len(document.pages):
+            reason = f"TOO_MANY_FAILED_PAGES: {document.failed_pages} of {len(document.pages)}"
+        if any(page.error == NO_TEXT_LAYER for page in document.pages):
+            # The provider would read a scan, so say that this failure is the simulator's own.
+            reason = f"{reason} ({NO_TEXT_LAYER})"
+        raise UnreadableDocument(reason)
     return Result(params, document, compute_bill(params, name, document))

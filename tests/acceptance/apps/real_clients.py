@@ -29,7 +29,9 @@ def mistral_sdk(url, token, path, *, send="inline", model=MODEL, **options):
     with Mistral(api_key=token, server_url=url) as client:
         if send == "inline":
             return client.ocr.process(model=model, document=inline(path), **options).model_dump(mode="json")
-        file = client.files.upload(file={"file_name": path.name, "content": path.read_bytes()}, purpose="ocr")
+        file = client.files.upload(file={"file_name": path.name, "content": path.read_bytes()}, purpose="ocr", expiry=2)
+        found = client.files.retrieve(file_id=file.id)
+        assert (found.filename, found.deleted, found.expires_at) == (path.name, False, file.created_at + 2 * 3600)
         if send == "file_id":
             document = {"type": "file", "file_id": file.id}
         else:

@@ -1,5 +1,7 @@
 """The real `mistralai` SDK, LiteLLM and Open WebUI's two loaders, against `parsegate up` and the simulator."""
 
+from uuid import uuid4
+
 import pytest
 
 from tests.acceptance.apps.pages import FRUIT, fruit_in, markdown_of
@@ -73,11 +75,22 @@ def test_open_webui_gets_one_document_for_each_page(apps, site, client, options)
     assert [document["metadata"]["page"] for document in documents] == [0, 1, 2]
 
 
-def test_open_webui_spending_is_reported_by_its_user(apps, site):
+def test_open_webui_files_and_users_are_shown_by_their_names(apps, site):
     user_id = "5d1f2a34-8c1b-4f6e-a1b2-3c4d5e6f7081"
-    apps.call("open_webui_external", site.new_pdf(FRUIT), user_id=user_id)
+    path = site.new_pdf(FRUIT)
+    stored = path.rename(path.with_name(f"{uuid4()}_{path.name}"))
+    first, *_ = apps.call("open_webui_external", stored, user_id=user_id)
+    job = site.http.get(f"/v1/documents/{first['metadata']['parsegate_job_id']}").json()
+    assert (job["filename"], job["user_email"]) == (path.name, "zoe@example.org")
+    apps.call("open_webui_mistral", stored)
+    assert site.http.get("/v1/documents").json()["items"][0]["filename"] == path.name
     rows = site.http.get("/v1/usage", params={"by": "user"}).raise_for_status().json()["rows"]
-    assert [row["pages"] for row in rows if row["key"] == user_id] == [3]
+    assert [(row["user_name"], row["pages"]) for row in rows if row["key"] == user_id] == [("Zoë Example", 3)]
+
+
+def test_open_webui_stores_every_simulated_page_as_simulated(apps, site):
+    documents = apps.call("open_webui_external", site.new_pdf(FRUIT))
+    assert [document["metadata"]["parsegate_simulated"] for document in documents] == [True] * 3
 
 
 def test_open_webui_chooses_the_parser_with_a_header(apps, site):
@@ -101,6 +114,8 @@ def test_without_budget_every_client_fails_but_open_webuis_mistral_engine_stores
     before = site.billed()
     for client in ("mistral_sdk", "litellm", "open_webui_external"):
         assert "budget" in apps.attempt(client, path, token=token)["error"], client
+    shown = apps.attempt("open_webui_external", path, token=token)["error"]
+    assert 'Error loading document: 402 {"message": "There is no budget' in shown
     (document,) = apps.call("open_webui_mistral", path, token=token)
     assert document["metadata"]["error"] == "processing_failed"
     assert site.billed() == before

@@ -34,6 +34,8 @@ from tests.support.provider.simulator_control import (
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
 
+NO_OCR = "(no text layer; the simulator does not OCR)"
+
 
 @pytest.mark.parametrize("key", ["llx-wrong", "sk-other", "llx-"])
 def test_401_for_a_wrong_key(provider: Provider, key: str) -> None:
@@ -226,10 +228,10 @@ def picture(path: Path) -> Path:
         (lambda folder: written(folder / "empty.pdf", b""), "NO_DATA_FOUND_IN_FILE"),
         (lambda folder: written(folder / "blank.txt", b" \n \n"), "NO_DATA_FOUND_IN_FILE"),
         (lambda folder: written(folder / "thing.bin", bytes(range(256))), "UNSUPPORTED_FILE_TYPE"),
-        (lambda folder: make_pdf(folder / "scan.pdf", [None, None]), "NO_DATA_FOUND_IN_FILE"),
-        (lambda folder: picture(folder / "photo.png"), "NO_DATA_FOUND_IN_FILE"),
-        (lambda folder: picture(folder / "photo.jpg"), "NO_DATA_FOUND_IN_FILE"),
-        (lambda folder: make_pdf(folder / "half.pdf", ["read me", None]), "TOO_MANY_FAILED_PAGES: 1 of 2"),
+        (lambda folder: make_pdf(folder / "scan.pdf", [None, None]), f"NO_DATA_FOUND_IN_FILE {NO_OCR}"),
+        (lambda folder: picture(folder / "photo.png"), f"NO_DATA_FOUND_IN_FILE {NO_OCR}"),
+        (lambda folder: picture(folder / "photo.jpg"), f"NO_DATA_FOUND_IN_FILE {NO_OCR}"),
+        (lambda folder: make_pdf(folder / "half.pdf", ["read me", None]), f"TOO_MANY_FAILED_PAGES: 1 of 2 {NO_OCR}"),
         (lambda folder: make_pdf(folder / "long.pdf", ["page"] * 6), "TOO_MANY_PAGES"),
         (lambda folder: written(folder / "long.txt", b"word " * 20_000), "DOCUMENT_TOO_LARGE"),
     ],
