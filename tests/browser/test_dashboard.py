@@ -266,6 +266,12 @@ def test_no_horizontal_scrolling_on_a_phone(visit: Visit, dead_queues: DeadLette
         assert page.evaluate(f"{wider}.map(one => one.ariaLabel)") == [], page.url
 
 
+RUN_AXE = """axe.run({resultTypes: ["violations"]}).then(
+    found => ({passes: found.passes.length, violations: found.violations})
+)"""
+"""Runs every rule, but describes only violations. Describing each element that passes takes most of the time."""
+
+
 @pytest.mark.parametrize(
     "visit",
     [
@@ -279,8 +285,8 @@ def test_axe_finds_no_fault(visit: Visit, dead_queues: DeadLetterQueues, node_mo
     """Contrast, names, order and structure of every page, in both colours and widths."""
     for page in pages_of(visit, dead_queues):
         page.evaluate((node_modules / "axe-core" / "axe.min.js").read_text())
-        found: dict[str, Any] = page.evaluate("axe.run()")
-        assert len(found["passes"]) > 10
+        found: dict[str, Any] = page.evaluate(RUN_AXE)
+        assert found["passes"] > 10
         faults = [(one["id"], one["impact"], [node["html"] for node in one["nodes"]]) for one in found["violations"]]
         assert faults == [], page.url
 
