@@ -19,7 +19,7 @@ def test_an_ordinary_document_stays_within_the_statement_budget(start_program, f
     """From the submit message to the event, with a budget and a webhook; BEGIN and COMMIT count."""
 
     def start(*command, environment=None):
-        # The scheduler's sweeps depend on time, not on documents. `scripts/bench database` includes them.
+        # The scheduler's sweeps depend on time, not on documents.
         if command[0] in ("worker", "gateway"):
             environment = {**environment, "PARSEGATE_DATABASE_URL": proxy.database_url}
         return start_program(*command, environment=environment)
