@@ -59,7 +59,7 @@ class Context:
         http: an SSRF-guarded client for user-supplied URLs.
         instance: this installation's id, which tags its jobs at the provider.
         parsers: the child processes that parse locally and count pages.
-        bulkheads: concurrency limits for calls to user-supplied URLs.
+        bulkheads: concurrency limits for uploads, and for calls to user-supplied URLs.
         download_threads: download the linked files of results.
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.

@@ -32,6 +32,9 @@ class Permit(Base):
     used_at = OptionalUtcField()
     done_at = OptionalUtcField()
     outcome = TextField(null=True)
+    priority = IntegerField(default=0)
+    turn = BigIntegerField(default=0)
+    """With `priority`, the place among the waiting permits (`models.ratelimit.permits.Place`)."""
 
     class Meta:
         table_name = "slot"

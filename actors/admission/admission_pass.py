@@ -63,6 +63,7 @@ class AdmissionPass:
     new_refusals: dict[BudgetKey, Millicredits] = field(default_factory=dict)
     free_soon: dict[BudgetKey, int | None] = field(default_factory=dict)
     expects_refusals: bool = False
+    ignores_backlog: bool = False
     is_full: bool = False
     """The last job admitted used up the capacity for unsent jobs."""
 

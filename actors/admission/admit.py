@@ -6,7 +6,7 @@ where it goes first. Smaller jobs that fit are admitted meanwhile.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 from uuid import UUID
 
@@ -43,8 +43,8 @@ from models.money.ledger import Refusal
 from models.tables import Job
 
 MAX_UNSENT: Final = 100
-"""The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that an
-urgent job or another tenant's does not wait long behind them.
+"""The most jobs that may be admitted and not yet sent: enough to use the provider's rate limit, few enough that they
+reserve little of a budget. `admit_first_in_line` adds at most one for each tenant and priority.
 """
 
 
@@ -74,16 +74,32 @@ def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPa
     because the jobs that were blocked before still are.
     """
     admission_pass = AdmissionPass()
-    while _admit_next(context, admission_pass):
+    while _admit_next(context, admission_pass, lambda: _next_in_turn(context, admission_pass)):
         is_done = newcomer is not None and (newcomer in admission_pass.admitted or admission_pass.is_full)
         if is_done or not queue.has_waiting():
             break
+    _record_refusals(context, admission_pass)
+    return admission_pass
+
+
+def admit_first_in_line(context: Context, tenant: str) -> AdmissionPass:
+    """Admit a tenant's next job although others fill the unsent backlog, if it is more urgent or the tenant has none.
+
+    So neither an urgent job nor another tenant's waits for the backlog: each takes its turn at the rate limiter.
+    """
+    admission_pass = AdmissionPass(ignores_backlog=True, expects_refusals=True)
+    if queue.first_in_line(tenant) is not None:
+        _admit_next(context, admission_pass, lambda: queue.first_in_line(tenant))
+        _record_refusals(context, admission_pass)
+    return admission_pass
+
+
+def _record_refusals(context: Context, admission_pass: AdmissionPass) -> None:
     for key, free in admission_pass.new_refusals.items():
         queue.group_by_budget(key, free)
     for refusal in admission_pass.exhausted.values():
         # Outside the admission lock: a settlement locks the same rows in another order.
         report_exhausted(context, refusal)
-    return admission_pass
 
 
 def admit_if_waiting(context: Context) -> None:
@@ -99,9 +115,10 @@ def admit_after(context: Context, job: Job) -> None:
     # An admission pass would not reach one that is behind another job of its budget.
     for job_id in deferred_jobs_helped_by(job):
         context.enqueue("check_budget", job_id=job_id)
-    if _has_capacity() and (
-        queue.has_waiting_for_capacity()
-        or (attempts.billed_below_reservation(job.job_id) and queue.has_waiting_for_budget(budget_keys(job)))
+    if not _has_capacity():
+        admit_first_in_line(context, job.tenant)
+    elif queue.has_waiting_for_capacity() or (
+        attempts.billed_below_reservation(job.job_id) and queue.has_waiting_for_budget(budget_keys(job))
     ):
         admit_waiting(context)
 
@@ -135,11 +152,11 @@ def admit_job(
     return outcome
 
 
-def _admit_next(context: Context, admission_pass: AdmissionPass) -> bool:
-    """Admit or refuse the first job in the queue that is not blocked. Returns False if there is none."""
+def _admit_next(context: Context, admission_pass: AdmissionPass, find_next: Callable[[], Job | None]) -> bool:
+    """Admit or refuse the job that `find_next` returns under the admission lock. Returns False if there is none."""
     try:
         with queue.admission_lock():
-            job = _next_in_turn(context, admission_pass)
+            job = find_next()
             if job is None:
                 return False
             # A crash counts against this job, not the one that started the pass. An outage counts against neither.
@@ -193,7 +210,7 @@ def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: Admis
     job = snapshot.job
     if context.engine_for(job) is Engine.LOCAL:
         admit_job(context, snapshot, Provenance.MOCK)
-    elif (unsent := queue.backlog().unsent) >= MAX_UNSENT:
+    elif (unsent := queue.backlog().unsent) >= MAX_UNSENT and not admission_pass.ignores_backlog:
         admission_pass.blocked.paying = True
         queue.clear_waits_for(job)
         return

@@ -38,7 +38,10 @@ def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, 
         return
     began_at = context.clock()
     is_full = backlog.unsent >= admit.MAX_UNSENT and context.engine_in_mode() is not Engine.LOCAL
-    _keep_waiting(context, job, AdmissionPass() if is_full else admit.admit_waiting(context, job.job_id), began_at)
+    admission_pass = AdmissionPass(is_full=True) if is_full else admit.admit_waiting(context, job.job_id)
+    if admission_pass.is_full and job.job_id not in admission_pass.admitted:
+        admission_pass = admit.admit_first_in_line(context, job.tenant)
+    _keep_waiting(context, job, admission_pass, began_at)
 
 
 def review(

@@ -63,6 +63,9 @@ from models.tables import Attempt, Job
 
 UPLOAD_LEASE_S: Final = 960.0
 """Longer than the client's deadline for an upload."""
+UPLOADS_BUSY: Final = "Waiting for other uploads to finish."
+UPLOADS_BUSY_WAIT_S: Final = 10.0
+"""The end of an upload wakes the next job of its process. After this long, a job tries any process again."""
 CREATE_TIMEOUT_S: Final = 90.0
 """The create call's time limit. Together with `MAX_CLAIM_AGE` it must stay below `MAX_CREATE_CALL_S`."""
 MAX_CLAIM_AGE: Final = timedelta(seconds=30)
@@ -82,14 +85,28 @@ def upload_file(context: Context, snapshot: Snapshot) -> None:
     if (found := _prepare_to_send(context, snapshot)) is None:
         return
     job, (attempt, provider) = snapshot.job, found
-    if not _is_uploaded(attempt, provider):
+    if _is_uploaded(attempt, provider):
+        continue_with(context, "start_parse", snapshot)
+        return
+    bulkhead = context.bulkheads.uploads
+    if not bulkhead.try_acquire(job.job_id, job.tenant, priority=job.priority):
+        records.postpone(job, context.after(UPLOADS_BUSY_WAIT_S), message=UPLOADS_BUSY, counts=False)
+        return
+    try:
         take_permit(attempt.attempt_id, job.job_id)
-        try:
-            snapshot = _upload(context, provider, snapshot, attempt.attempt_id)
-        except ParsegateError as error:
-            _handle_send_error(context, snapshot, attempt, error)
-            return
-    continue_with(context, "start_parse", snapshot)
+        _try_upload(context, provider, snapshot, attempt)
+    finally:
+        if (next_job_id := bulkhead.release(job.tenant)) is not None:
+            context.enqueue("upload_file", job_id=next_job_id)
+
+
+def _try_upload(context: Context, provider: Provider, snapshot: Snapshot, attempt: Attempt) -> None:
+    try:
+        uploaded = _upload(context, provider, snapshot, attempt.attempt_id)
+    except ParsegateError as error:
+        _handle_send_error(context, snapshot, attempt, error)
+    else:
+        continue_with(context, "start_parse", uploaded)
 
 
 def start_parse(context: Context, snapshot: Snapshot) -> None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import threading
 import time
 from collections import Counter
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 DEFAULT_THREADS: Final = 8
@@ -20,34 +21,51 @@ MIN_SIZE_TO_RESERVE: Final = 3
 """From this size on, one permit is kept for other tenants: a slow server may take ten minutes per document."""
 
 
-class Bulkhead:
-    """Limits concurrent work that may take minutes, in total and per tenant. It never blocks a thread."""
+class _Waiter(NamedTuple):
+    tenant: str
+    priority: int
+    forget_at: float
+    """Its retry time. After that it is forgotten, since another process may run it."""
 
-    def __init__(self, limit: float = math.inf, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self.limit, self._monotonic = limit, monotonic
+
+class Bulkhead:
+    """Limits concurrent work that may take minutes, in total and per tenant. It never blocks a thread.
+
+    Args:
+        reserves: keep one permit for other tenants. Without that, a tenant waits for the next release.
+    """
+
+    def __init__(
+        self, limit: float = math.inf, monotonic: Callable[[], float] = time.monotonic, *, reserves: bool = True
+    ) -> None:
+        self.limit = limit
+        self._monotonic = monotonic
+        self._reserves = reserves
         self._active = Counter[str]()
-        self._waiting: dict[UUID, tuple[str, float]] = {}
-        """Each waiter's tenant and retry time. After that time it is forgotten, since another process may run it."""
+        self._waiting: dict[UUID, _Waiter] = {}
+        self._grants = itertools.count(1)
+        self._last_grant: dict[str, int] = {}
         self._lock = threading.Lock()
 
-    def try_acquire(self, waiter: UUID, tenant: str) -> bool:
+    def try_acquire(self, waiter: UUID, tenant: str, *, priority: int = 0) -> bool:
         """Take a permit, to be returned with `release`. If none is free, remember `waiter` and return False."""
         with self._lock:
             if self._has_room(tenant):
                 self._active[tenant] += 1
+                self._last_grant[tenant] = next(self._grants)
                 self._waiting.pop(waiter, None)
                 return True
             if waiter in self._waiting or len(self._waiting) < MAX_WAITING:
-                self._waiting[waiter] = tenant, self._monotonic() + self.retry_after_s()
+                self._waiting[waiter] = _Waiter(tenant, priority, self._monotonic() + self.retry_after_s())
             return False
 
     def release(self, tenant: str) -> UUID | None:
-        """Return a permit, and pop the next waiter to wake: one of the tenant with the fewest permits."""
+        """Return a permit, and pop the next waiter to wake."""
         with self._lock:
             self._active -= Counter([tenant])
             now = self._monotonic()
-            self._waiting = {waiter: entry for waiter, entry in self._waiting.items() if entry[1] >= now}
-            next_waiter = min(self._waiting, key=lambda waiter: self._active[self._waiting[waiter][0]], default=None)
+            self._waiting = {waiter: entry for waiter, entry in self._waiting.items() if entry.forget_at >= now}
+            next_waiter = min(self._waiting, key=self._rank, default=None)
             if next_waiter is not None:
                 del self._waiting[next_waiter]
             return next_waiter
@@ -56,22 +74,31 @@ class Bulkhead:
         """Return the seconds that a rejected caller should wait before retrying."""
         return max(RETRY_S, RETRY_S_PER_WAITER * len(self._waiting))
 
+    def _rank(self, waiter: UUID) -> tuple[int, int, int]:
+        """The highest priority is first, then the tenant with the fewest permits, then the one served longest ago."""
+        tenant, priority, _ = self._waiting[waiter]
+        return -priority, self._active[tenant], self._last_grant.get(tenant, 0)
+
     def _has_room(self, tenant: str) -> bool:
-        tenant_limit = self.limit - 1 if self.limit >= MIN_SIZE_TO_RESERVE else self.limit
+        tenant_limit = self.limit - 1 if self._reserves and self.limit >= MIN_SIZE_TO_RESERVE else self.limit
         return self._active.total() < self.limit and self._active[tenant] < tenant_limit
 
 
 class Bulkheads:
-    """The bulkheads for source downloads (half of the threads) and callbacks (a quarter plus one).
+    """The bulkheads for source downloads (half of the threads), callbacks (a quarter plus one) and uploads.
 
-    With three or more threads, at least one stays free for other work.
+    With three or more threads, downloads and callbacks together leave one free. Uploads leave one too, which takes new
+    documents out of the broker: there they wait in the order in which they came, and tenants cannot take turns.
     """
 
     def __init__(self) -> None:
-        self.sources, self.callbacks = Bulkhead(), Bulkhead()
+        self.sources = Bulkhead()
+        self.callbacks = Bulkhead()
+        self.uploads = Bulkhead(reserves=False)
         self.resize(DEFAULT_THREADS)
 
     def resize(self, threads: int) -> None:
-        """Size both bulkheads for a worker with this many threads."""
+        """Size the bulkheads for a worker with this many threads."""
         self.sources.limit = max(1, threads // 2)
         self.callbacks.limit = max(1, min(threads // 4 + 1, threads - threads // 2 - 1))
+        self.uploads.limit = max(1, threads - 1)

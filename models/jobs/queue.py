@@ -275,7 +275,7 @@ def _waiting() -> Any:
 _NEXT: Final[Prepared[Job]] = Prepared(_waiting)
 _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
     lambda: (
-        Job.select(Job.job_id)
+        Job.select(Job.job_id, Job.priority)
         .where(Job.turn.is_null(False), Job.waits_for.is_null())
         .order_by(Job.priority.desc(), Job.turn)
         .limit(1)
@@ -288,10 +288,13 @@ def _first_waiting() -> Any:
     return Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
 
 
-def _backlog() -> Any:
+def _is_unsent() -> Any:
     # An attempt that has failed does not count: the provider may never accept it, while it accepts others.
-    is_unsent = (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.REAL) & (Attempt.tries == 0)
-    unsent = Attempt.select(fn.COUNT(Attempt.attempt_id)).where(is_unsent)
+    return (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.REAL) & (Attempt.tries == 0)
+
+
+def _backlog() -> Any:
+    unsent = Attempt.select(fn.COUNT(Attempt.attempt_id)).where(_is_unsent())
     return Select(columns=[_first_waiting(), unsent]).bind(database).tuples()
 
 
@@ -323,6 +326,35 @@ def has_waiting_besides(job: Job) -> bool:
     """True if another job is in the queue."""
     with reading():
         return any(job_id != job.job_id for (job_id,) in _FIRST_TWO.rows())
+
+
+def first_in_line(tenant: str) -> Job | None:
+    """A tenant's next job, if it would be sent ahead of the unsent backlog once it is admitted.
+
+    That is so unless the tenant has an unsent job of the same or a higher priority, or a more urgent job is queued.
+    """
+    with reading():
+        job = _FIRST_OF_TENANT.first(tenant)
+        if job is None or _UNSENT_OF_TENANT.first(tenant, job.priority) is not None:
+            return None
+        most_urgent = _FIRST_UNREFUSED.first()
+    return job if most_urgent is None or most_urgent.priority <= job.priority else None
+
+
+def _first_of_tenant(tenant: Any) -> Any:
+    query = waiting_jobs().where(Job.tenant == tenant, Job.waits_for.is_null())
+    return query.order_by(Job.priority.desc(), Job.turn).limit(1)
+
+
+def _unsent_of_tenant(tenant: Any, priority: Any) -> Any:
+    # A subquery for each attempt, so that the few unsent attempts are read, and not the tenant's many jobs.
+    is_ahead = (Job.tenant == tenant) & (Job.priority >= priority)
+    job_is_ahead = Job.select(is_ahead).where(Job.job_id == Attempt.job)
+    return Attempt.select(Attempt.attempt_id).where(_is_unsent(), job_is_ahead).limit(1).tuples()
+
+
+_FIRST_OF_TENANT: Final[Prepared[Job]] = Prepared(_first_of_tenant, Job.tenant)
+_UNSENT_OF_TENANT: Final[Prepared[Any]] = Prepared(_unsent_of_tenant, Job.tenant, Job.priority)
 
 
 def clear_waits_for(job: Job) -> None:

@@ -259,13 +259,19 @@ class RateLimiter:
                 # The hung call still counts against the windows, but no longer blocks its holder.
                 UPDATE_PERMIT.run({"holder": uuid4()}, own.permit_id)
                 own = None
-            calls = StoredCalls(group, now, before=None if own is None else own.permit_id)
+            if own is None:
+                place = permits.next_place(group, job_id, now)
+            else:
+                place = permits.Place(own.priority, own.turn, own.permit_id)
+            calls = StoredCalls(group, now, before=place)
             if rows[group].broken_at is None and now - min(calls.start_times, default=now) > self._slow[group]:
                 self._announce(breakers.trip(rows, group, self._slow[group], now), rows)
             self._refresh_quota(group, rows, now)
             opening = opens_at(self._gate(group, rows, calls, now), now)
-            columns = {"at": opening.at, "why": opening.why, "used_at": now if opening.at <= now else None}
+            used_at = now if opening.at <= now else None
+            columns: dict[str, Any] = {"at": opening.at, "why": opening.why, "used_at": used_at}
             if own is None:
+                columns |= {"priority": place.priority, "turn": place.turn}
                 permit_id = create(Permit, group=group, holder=holder, job_id=job_id, **columns).permit_id
             else:
                 UPDATE_PERMIT.run(columns, permit_id := own.permit_id)

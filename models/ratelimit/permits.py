@@ -8,17 +8,17 @@ from __future__ import annotations
 from collections.abc import Collection
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from peewee import fn
+from peewee import SQL, Tuple, fn
 
 from domain.job.states import AttemptState, Provenance
 from domain.ratelimit.policy import ABANDONED_AFTER, PERMIT_LEASE, STALLED_AFTER, EndpointGroup
 from models.db.compiled_queries import Prepared, PreparedUpdate
 from models.db.database import reading, writing
 from models.service_tables import Permit
-from models.tables import Attempt
+from models.tables import Attempt, Job
 
 GRACE: Final = timedelta(seconds=2)
 """How long after its time an unclaimed permit keeps its place ahead of later ones."""
@@ -33,13 +33,75 @@ LOST: Final = "lost"
 IS_WAITING: Final[Any] = Permit.done_at.is_null() & Permit.used_at.is_null()
 IS_IN_PROGRESS: Final[Any] = Permit.done_at.is_null() & Permit.used_at.is_null(False)
 UPDATE_PERMIT: Final = PreparedUpdate(Permit, lambda permit_id: Permit.permit_id == permit_id, Permit.permit_id)
+_HAS_TURN: Final = Permit.turn > SQL("0")
+"""Literally the condition of the index `slot_by_turn`, or SQLite would not use it."""
+WAITING_ORDER: Final = (Permit.priority.desc(), Permit.turn, Permit.permit_id)
+
+
+class Place(NamedTuple):
+    """A permit's place among the waiting ones. A permit that is not stored yet comes last among its equals."""
+
+    priority: int = 0
+    turn: int = 0
+    permit_id: int | None = None
+
+    def select_ahead(self, query: Any) -> Any:
+        """Limit a query to the permits that come before this place."""
+        is_earlier = Permit.turn <= self.turn
+        if self.permit_id is not None:
+            is_earlier = Tuple(Permit.turn, Permit.permit_id) < Tuple(self.turn, self.permit_id)
+        return query.where((Permit.priority > self.priority) | ((Permit.priority == self.priority) & is_earlier))
+
+
+def next_place(group: EndpointGroup, job_id: UUID | None, now: datetime) -> Place:
+    """The place of a new permit. Reads wait in the order in which they came.
+
+    Permits to send wait as jobs do in `models.jobs.queue`: each tenant has one permit in each turn, and a tenant
+    without a backlog joins the turn that is being served.
+    """
+    owner = None if group is EndpointGroup.READ or job_id is None else _OWNER.first(job_id)
+    if owner is None:
+        return Place()
+    tenant, priority = owner
+    [(front,)] = _FRONT_TURN.rows(group, priority, now - GRACE)
+    if front is None:
+        [(last,)] = _LAST_TURN.rows(group, priority)
+        return Place(priority, (last or 0) + 1)
+    [(own_last,)] = _LAST_TURN_OF_TENANT.rows(group, priority, front, tenant)
+    return Place(priority, front if own_last is None else own_last + 1)
+
+
+def _select_front_turn(group: Any, priority: Any, since: Any) -> Any:
+    # Not MIN over `slot_by_turn`, which would first read the permits of all calls that have ended.
+    query = Permit.select(fn.MIN(fn.NULLIF(Permit.turn, SQL("0")))).where(Permit.group == group, IS_WAITING)
+    return query.where(Permit.priority == priority, Permit.at > since).tuples()
+
+
+def _select_last_turn(group: Any, priority: Any) -> Any:
+    query = Permit.select(fn.MAX(Permit.turn))
+    return query.where(Permit.group == group, Permit.priority == priority, _HAS_TURN).tuples()
+
+
+def _select_last_turn_of_tenant(group: Any, priority: Any, front: Any, tenant: Any) -> Any:
+    query = _select_last_turn(group, priority).join(Job, on=(Job.job_id == Permit.job_id))
+    return query.where(Permit.turn >= front, Job.tenant == tenant)
+
+
+_OWNER: Final[Prepared[tuple[str, int]]] = Prepared(
+    lambda job_id: Job.select(Job.tenant, Job.priority).where(Job.job_id == job_id).tuples(), Job.job_id
+)
+_FRONT_TURN: Final[Prepared[tuple[int | None]]] = Prepared(_select_front_turn, Permit.group, Permit.priority, Permit.at)
+_LAST_TURN: Final[Prepared[tuple[int | None]]] = Prepared(_select_last_turn, Permit.group, Permit.priority)
+_LAST_TURN_OF_TENANT: Final[Prepared[tuple[int | None]]] = Prepared(
+    _select_last_turn_of_tenant, Permit.group, Permit.priority, Permit.turn, Job.tenant
+)
 
 
 class StoredCalls:
     """The `Calls` of one group, or of all groups, read on demand. Use it under the limiter's lock.
 
     Args:
-        before: only permits with a lower id are ahead. By default all waiting permits are.
+        before: only the permits before this place are ahead. By default all waiting permits are.
         schedule: the times of the permits ahead, in order, if the caller knows them. It may append to the list.
         queue: the calls whose waiting permits are ahead, if not this object's own.
     """
@@ -49,7 +111,7 @@ class StoredCalls:
         group: EndpointGroup | None,
         now: datetime,
         *,
-        before: int | None = None,
+        before: Place | None = None,
         schedule: list[datetime] | None = None,
         queue: StoredCalls | None = None,
     ) -> None:
@@ -92,7 +154,8 @@ class StoredCalls:
         if rank == 1:
             return self._count_and_latest[1]
         # Not `get`, which ignores the offset.
-        [permit] = self._select_ahead(Permit.at).order_by(Permit.permit_id.desc()).offset(rank - 1).limit(1)
+        last_first = (Permit.priority, Permit.turn.desc(), Permit.permit_id.desc())
+        [permit] = self._select_ahead(Permit.at).order_by(*last_first).offset(rank - 1).limit(1)
         at: datetime = permit.at
         return at
 
@@ -113,7 +176,7 @@ class StoredCalls:
 
     def _select_ahead(self, *columns: Any) -> Any:
         ahead = Permit.select(*columns).where(Permit.group == self._group, IS_WAITING, Permit.at > self._now - GRACE)
-        return ahead if self._before is None else ahead.where(Permit.permit_id < self._before)
+        return ahead if self._before is None else self._before.select_ahead(ahead)
 
 
 def _select_ends(limit: Any, offset: Any) -> Any:

@@ -10,7 +10,7 @@ from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import EndpointGroup, Opening
 from models.db.compiled_queries import Prepared
 from models.jobs.records import message_columns
-from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING
+from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, WAITING_ORDER
 from models.service_tables import Permit
 from models.tables import Attempt, Job
 
@@ -30,7 +30,7 @@ def groups_with_waiters() -> list[EndpointGroup]:
 
 def select_waiting(group: EndpointGroup) -> Any:
     """The query for a group's waiting permits, in order."""
-    return Permit.select().where(Permit.group == group, IS_WAITING).order_by(Permit.permit_id)
+    return Permit.select().where(Permit.group == group, IS_WAITING).order_by(*WAITING_ORDER)
 
 
 def reschedule_job(group: EndpointGroup, job_id: UUID | None, at: datetime, **columns: str | None) -> None:

@@ -8,6 +8,7 @@ from uuid import uuid4
 
 import psycopg
 import pytest
+from peewee import Table
 
 from domain.ratelimit.policy import INITIAL_SAFE_COUNT, MIN_PROBE_CONCURRENCY, CallOutcome, EndpointGroup, Limits
 from domain.settings import Rate
@@ -188,7 +189,8 @@ def test_upgrade_ends_a_hung_call_whose_holder_has_another_permit(tmp_path):
         migrations.migrate([step for step in migrations.steps() if step[0] < 34])
         for holder, successor in ((uuid4(), None), (uuid4(), START)):
             for used_at in (START, successor):
-                Permit.create(group=EndpointGroup.READ, holder=holder, at=START, used_at=used_at)
+                row = {"route": "read", "holder": holder.hex, "why": "", "at": Permit.at.db_value(START)}
+                Table("slot").insert(**row, used_at=Permit.at.db_value(used_at)).execute(database)
         migrations.migrate()
         assert [permit.outcome for permit in Permit.select().order_by(Permit.permit_id)] == ["lost", None, "lost", None]
     finally:
