@@ -51,8 +51,14 @@ def parse_money(label: str, text: str, *, allow_unlimited: bool = True) -> Amoun
 
 
 def parse_end(label: str, text: str, now: datetime, zone: ZoneInfo) -> datetime:
-    """Parse a duration from now, a date (its end) or a time. A time without an offset is in `zone`."""
-    text = text.strip()
+    """Parse a duration from now, a date (its end) or a future time. A time without an offset is in `zone`."""
+    end = _parse_moment(label, text.strip(), now, zone)
+    if end <= now:
+        raise RequestRejected(f"{label} must be in the future. It is now {now.astimezone(zone):%Y-%m-%d %H:%M %Z}.")
+    return end
+
+
+def _parse_moment(label: str, text: str, now: datetime, zone: ZoneInfo) -> datetime:
     with suppress(ValueError, OverflowError):
         if (duration := parse_duration(text)) is not None:
             return now + duration

@@ -8,13 +8,15 @@ from typing import Any, Final
 import falcon
 import falcon.asgi
 
+from domain.errors import RequestRejected
 from domain.wire.strict_json import check_text
+from gateway.dashboard.form_errors import InvalidFields
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.navigation import visible_sections
 from gateway.dashboard.session import current_session
 from gateway.http.auth import bearer_of
-from gateway.http.problems import Problem
+from gateway.http.problems import Problem, capitalize_detail
 from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.resource import Resource
@@ -36,7 +38,7 @@ class Page(Resource):
         template: str,
         load: PageLoader,
         *,
-        form_error: str | None = None,
+        form_error: RequestRejected | None = None,
     ) -> None:
         """Respond with a page. `load` returns its template context and may block. A `form_error` makes it a 422."""
         bearer = bearer_of(req)
@@ -49,14 +51,24 @@ class Page(Resource):
 
         content, open_drifts, at = await run_in(self._pool, load_all)
         notice = NOTICES.get(single_param(req, "done") or "")
-        common = {"notice": notice, "fault": form_error, "at": at, "here": req.relative_uri}
+        common = {"notice": notice, "at": at, "here": req.relative_uri, **_error_context(form_error)}
         text = render(template, **common, **content, **layout_context(req, open_drifts))
         send_html(resp, text, 200 if form_error is None else 422)
+
+
+def _error_context(error: RequestRejected | None) -> dict[str, Any]:
+    """Return the message above a form (`fault`), and the message beside each wrong field (`faults`)."""
+    if error is None:
+        return {"fault": None, "faults": {}}
+    by_field = error.by_field if isinstance(error, InvalidFields) else {}
+    summary = f"Correct the {len(by_field)} marked fields." if len(by_field) > 1 else capitalize_detail(str(error))
+    return {"fault": summary, "faults": by_field}
 
 
 NOTICES: Final[Mapping[str, str]] = {
     "cancelled": "Job cancelled.",
     "retried": "Document resubmitted. This is its new job.",
+    "deleted": "Document deleted.",
     "ordered": "Document submitted.",
     "mode": "Mode changed for all processes.",
     "limits": "Limit updated for all processes.",

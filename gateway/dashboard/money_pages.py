@@ -10,13 +10,13 @@ import falcon.asgi
 
 from domain.errors import RequestRejected
 from domain.money.amounts import Unit, parse_amount
+from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import DRIFTS_PATH, Formatter, Viewer, drift_view, load_overview, open_drift_views
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import validate_object
-from gateway.http.problems import capitalize_detail
 from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.admin.operations import ModeResource
@@ -69,14 +69,11 @@ class DriftPage(Page):
         """Explain a discrepancy, like ``POST /v1/drifts/{drift_id}/explain``."""
         fields = await read_form(req, current_session(req))
         try:
-            billed = _parse_credits(fields.get("billed_credits", ""))
-            body = {"explanation": fields.get("explanation", ""), "billed_credits": billed}
-            explanation = validate_object(Explanation, body)
-            await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
+            explanation = _parse_explanation(fields)
+            with only_field("billed_credits"):  # Only an assumed cost can be corrected.
+                await run_in(self._pool, self._drifts.explain, drift_id, explanation, bearer_of(req))
         except RequestRejected as error:
-            await self._render_page(
-                req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=capitalize_detail(str(error))
-            )
+            await self._render_page(req, resp, "drift.html", _drift_loader(drift_id, fields), form_error=error)
             return
         redirect(resp, f"{DRIFTS_PATH}?done=explained")
 
@@ -88,6 +85,19 @@ def _drift_loader(drift_id: int, fields: Mapping[str, str]) -> PageLoader:
         return {**context, "fields": fields, "most_words": MAX_EXPLANATION_LENGTH}
 
     return load
+
+
+def _parse_explanation(fields: Mapping[str, str]) -> Explanation:
+    body: dict[str, object] = {"explanation": fields.get("explanation", "")}
+    checks = FieldChecks()
+    with checks.field("explanation"):
+        explanation = validate_object(Explanation, body)
+    with checks.field("billed_credits"):
+        body["billed_credits"] = _parse_credits(fields.get("billed_credits", ""))
+        if checks.passed("explanation"):
+            explanation = validate_object(Explanation, body)
+    checks.finish()
+    return explanation
 
 
 def _parse_credits(text: str) -> Decimal | None:

@@ -15,6 +15,7 @@ from domain.errors import RequestRejected
 from domain.job.states import FINAL, JobState
 from domain.money.budgets import Period, Window, window_at
 from gateway.dashboard.fields import parse_choice
+from gateway.dashboard.form_errors import FieldChecks
 from gateway.dashboard.frame import Page, text_params
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.spending import (
@@ -52,12 +53,19 @@ class Days:
     @classmethod
     def parse(cls, params: Mapping[str, str], today: date) -> Days:
         """Read `since` and `until`. The default is the last `DEFAULT_DAYS` days. Raises `RequestRejected`."""
-        last = _parse_date("To", params["until"]) if params["until"] else today
-        first = _parse_date("From", params["since"]) if params["since"] else last - timedelta(days=DEFAULT_DAYS - 1)
-        if last < first:
-            raise RequestRejected("The period ends before it starts. Swap the dates.")
-        if (last - first).days >= MAX_DAYS:
-            raise RequestRejected("The period is longer than two years. Shorten it, or use 'parsegate usage'.")
+        checks = FieldChecks()
+        with checks.field("since"):
+            since = _parse_date("From", params["since"]) if params["since"] else None
+        with checks.field("until"):
+            last = _parse_date("To", params["until"]) if params["until"] else today
+        checks.finish()
+        first = since or last - timedelta(days=DEFAULT_DAYS - 1)
+        with checks.field("until"):
+            if last < first:
+                raise RequestRejected("The period ends before it starts. Swap the dates.")
+            if (last - first).days >= MAX_DAYS:
+                raise RequestRejected("The period is longer than two years. Shorten it, or use 'parsegate usage'.")
+        checks.finish()
         return cls(first, last)
 
     def windows(self, zone: ZoneInfo) -> list[Window]:
@@ -89,7 +97,7 @@ class OverviewPage(Page):
                 await self._render_page(req, resp, "overview.html", lambda *args: self._load(params, *args))
             except RequestRejected as error:
                 await self._render_page(
-                    req, resp, "overview.html", lambda *args: _form(params, *args), form_error=str(error)
+                    req, resp, "overview.html", lambda *args: _form(params, *args), form_error=error
                 )
 
     def _calendar(self) -> Calendar:

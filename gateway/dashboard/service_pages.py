@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 import falcon
@@ -13,6 +14,7 @@ from domain.job.price_fields import refuse_ignored
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode
 from gateway.dashboard.fields import parse_choice
+from gateway.dashboard.form_errors import only_field
 from gateway.dashboard.frame import Page, redirect
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
 from gateway.dashboard.money import Formatter, Viewer
@@ -22,7 +24,7 @@ from gateway.dashboard.words.reasons import REASONS
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.loose_fields import query_fields
-from gateway.http.problems import Problem, capitalize_detail
+from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.admin.dead_letters import REPLAY_IS_UNCHANGED, DeadLetterService
@@ -57,7 +59,7 @@ class ServicePage(Page):
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Show the mode, provider status, rate limits and waiting jobs."""
-        await self._render_page(req, resp, "service.html", self._load)
+        await self._render_page(req, resp, "service.html", partial(self._load, {}))
 
     @requires(TokenScope.ADMIN)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -65,19 +67,21 @@ class ServicePage(Page):
         fields, pool = await read_form(req, current_session(req)), self._pool
         try:
             if "mode" in fields:
-                done, mode = "mode", parse_choice("The mode", fields["mode"], Mode)
-                check_mode(mode, self._settings)
-                await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
+                done = "mode"
+                with only_field("mode"):
+                    mode = parse_choice("The mode", fields["mode"], Mode)
+                    check_mode(mode, self._settings)
+                    await run_in(pool, self._mode.switch, mode, bearer_of(req).name)
             else:
                 done, body = "limits", {fields.get("limit", ""): fields.get("value", "").strip() or "default"}
-                await run_in(pool, self._limits.apply, body, bearer_of(req))
-        except (RequestRejected, Problem) as error:
-            message = error.detail if isinstance(error, Problem) else str(error)
-            await self._render_page(req, resp, "service.html", self._load, form_error=capitalize_detail(message))
+                with only_field("value"):
+                    await run_in(pool, self._limits.apply, body, bearer_of(req))
+        except RequestRejected as error:
+            await self._render_page(req, resp, "service.html", partial(self._load, fields), form_error=error)
             return
         redirect(resp, f"/dashboard/service?done={done}")
 
-    def _load(self, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    def _load(self, fields: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
         now = server_now()
         waiting = list_waiting_jobs(MAX_WAITING, viewer.reach)
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
@@ -85,6 +89,7 @@ class ServicePage(Page):
         return {
             "mode": self._mode.show(),
             "modes": MODES,
+            "fields": fields,
             "endpoints": [
                 (view, formatter.time(view.breaker.opened_at) if view.breaker.opened_at is not None else None)
                 for view in list_breakers(now)

@@ -92,9 +92,7 @@ def create_token(
     Raises RequestRejected if the name is taken or contains a slash, if `expires_at` is in the past, or if a private
     token has no user or the admin scope.
     """
-    if "/" in name:
-        # "token:team/day" would be ambiguous: it also names the daily budget of the token "team".
-        raise RequestRejected(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
+    _check_name(name)
     _check_expiry(expires_at, now)
     if is_private:
         _check_private(scope, user_id)
@@ -124,11 +122,27 @@ def create_token(
                 details["private"] = True
             record_change(ChangeKind.TOKEN_CREATED, name, who=who, now=now, after=details)
     except IntegrityError:
-        raise RequestConflict(
-            f"The token name {name!r} is taken. Choose another; names of revoked tokens cannot be reused.",
-            reason="token_name_taken",
-        ) from None
+        raise _name_is_taken(name) from None
     return token
+
+
+def check_new_name(name: str) -> None:
+    """Raise `RequestRejected` if `create_token` would refuse this name."""
+    _check_name(name)
+    with reading():
+        if Token.select().where(Token.name == name).exists():
+            raise _name_is_taken(name)
+
+
+def _check_name(name: str) -> None:
+    if "/" in name:
+        # "token:team/day" would be ambiguous: it also names the daily budget of the token "team".
+        raise RequestRejected(f"Invalid token name {name!r}. Remove the slash, which budgets use in token:NAME/day.")
+
+
+def _name_is_taken(name: str) -> RequestConflict:
+    message = f"The token name {name!r} is taken. Choose another; names of revoked tokens cannot be reused."
+    return RequestConflict(message, reason="token_name_taken")
 
 
 def _check_private(scope: TokenScope, user_id: CallerId | None) -> None:
@@ -141,12 +155,23 @@ def _check_private(scope: TokenScope, user_id: CallerId | None) -> None:
 
 def check_grant(bearer: Bearer, expires_at: datetime | None, user_id: UUID | None) -> None:
     """Keep a token from escaping its own expiry or user through a token that it creates. Raises `RequestRejected`."""
+    check_granted_expiry(bearer, expires_at)
+    check_granted_user(bearer, user_id)
+
+
+def check_granted_expiry(bearer: Bearer, expires_at: datetime | None) -> None:
+    """Raise `RequestRejected` if a token would outlive the one that grants it."""
     own = get_token(bearer.token_id)
     if own.expires_at is not None and (expires_at is None or expires_at > own.expires_at):
         raise RequestRejected(
             f"Your token expires at {own.expires_at:%Y-%m-%d %H:%M} UTC and cannot grant access beyond that. "
             "Give an earlier expiry, or use 'parsegate token create'."
         )
+
+
+def check_granted_user(bearer: Bearer, user_id: UUID | None) -> None:
+    """Raise `RequestRejected` if a user's token would grant one that is not bound to that user."""
+    own = get_token(bearer.token_id)
     if own.user_id not in {None, user_id}:
         raise RequestRejected(f"Your token is bound to user {own.given_user_id}, so this one must be bound to it too.")
 

@@ -13,6 +13,7 @@ from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound, RequestConflict
 from domain.ids import external_id
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, with_local_only_tag
+from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
 from domain.job.transitions import CRASH
 from models.db.compiled_queries import Prepared, PreparedUpdate
@@ -258,6 +259,12 @@ def get_job(job_id: UUID) -> Job:
     if job is None:
         raise NotFound(f"Job {job_id} not found.")
     return job
+
+
+def states_of_document(document_id: UUID) -> list[JobState]:
+    """The state of each of a document's jobs."""
+    with reading():
+        return [job.state for job in Job.select(Job.state).where(Job.document == document_id)]
 
 
 def latest_job(document_id: UUID) -> Job | None:

@@ -16,6 +16,10 @@ def open_forms(page: Page, base_url: str) -> Iterator[str]:
     ):
         page.goto(f"{base_url}/dashboard/{path}")
         yield name
+    page.get_by_label("Daily budget").fill("plenty")
+    page.get_by_role("button", name="Create token").click()
+    page.wait_for_selector("#name-fault")
+    yield "wrong-fields"
     page.get_by_label("Name").fill("uploads")
     page.get_by_label("Daily budget").fill("$5")
     page.get_by_role("button", name="Create token").click()
@@ -37,3 +41,7 @@ def open_forms(page: Page, base_url: str) -> Iterator[str]:
     page.get_by_role("button", name="Retry 2 jobs").click()
     page.wait_for_selector(".outcomes")
     yield "outcomes"
+    page.locator(".outcomes a").first.click()
+    page.get_by_role("link", name="Delete document").click()
+    page.get_by_role("button", name="Delete document").wait_for()
+    yield "delete"

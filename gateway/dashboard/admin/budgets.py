@@ -11,6 +11,7 @@ import falcon.asgi
 
 from domain.clock import format_utc
 from domain.errors import RequestRejected
+from domain.ids import NO_USER, CallerId
 from domain.money.amounts import Amount, to_credits
 from domain.money.budgets import (
     DEFAULT_LIMIT,
@@ -23,12 +24,12 @@ from domain.money.budgets import (
 )
 from domain.wire.strict_json import check_text
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
+from gateway.dashboard.form_errors import FieldChecks, only_field
 from gateway.dashboard.frame import Page, PageLoader, redirect, single_param, text_params
 from gateway.dashboard.money import BUDGETS_PATH, Formatter, Viewer, budget_view
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.problems import capitalize_detail
 from gateway.http.threads import run_in
 from gateway.resource import requires
 from gateway.v1.money.budget import BudgetResource
@@ -61,7 +62,7 @@ class _BudgetForm(Page, ABC):
             key = await self._budgets.apply(body, bearer_of(req))
         except RequestRejected as error:
             load = self._loader(req, fields)
-            await self._render_page(req, resp, self.template, load, form_error=capitalize_detail(str(error)))
+            await self._render_page(req, resp, self.template, load, form_error=error)
             return
         done = "budget" if await run_in(pool, is_known_subject, key) else "budget_unused"
         redirect(resp, f"{BUDGETS_PATH}?done={done}")
@@ -84,7 +85,11 @@ class NewBudgetPage(_BudgetForm):
         return lambda _, formatter: {"fields": fields, "zone": formatter.zone.key}
 
     def _request_body(self, req: falcon.asgi.Request, fields: Mapping[str, str], now: datetime) -> dict[str, str]:
-        key, limit = _parse_key(fields), parse_money("Limit", fields.get("limit", ""))
+        checks = FieldChecks()
+        key = _parse_key(fields, checks)
+        with checks.field("limit"):
+            limit = parse_money("Limit", fields.get("limit", ""))
+        checks.finish()
         wanted = None if limit is None else limit.millicredits(self._settings.prices_at(now).usd_per_credit)
         found = find_balances([key], now, self._settings.budget_timezone)
         # The same limit is accepted, so that a form sent twice is no error.
@@ -117,14 +122,20 @@ class EditBudgetPage(_BudgetForm):
         key = _key_of(req)
         match fields.get("do"):
             case "limit":
-                return _amount_body(key, "limit", parse_money("Limit", fields.get("limit", "")))
+                with only_field("limit"):
+                    limit = parse_money("Limit", fields.get("limit", ""))
+                return _amount_body(key, "limit", limit)
             case "remove_limit" if key.scope is BudgetScope.USER:
                 return {"budget": str(key), "limit_usd": DEFAULT_LIMIT}
             case "remove_limit":
                 return _amount_body(key, "limit", None)
             case "increase":
-                extra = parse_money("Amount", fields.get("extra", ""), allow_unlimited=False)
-                until = parse_end("Until", fields.get("until", ""), now, self._settings.budget_timezone)
+                checks = FieldChecks()
+                with checks.field("extra"):
+                    extra = parse_money("Amount", fields.get("extra", ""), allow_unlimited=False)
+                with checks.field("until"):
+                    until = parse_end("Until", fields.get("until", ""), now, self._settings.budget_timezone)
+                checks.finish()
                 return _amount_body(key, "extra", extra) | {"until": format_utc(until)}
             case "remove_increase":
                 return {"budget": str(key), "extra_usd": "0"}
@@ -154,16 +165,26 @@ def _key_of(req: falcon.asgi.Request) -> BudgetKey:
     return parse_budget_key(text)
 
 
-def _parse_key(fields: Mapping[str, str]) -> BudgetKey:
-    scope = parse_choice("Applies to", fields.get("scope", ""), BudgetScope)
-    period, subject = parse_choice("Resets", fields.get("period", ""), Period), fields.get("subject", "")
-    if not scope.has_subject:
-        return BudgetKey(scope, period)
+def _parse_key(fields: Mapping[str, str], checks: FieldChecks) -> BudgetKey:
+    """Return the key that the fields name. It is meaningless unless they pass the `checks`."""
+    scope, period = BudgetScope.GLOBAL, Period.DAY
+    subject, tenant = fields.get("subject", ""), fields.get("tenant", "").strip()
+    user_id: CallerId = NO_USER
+    with checks.field("scope"):
+        scope = parse_choice("Applies to", fields.get("scope", ""), BudgetScope)
     if scope is BudgetScope.USER:
-        given_tenant = fields.get("tenant", "").strip()
-        tenant = parse_name("The user's tenant", given_tenant) if given_tenant else None
-        return user_budget(tenant, parse_user("The user id", subject), period)
-    return BudgetKey(scope, period, parse_name(f"The {scope} name", subject))
+        with checks.field("subject"):
+            user_id = parse_user("The user id", subject)
+        with checks.field("tenant"):
+            tenant = tenant and parse_name("The user's tenant", tenant)
+    elif scope.has_subject:
+        with checks.field("subject"):
+            subject = parse_name(f"The {scope} name", subject)
+    with checks.field("period"):
+        period = parse_choice("Resets", fields.get("period", ""), Period)
+    if scope is BudgetScope.USER:
+        return user_budget(tenant or None, user_id, period)
+    return BudgetKey(scope, period, subject if scope.has_subject else "")
 
 
 def _limit_text(balance: Balance) -> str:

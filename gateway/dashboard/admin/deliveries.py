@@ -77,7 +77,7 @@ class DeliveriesPage(Page):
         try:
             await self._redelivery.redeliver(delivery_id, viewer.bearer)
         except RequestConflict as error:
-            await self._list(req, resp, str(error))
+            await self._list(req, resp, error)
             return
         redirect(resp, f"{DELIVERIES_PATH}?done=resent")
 
@@ -88,7 +88,9 @@ class DeliveriesPage(Page):
             )
         enable(endpoint_id, viewer.reach, who=viewer.bearer.name, now=self._clock())
 
-    async def _list(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: str | None = None) -> None:
+    async def _list(
+        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: RequestConflict | None = None
+    ) -> None:
         state, job_id, after = STATE.parse(req), JOB.parse(req), AFTER.parse(req)
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:

@@ -15,18 +15,21 @@ from domain.ids import DEFAULT_TENANT, internal_id
 from domain.money.amounts import Unit
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from gateway.dashboard.fields import parse_choice, parse_end, parse_money, parse_name, parse_user
+from gateway.dashboard.form_errors import FieldChecks
 from gateway.dashboard.frame import Page, PageLoader, redirect
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import HOME, current_session, read_form
 from gateway.http.auth import bearer_of
-from gateway.http.problems import Problem, capitalize_detail
+from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.resource import requires
 from models.admin.tokens import (
     IMPLIED_SCOPES,
     Bearer,
     TokenScope,
-    check_grant,
+    check_granted_expiry,
+    check_granted_user,
+    check_new_name,
     create_token,
     find_bearer_by_id,
     get_token,
@@ -110,8 +113,7 @@ class NewTokenPage(Page):
         try:
             name, secret = await run_in(self._pool, self._create, fields, bearer_of(req))
         except RequestRejected as error:
-            message = capitalize_detail(str(error))
-            await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=message)
+            await self._render_page(req, resp, "admin/new_token.html", _form_loader(fields), form_error=error)
             return
         await self._render_page(req, resp, "admin/token_created.html", lambda *_: {"name": name, "secret": secret})
 
@@ -119,16 +121,25 @@ class NewTokenPage(Page):
         now, settings = self._clock(), self._settings
         _check_still_admin(bearer, now)
         zone, given = settings.budget_timezone, {name: text for name, text in fields.items() if text.strip()}
-        name, scope = (
-            parse_name("The name", given.get("name", "")),
-            parse_choice("Scope", given.get("scope", ""), TokenScope),
-        )
-        tenant = parse_name("The tenant", given.get("tenant", DEFAULT_TENANT))
-        user = parse_user("The user id", given["user"]) if "user" in given else None
+        checks = FieldChecks()
+        with checks.field("name"):
+            name = parse_name("The name", given.get("name", ""))
+            check_new_name(name)
+        with checks.field("scope"):
+            scope = parse_choice("Scope", given.get("scope", ""), TokenScope)
+        with checks.field("tenant"):
+            tenant = parse_name("The tenant", given.get("tenant", DEFAULT_TENANT))
+        with checks.field("user"):
+            user = parse_user("The user id", given["user"]) if "user" in given else None
+            if checks.passed("tenant"):
+                check_granted_user(bearer, None if user is None else internal_id(tenant, user))
+        with checks.field("expires"):
+            expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
+            check_granted_expiry(bearer, expires_at)
+        with checks.field("budget"):
+            budget = parse_money("Daily budget", given.get("budget", "unlimited"))
+        checks.finish()
         is_private = user is not None and scope is not TokenScope.ADMIN and _wants_private(given)
-        expires_at = _parse_expiry(fields.get("expires", ""), Formatter.at(now, settings))
-        budget = parse_money("Daily budget", given.get("budget", "unlimited"))
-        check_grant(bearer, expires_at, None if user is None else internal_id(tenant, user))
         with transaction():
             # This must come first: creating a budget requires that no other lock is held yet.
             if budget is not None:
@@ -162,7 +173,7 @@ class TokenPage(Page):
             done = await run_in(self._pool, self._change, token_id, fields, bearer_of(req))
         except RequestRejected as error:
             load = _token_loader(token_id, fields)
-            await self._render_page(req, resp, "admin/token.html", load, form_error=capitalize_detail(str(error)))
+            await self._render_page(req, resp, "admin/token.html", load, form_error=error)
             return
         keeps_access = token_id != bearer_of(req).token_id or fields.get("scope") == TokenScope.ADMIN
         redirect(resp, f"{TOKENS_PATH if keeps_access else HOME}?done={done}")
@@ -174,14 +185,18 @@ class TokenPage(Page):
             if token.revoked_at is None:
                 revoke_token(token.name, formatter.now, who=bearer.name)
             return "token_revoked"
-        scope, text = parse_choice("Scope", fields.get("scope", ""), TokenScope), fields.get("expires")
-        # The form shows minutes, so an untouched field must not round the stored time.
-        if text is None or text == _expiry_text(token, formatter):
-            expires_at = token.expires_at
-        else:
-            expires_at = _parse_expiry(text, formatter)
-        if _outlives(expires_at, token.expires_at):
-            check_grant(bearer, expires_at, token.user_id)
+        checks = FieldChecks()
+        with checks.field("scope"):
+            scope = parse_choice("Scope", fields.get("scope", ""), TokenScope)
+        expires_at, text = token.expires_at, fields.get("expires")
+        with checks.field("expires"):
+            # The form shows minutes, so an untouched field must not round the stored time.
+            if text is not None and text != _expiry_text(token, formatter):
+                expires_at = _parse_expiry(text, formatter)
+            if _outlives(expires_at, token.expires_at):
+                check_granted_expiry(bearer, expires_at)
+                check_granted_user(bearer, token.user_id)
+        checks.finish()
         update_token(token_id, scope, expires_at, now=formatter.now, who=bearer.name)
         return "token_saved"
 

@@ -121,6 +121,7 @@ class JobPage(Page):
             "parsed_at": None if parsed_at is None else formatter.time(parsed_at),
             "before": position.jobs_ahead,
             "starts": None if position.starts_at is None else formatter.time(position.starts_at),
+            "may_delete": may_change and is_own,
             "may_cancel": may_change and is_own and state not in FINAL,
             "may_retry": may_change
             and is_own

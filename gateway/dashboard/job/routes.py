@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from gateway.dashboard.job.delete import DeleteDocumentPage
 from gateway.dashboard.job.files import JobOriginal, JobPreview
 from gateway.dashboard.job.page import CancelJobAction, JobPage, RetryJobAction
 from gateway.dashboard.job.renderer import Renderer
@@ -19,6 +20,7 @@ def job_routes(dependencies: Dependencies) -> dict[str, Resource]:
         job: JobPage(dependencies, renderer),
         job + "/cancel": CancelJobAction(dependencies),
         job + "/retry": RetryJobAction(dependencies),
+        job + "/delete": DeleteDocumentPage(dependencies),
         job + "/result": Result(dependencies),
         job + "/artifacts/{name}": ArtifactContent(dependencies),
         job + "/original": JobOriginal(dependencies),

@@ -13,6 +13,7 @@ import falcon.asgi
 from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.money.pricing import DEFAULT_TIER
+from gateway.dashboard.form_errors import InvalidFields
 from gateway.dashboard.frame import Page, redirect, single_param, text_params
 from gateway.dashboard.job_view import JOBS_PATH, job_views
 from gateway.dashboard.joblist.outcomes import ActionResult
@@ -21,7 +22,6 @@ from gateway.dashboard.joblist.upload import MAX_FILES, FileSubmitter
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dependencies import Dependencies
 from gateway.http.forms import Fields
-from gateway.http.problems import capitalize_detail
 from gateway.resource import requires
 from gateway.v1.documents.filters import MAX_CONCURRENT_SEARCHES, decode_cursor, encode_cursor
 from models.admin.runtime_settings import effective_mode
@@ -45,20 +45,24 @@ class JobsPage(Page):
         """List the jobs that match the search, newest first."""
         search, after = text_params(req, PARAMETERS), decode_cursor(single_param(req, "cursor") or "")
 
+        def load_forms(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+            return {"filters": search, "states": list(JobState), "upload": _upload_form({}, formatter)}
+
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             jobs = list_jobs(job_filter(search, viewer, formatter), PAGE_SIZE + 1, after)
-            return {
+            return load_forms(viewer, formatter) | {
                 "jobs": job_views(jobs[:PAGE_SIZE], formatter),
                 "more": encode_cursor(jobs[PAGE_SIZE - 1]) if len(jobs) > PAGE_SIZE else None,
                 "is_later": after is not None,
-                "filters": search,
-                "states": list(JobState),
                 "whose": viewer.description,
-                "upload": _upload_form({}, formatter),
             }
 
-        async with self._searches if search["q"] else nullcontext():
-            await self._render_page(req, resp, "joblist/jobs.html", load)
+        try:
+            async with self._searches if search["q"] else nullcontext():
+                await self._render_page(req, resp, "joblist/jobs.html", load)
+        except InvalidFields as error:
+            await self._render_page(req, resp, "joblist/jobs.html", load_forms, form_error=error)
+            resp.status = falcon.HTTP_400
 
     @requires(TokenScope.SUBMIT)
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -66,14 +70,14 @@ class JobsPage(Page):
         try:
             fields, outcomes = await self._files.submit(req)
         except RequestRejected as error:
-            await self._upload_page.show(req, resp, {}, capitalize_detail(str(error)))
+            await self._upload_page.show(req, resp, {}, error)
             return
         if len(outcomes) > 1:
             await self._render_page(req, resp, "joblist/outcomes.html", lambda *_: _summary(outcomes))
         elif outcomes[0].problem is None:
             redirect(resp, f"{JOBS_PATH}/{outcomes[0].job_id}?done=ordered")
         else:
-            await self._upload_page.show(req, resp, fields, outcomes[0].problem)
+            await self._upload_page.show(req, resp, fields, InvalidFields({"file": outcomes[0].problem}))
 
 
 class UploadPage(Page):
@@ -84,7 +88,11 @@ class UploadPage(Page):
         await self.show(req, resp, {})
 
     async def show(
-        self, req: falcon.asgi.Request, resp: falcon.asgi.Response, chosen: Fields, form_error: str | None = None
+        self,
+        req: falcon.asgi.Request,
+        resp: falcon.asgi.Response,
+        chosen: Fields,
+        form_error: RequestRejected | None = None,
     ) -> None:
         """Show the form with the options that were `chosen`."""
 

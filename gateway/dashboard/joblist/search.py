@@ -6,11 +6,12 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
+from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.spelling import canonical_name
 from domain.time_ranges import BOUND_HINT, parse_bound
+from gateway.dashboard.form_errors import FieldChecks
 from gateway.dashboard.money import Formatter, Viewer
-from gateway.http.problems import Problem
 from models.jobs.listing import JobFilter
 from models.jobs.unresolved import UNSUCCESSFUL
 
@@ -20,14 +21,21 @@ UNRESOLVED: Final = "unresolved"
 
 
 def job_filter(search: Mapping[str, str], viewer: Viewer, formatter: Formatter) -> JobFilter:
-    """Return the jobs that match a search and that the session can see. Raise a 400 `Problem` for an invalid search."""
-    until = _bound(search, "until", formatter)
+    """Return the jobs that match a search and that the session can see. Raises `InvalidFields`."""
+    checks = FieldChecks()
+    with checks.field("state"):
+        states = _states(search["state"])
+    with checks.field("since"):
+        since = _bound(search, "since", formatter)
+    with checks.field("until"):
+        until = _bound(search, "until", formatter)
+    checks.finish()
     return JobFilter(
         reach=viewer.reach.narrowed_to(search["tenant"] or None),
-        states=_states(search["state"]),
+        states=states,
         latest=search["state"] == UNRESOLVED,
         text=search["q"] or None,
-        since=_bound(search, "since", formatter),
+        since=since,
         until=None if until is None else until - timedelta(microseconds=1),
     )
 
@@ -38,7 +46,7 @@ def _states(text: str) -> Sequence[JobState] | None:
     state = canonical_name(text, JobState)
     names = [known.value for known in JobState]
     if state and state not in names:
-        raise Problem(400, "bad_parameter", f"Unknown state {state[:40]!r}. Use one of {', '.join(names)}.")
+        raise RequestRejected(f"Unknown state {state[:40]!r}. Use one of {', '.join(names)}.")
     return [JobState(state)] if state else None
 
 
@@ -48,4 +56,4 @@ def _bound(search: Mapping[str, str], name: str, formatter: Formatter) -> dateti
             parse_bound(search[name], formatter.now, formatter.zone, is_end=name == "until") if search[name] else None
         )
     except ValueError:
-        raise Problem(400, "bad_parameter", f"Invalid search parameter '{name}'. {BOUND_HINT}") from None
+        raise RequestRejected(f"Invalid search parameter '{name}'. {BOUND_HINT}") from None

@@ -252,7 +252,7 @@ def test_every_form_requires_its_form_key_and_the_same_origin(
                 own = {name: text for name, text in fields.items() if name == "form_key"}
                 refused = visitor.http.post(path, data=own, files=document, headers={"Origin": visitor.url})
             assert (refused.status_code, "session" in detail_of(refused)) == (403, True), path
-    assert tried == 14
+    assert tried == 15
 
 
 def table(folder: Path) -> dict[str, Resource]:
