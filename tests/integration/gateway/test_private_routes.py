@@ -1,0 +1,220 @@
+"""Walks the application's route table with a private token, and looks for traces of other users.
+
+A route with an id in its path is called with each of their ids. Any other route must be listed here, with the requests
+that could reach their data. A route that is neither fails the test.
+"""
+
+import re
+from contextlib import ExitStack
+from itertools import product
+from uuid import uuid4
+
+import pytest
+
+from gateway.app import routes
+from gateway.ocr import waiting
+from models.admin.tokens import TokenScope
+from models.money.usage import GroupBy
+from models.tables import TABLES, UsageChange, UsageEntry
+from tests.support.ocr import ocr_site
+from tests.support.private_users import ANYWHERE, Belongings, finish_work, start_work, user_of
+
+PARAMETER = re.compile(r"\{(\w+)[^}]*\}")
+PARSE = {"tier": "cost_effective", "version": "latest"}
+
+WITHOUT_TOKEN = {
+    "/", "/docs", "/openapi.json", "/healthz", "/readyz", "/metrics", "/dashboard/login",
+    "/dashboard/static/{digest}/{name}", "/downloads/{kind}/{about}", "/downloads/artifacts/{job_id}/{name}",
+    "/webhooks/llamaparse/{job_id}", "/webhook/llamaparse/{job_id}", "/api/v1/webhooks/llamaparse",
+}  # fmt: skip
+REPORTS = {
+    "/v1/documents": ["", "latest=true", "document_id=report", "q=.pdf", "state=failed,received"],
+    "/v1/usage": ["format=csv", *(f"by={by}" for by in GroupBy)],
+    "/v1/budget": [""],
+    "/v1/storage": [""],
+    "/v1/drifts": ["all=true"],
+    "/v1/deliveries": [""],
+    "/v1/endpoints": [""],
+    "/v1/mode": [""],
+    "/v1/models": [""],
+    "/api/v1/projects": [""],
+    "/api/v1/beta/files": [""],
+    "/api/v2/parse": [""],
+    "/api/v2/parse/versions": [""],
+    "/dashboard": ["", "by=user", "by=tenant"],
+    "/dashboard/money": [""],
+    "/dashboard/jobs": ["", "q=.pdf", "state=unresolved", "tenant=globex"],
+    "/dashboard/upload": [""],
+    "/dashboard/overview": ["", "by=user", "by=token", "tenant=globex", "csv=user"],
+    "/dashboard/budgets": [""],
+    "/dashboard/drifts": [""],
+    "/dashboard/deliveries": [""],
+}
+"""The queries of each page or list that must be the same whether or not other users exist."""
+SERVICE_STATUS = {"/v1/limits", "/dashboard/service"}
+"""They count the calls of the whole installation, so they are only searched for traces."""
+
+
+def requests_without_path_ids(other, content):
+    """Requests that name another user's data in a query, body or header: (method, path, arguments, status)."""
+    file = {"file": ("mine.pdf", content)}
+    jobs = {f"job-{job_id}": "on" for job_id in other.ids["job_id"]}
+    named_user = {"X-OpenWebUI-User-Id": "bob"}
+    yield "GET", "/v1/documents", {"params": {"user_id": "bob"}}, 200
+    yield "GET", "/v1/documents", {"params": {"batch_id": other.ids["batch_id"][0]}}, 200
+    yield "GET", "/v1/documents", {"params": {"tenant": "globex"}}, 403
+    yield "GET", "/api/v2/parse", {"params": {"job_ids": other.ids["job_id"]}}, 200
+    yield "GET", "/api/v1/beta/files", {"params": {"file_ids": other.ids["file_id"]}}, 200
+    yield "POST", "/api/v1/beta/files/query", {"json": {}}, 200
+    for job_id in other.ids["job_id"]:
+        yield "GET", "/v1/documents", {"params": {"q": job_id}}, 200
+        yield "GET", "/v1/documents", {"params": {"id_prefix": job_id[:8]}}, 200
+        yield "GET", "/v1/deliveries", {"params": {"job_id": job_id}}, 200
+    for file_id in other.ids["file_id"]:
+        yield "POST", "/api/v2/parse", {"json": PARSE | {"file_id": file_id}}, 404
+        yield "POST", "/v1/ocr", {"json": {"model": "local", "document": {"file_id": file_id}}}, 404
+    for link in other.links:
+        yield "POST", "/v1/ocr", {"json": {"model": "local", "document": {"document_url": link}}}, 404
+    for delivery_id in other.ids["delivery_id"]:
+        yield "POST", "/dashboard/deliveries", {"data": {"delivery": delivery_id}}, 404
+        yield "GET", "/dashboard/deliveries", {"params": {"after": delivery_id}}, 404
+    yield "POST", "/dashboard/deliveries", {"data": {"endpoint": other.ids["endpoint_id"][0]}}, 403
+    for action in ("cancel", "retry"):
+        yield "POST", "/dashboard/jobs/bulk", {"data": {"do": action, "all": "1"}}, 200
+        yield "POST", "/dashboard/jobs/bulk", {"data": {"do": action, "confirmed": "1", **jobs}}, 200
+    yield "POST", "/v1/quote", {"files": file}, 200
+    yield "POST", "/v1/quote", {"json": {"pages": 1, "user_id": "bob"}}, 403
+    yield "POST", "/v1/documents", {"files": file, "data": {"user_id": "bob"}}, 403
+    yield "POST", "/v1/batches", {"json": {"documents": [f"{ANYWHERE}/a.pdf"], "user_id": "bob"}}, 403
+    yield "POST", "/v1/files", {"files": file}, 200
+    yield "POST", "/api/v1/beta/files", {"files": file, "data": {"purpose": "parse"}}, 200
+    configuration = {"configuration": '{"tier": "cost_effective", "version": "latest"}'}
+    yield "POST", "/api/v2/parse/upload", {"files": file, "data": configuration}, 200
+    yield "POST", "/api/parsing/upload", {"files": file}, 200
+    yield "POST", "/api/v1/parsing/upload", {"files": file}, 200
+    yield "POST", "/dashboard/jobs", {"files": file}, 303
+    yield "PUT", "/process", {"content": content, "headers": named_user}, 200
+
+
+def paths_of(template, owner):
+    """Every path that a route template has for a user's data."""
+    others = {"name": [owner.artifact], "number": ["1"], "kind": ["markdown"], "about": owner.ids["file_id"]}
+    values = {"token_id": [str(uuid4())], "letter_id": ["1"], "digest": ["0"], **others, **owner.ids}
+    names = PARAMETER.findall(template)
+    assert set(names) <= set(values), f"Give the other users some data for {template}."
+    pattern = PARAMETER.sub("{}", template)
+    return [pattern.format(*chosen) for chosen in product(*(values[name] for name in names))]
+
+
+def methods_of(resource):
+    return [method for method in ("GET", "POST", "PUT", "PATCH", "DELETE") if hasattr(resource, f"on_{method.lower()}")]
+
+
+def assert_no_trace(response, traces):
+    """Search the headers and the body. A response may repeat what its request said."""
+    request = response.request
+    asked = f"{request.url} {request.headers.raw} {request.read()}".lower()
+    answered = f"{response.headers.raw} {response.text}".lower()
+    found = [trace for trace in traces if trace.lower() in answered and trace.lower() not in asked]
+    assert not found, f"{request.method} {request.url} reveals {found}"
+    if request.method == "GET" and request.url.query and response.headers["Content-Type"] == "application/json":
+        # A list that is filtered by an id would repeat it too.
+        assert not [trace for trace in traces if trace.lower() in answered], f"{request.url} lists another's data"
+
+
+def read_reports(user):
+    """The text of every report, without the parts that depend on the time."""
+    reports = {}
+    for path, queries in REPORTS.items():
+        for query in queries:
+            response = user.call("GET", f"{path}?{query}")
+            assert response.status_code == 200, (path, query, response.text)
+            reports[path, query] = re.sub(r'\d\d:\d\d:\d\d|"forecast": ?\{[^}]*\}|Forecast: .*', "", response.text)
+    return reports
+
+
+def stored_data(office, traces):
+    """The rows and files that contain a trace. Usage entries are left out, because the scheduler derives them."""
+    rows = {
+        f"{table.__name__} {row}"
+        for table in set(TABLES) - {UsageEntry, UsageChange}
+        for row in table.select().dicts()
+        if "last_used_at" not in row
+    }
+    files = {f"{path} {hash((office.gateway.folder / path).read_bytes())}" for path in office.gateway.files()}
+    return {text for text in rows | files if any(trace in text for trace in traces)}
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+def office(request, simulator, tmp_path, monkeypatch):
+    monkeypatch.setattr(waiting, "POLL_INTERVAL_S", 0.005)
+    with ocr_site(simulator, tmp_path, kind=request.param, PARSEGATE_TOKEN_RATE="100000/1") as opened:
+        yield opened
+
+
+def test_private_token_finds_no_trace_of_another_user_on_any_route(office):
+    with ExitStack() as users:
+        alice = users.enter_context(user_of(office, "alice"))
+        bob = users.enter_context(user_of(office, "bob", is_private=False))
+        namesake = users.enter_context(user_of(office, "alice", tenant="globex"))
+        own = finish_work(alice, "Aardvark")
+        start_work(alice, "Aardvark", own)
+        reports_alone = read_reports(alice)
+
+        others = Belongings(traces={"bob"})
+        seeded = [(bob, "Zebrafish"), (namesake, "Quokka")]
+        for (user, word), belongings in zip(seeded, [finish_work(*each) for each in seeded], strict=True):
+            start_work(user, word, belongings)
+            others.ids = {name: others.ids.get(name, []) + ids for name, ids in belongings.ids.items()}
+            others.traces |= belongings.traces
+            others.links += belongings.links
+            others.artifact = belongings.artifact
+        # Three letters may occur in a random key.
+        traces = others.traces - {"bob"} | {"bob-", '"bob"', "user bob", ":bob/"}
+        before = stored_data(office, traces)
+
+        for report, text in read_reports(alice).items():
+            assert text == reports_alone[report], report
+        covered = {("GET", path) for path in REPORTS}
+        for path in SERVICE_STATUS:
+            assert_no_trace(alice.call("GET", path).raise_for_status(), traces)
+            covered.add(("GET", path))
+
+        table = routes(office.gateway.dependencies)
+        for template, resource in table.items():
+            for method in methods_of(resource):
+                if walk(alice, method, template, resource, own, others, traces):
+                    covered.add((method, template))
+
+        for method, path, arguments, status in requests_without_path_ids(others, office.pdf(1, "Common")):
+            response = alice.call(method, path, **arguments)
+            assert response.status_code == status, (method, path, response.text)
+            assert_no_trace(response, traces)
+            covered.add((method, path))
+        assert_no_trace(alice.call("POST", "/dashboard/logout"), traces)
+        covered.add(("POST", "/dashboard/logout"))
+
+        assert {(method, path) for path, resource in table.items() for method in methods_of(resource)} == covered
+        assert stored_data(office, traces) == before
+
+
+def walk(user, method, template, resource, own, others, traces):
+    """Call a route with the other users' ids. Return False if it has no id, and is open to the token."""
+    if resource.scopes is None:
+        assert template in WITHOUT_TOKEN, f"{template} needs no token."
+        expected = None
+    elif resource.scopes.get(method, TokenScope.ADMIN) is TokenScope.ADMIN:
+        expected = 403
+    elif PARAMETER.search(template):
+        expected = 404
+    else:
+        return False
+    for path in paths_of(template, others):
+        response = user.call(method, path)
+        assert expected in (None, response.status_code), (method, path, response.text)
+        assert_no_trace(response, traces)
+    if expected == 404 and method == "GET":
+        # The 404 must be due to the owner, and not to a path that never works.
+        is_found = (user.call(method, path).status_code == 200 for path in paths_of(template, own))
+        assert any(is_found), template
+    return True
