@@ -87,6 +87,12 @@ class Belongings:
     artifact: str = ""
 
 
+def set_daily_limit(user, millicredits):
+    world = user.office.world
+    key = parse_budget_key(f"user@{user.tenant}:{user.name}/day")
+    set_budget(key, millicredits, who="operator", now=world.now(), zone=world.services.settings.budget_timezone)
+
+
 def finish_work(user, word):
     """Give a user results, a copy, a failure, a deleted document, a budget and a discrepancy. All contain `word`."""
     office = user.office
@@ -108,10 +114,10 @@ def finish_work(user, word):
     now = office.world.now()
     attempt = Attempt.get(Attempt.job == bought["job_id"])
     record_drift(attempt, DriftKind.OVER_PRICE, 1, now=now)
-    key = parse_budget_key(f"user@{user.tenant}:{user.name}/day")
-    set_budget(key, 900_000, who="operator", now=now, zone=office.world.services.settings.budget_timezone)
+    set_daily_limit(user, 900_000)
     return Belongings(
         ids={
+            "job_id": [bought["job_id"]],
             "file_id": [file_id, ocr_file_id],
             "drift_id": [str(Drift.get(Drift.attempt == attempt.attempt_id).drift_id)],
         },
@@ -126,19 +132,20 @@ def finish_work(user, word):
 
 
 def start_work(user, word, belongings):
-    """Add a waiting job, a batch, deliveries and a failing receiver, and list the ids of all the user's data."""
+    """Add a job that waits for budget, a batch, deliveries and a failing receiver, and list all the user's ids."""
     receiver = f"{ANYWHERE}/{word}"
+    set_daily_limit(user, int(user.get(f"/v1/documents/{belongings.ids['job_id'][0]}")["credits"] * 1000))
+    waiting = user.submit(user.office.pdf(1, f"{word} waits"), f"{word}-waiting.pdf").json()["job_id"]
+    user.office.world.drain()
+    assert user.get(f"/v1/documents/{waiting}")["state"] == "deferred"
     batch = {"documents": [f"{ANYWHERE}/{word}.pdf"], "callback_url": receiver}
     batch_id = user.api.post("/v1/batches", json=batch).raise_for_status().json()["batch_id"]
-    waiting = user.submit(user.office.pdf(3, word), f"{word}-waiting.pdf").json()["job_id"]
-    user.office.world.queue.clear()
     now = user.office.world.now()
     delivery_ids = [uuid4(), uuid4()]
     event = {"event_type": "test", "target": receiver, "body": word, "created_at": now, "given_up_at": now}
     with transaction():
-        # The workers must leave these jobs alone, so that any change of them is a request's doing.
-        Job.update(due_at=now.replace(year=now.year + 1, day=1)).where(Job.finished_at.is_null()).execute()
-        Job.update(turn=1).where(Job.job_id == waiting).execute()
+        # The workers must leave the batch alone, so that any change of it is a request's doing.
+        Job.update(due_at=now.replace(year=now.year + 1, day=1)).where(Job.batch_id == batch_id).execute()
         Delivery.create(delivery_id=delivery_ids[0], job=waiting, tenant=user.tenant, **event)
         Delivery.create(delivery_id=delivery_ids[1], batch_id=batch_id, tenant=user.tenant, **event)
         record_failure(user.tenant, receiver, word, now)

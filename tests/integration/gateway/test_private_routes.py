@@ -6,6 +6,7 @@ that could reach their data. A route that is neither fails the test.
 
 import re
 from contextlib import ExitStack
+from difflib import unified_diff
 from itertools import product
 from uuid import uuid4
 
@@ -17,7 +18,7 @@ from models.admin.tokens import TokenScope
 from models.money.usage import GroupBy
 from models.tables import TABLES, UsageChange, UsageEntry
 from tests.support.ocr import ocr_site
-from tests.support.private_users import ANYWHERE, Belongings, finish_work, start_work, user_of
+from tests.support.private_users import ANYWHERE, Belongings, finish_work, set_daily_limit, start_work, user_of
 
 PARAMETER = re.compile(r"\{(\w+)[^}]*\}")
 PARSE = {"tier": "cost_effective", "version": "latest"}
@@ -40,7 +41,6 @@ REPORTS = {
     "/api/v1/projects": [""],
     "/api/v1/beta/files": [""],
     "/api/v2/parse": [""],
-    "/api/v2/parse/versions": [""],
     "/dashboard": ["", "by=user", "by=tenant"],
     "/dashboard/money": [""],
     "/dashboard/jobs": ["", "q=.pdf", "state=unresolved", "tenant=globex"],
@@ -51,15 +51,15 @@ REPORTS = {
     "/dashboard/deliveries": [""],
 }
 """The queries of each page or list that must be the same whether or not other users exist."""
-SERVICE_STATUS = {"/v1/limits", "/dashboard/service"}
-"""They count the calls of the whole installation, so they are only searched for traces."""
+SERVICE_STATUS = {"/v1/limits", "/dashboard/service", "/api/v2/parse/versions"}
+"""They describe the whole installation, so they are only searched for traces."""
 
 
 def requests_without_path_ids(other, content):
     """Requests that name another user's data in a query, body or header: (method, path, arguments, status)."""
     file = {"file": ("mine.pdf", content)}
     jobs = {f"job-{job_id}": "on" for job_id in other.ids["job_id"]}
-    named_user = {"X-OpenWebUI-User-Id": "bob"}
+    headers = {"X-OpenWebUI-User-Id": "bob", "Parsegate-Model": "local"}
     yield "GET", "/v1/documents", {"params": {"user_id": "bob"}}, 200
     yield "GET", "/v1/documents", {"params": {"batch_id": other.ids["batch_id"][0]}}, 200
     yield "GET", "/v1/documents", {"params": {"tenant": "globex"}}, 403
@@ -93,7 +93,7 @@ def requests_without_path_ids(other, content):
     yield "POST", "/api/parsing/upload", {"files": file}, 200
     yield "POST", "/api/v1/parsing/upload", {"files": file}, 200
     yield "POST", "/dashboard/jobs", {"files": file}, 303
-    yield "PUT", "/process", {"content": content, "headers": named_user}, 200
+    yield "PUT", "/process", {"content": content, "headers": headers}, 200
 
 
 def paths_of(template, owner):
@@ -130,6 +130,7 @@ def read_reports(user):
             response = user.call("GET", f"{path}?{query}")
             assert response.status_code == 200, (path, query, response.text)
             reports[path, query] = re.sub(r'\d\d:\d\d:\d\d|"forecast": ?\{[^}]*\}|Forecast: .*', "", response.text)
+    reports["/v1/quote", ""] = user.call("POST", "/v1/quote", json={"pages": 1}).raise_for_status().text
     return reports
 
 
@@ -174,7 +175,8 @@ def test_private_token_finds_no_trace_of_another_user_on_any_route(office):
         before = stored_data(office, traces)
 
         for report, text in read_reports(alice).items():
-            assert text == reports_alone[report], report
+            changes = list(unified_diff(reports_alone[report].splitlines(), text.splitlines(), n=0))
+            assert not changes, "\n".join([str(report), *changes])
         covered = {("GET", path) for path in REPORTS}
         for path in SERVICE_STATUS:
             assert_no_trace(alice.call("GET", path).raise_for_status(), traces)
@@ -186,6 +188,7 @@ def test_private_token_finds_no_trace_of_another_user_on_any_route(office):
                 if walk(alice, method, template, resource, own, others, traces):
                     covered.add((method, template))
 
+        set_daily_limit(alice, None)
         for method, path, arguments, status in requests_without_path_ids(others, office.pdf(1, "Common")):
             response = alice.call(method, path, **arguments)
             assert response.status_code == status, (method, path, response.text)

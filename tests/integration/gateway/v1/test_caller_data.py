@@ -174,6 +174,22 @@ def test_token_commands_take_and_show_a_text_id(tmp_path):
     assert [row["user_id"] for row in json.loads(runner.invoke(cli, ["token", "list", "--json"]).stdout)] == [USER]
 
 
+def test_token_create_says_what_a_users_token_can_read_unless_it_is_private(tmp_path):
+    runner = CliRunner(env={"PARSEGATE_DATA_DIR": str(tmp_path)})
+    assert runner.invoke(cli, ["db", "migrate"]).exit_code == 0
+    create = ["token", "create", "--scope", "submit", "--name"]
+    bound = runner.invoke(cli, [*create, "bound", "--user", "alice"])
+    assert "--private" in bound.stderr
+    assert len(bound.stdout.split()) == 1
+    assert runner.invoke(cli, [*create, "own", "--user", "alice", "--private"]).stderr == ""
+    assert runner.invoke(cli, [*create, "nobody", "--private"]).exit_code != 0
+    assert [row["private"] for row in json.loads(runner.invoke(cli, ["token", "list", "--json"]).stdout)] == [
+        False,
+        True,
+    ]
+    assert runner.invoke(cli, ["token", "list"]).stdout.count("(private)") == 1
+
+
 def test_retry_and_redo_keep_ids_and_metadata_and_deletion_erases_the_metadata(gateway, world, pdf):
     http = gateway.client(TokenScope.ADMIN)
     path = f"/v1/documents/{upload(http, pdf, mode='mock', **OWN).json()['job_id']}"
