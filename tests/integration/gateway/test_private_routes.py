@@ -16,11 +16,15 @@ from gateway.app import routes
 from gateway.ocr import waiting
 from models.admin.tokens import TokenScope
 from models.money.usage import GroupBy
-from models.tables import TABLES, UsageChange, UsageEntry
+from models.tables import TABLES, RejectedWebhook, UsageChange, UsageEntry
 from tests.support.ocr import ocr_site
 from tests.support.private_users import ANYWHERE, Belongings, finish_work, set_daily_limit, start_work, user_of
 
 PARAMETER = re.compile(r"\{(\w+)[^}]*\}")
+CHANGES_BY_ITSELF = re.compile(r'\d\d:\d\d:\d\d|"forecast": ?\{[^}]*\}|Forecast: .*|name="document_id" value="[^"]*"')
+"""Times, forecasts, and the random id in the upload form."""
+DERIVED_TABLES = {UsageEntry, UsageChange, RejectedWebhook}
+"""The scheduler's sums, and the log that the walk's unsigned webhooks add to."""
 PARSE = {"tier": "cost_effective", "version": "latest"}
 
 WITHOUT_TOKEN = {
@@ -123,22 +127,22 @@ def assert_no_trace(response, traces):
 
 
 def read_reports(user):
-    """The text of every report, without the parts that depend on the time."""
+    """The text of every report, without the parts that change by themselves."""
     reports = {}
     for path, queries in REPORTS.items():
         for query in queries:
             response = user.call("GET", f"{path}?{query}")
             assert response.status_code == 200, (path, query, response.text)
-            reports[path, query] = re.sub(r'\d\d:\d\d:\d\d|"forecast": ?\{[^}]*\}|Forecast: .*', "", response.text)
+            reports[path, query] = CHANGES_BY_ITSELF.sub("", response.text)
     reports["/v1/quote", ""] = user.call("POST", "/v1/quote", json={"pages": 1}).raise_for_status().text
     return reports
 
 
 def stored_data(office, traces):
-    """The rows and files that contain a trace. Usage entries are left out, because the scheduler derives them."""
+    """The rows and files that contain a trace."""
     rows = {
         f"{table.__name__} {row}"
-        for table in set(TABLES) - {UsageEntry, UsageChange}
+        for table in set(TABLES) - DERIVED_TABLES
         for row in table.select().dicts()
         if "last_used_at" not in row
     }

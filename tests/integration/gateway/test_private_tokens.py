@@ -154,6 +154,15 @@ def test_private_token_sees_its_users_spending_and_storage(office, user):
     assert alice.get("/v1/storage")["items"][0]["used_bytes"] == own_bytes
 
 
+def test_private_token_sees_only_its_users_share_of_a_default_budget(office, user):
+    admin, alice = user(None, is_private=False, scope=TokenScope.ADMIN), user("alice")
+    admin.api.put("/v1/budget", json={"budget": "each-user/day", "limit_usd": 2}).raise_for_status()
+    user("bob").parse(office.pdf(PAGES))
+    [budget] = alice.get("/v1/budget", all_users="true")["budgets"]
+    assert (budget["budget"], budget["spent_usd"]) == ("user@acme:alice/day", 0)
+    assert "user bob" not in alice.call("GET", "/dashboard/budgets").text
+
+
 def test_token_that_is_only_bound_to_a_user_keeps_its_reach(office, user):
     job_id = user("alice").parse(office.pdf(PAGES))["job_id"]
     bob = user("bob", is_private=False)
