@@ -19,10 +19,18 @@ from models.money.usage import GroupBy
 from models.tables import TABLES, RejectedWebhook, UsageChange, UsageEntry
 from tests.support.ocr import ocr_site
 from tests.support.private_users import ANYWHERE, Belongings, finish_work, set_daily_limit, start_work, user_of
+from tests.support.time_zone import noon_zone
 
 PARAMETER = re.compile(r"\{(\w+)[^}]*\}")
-CHANGES_BY_ITSELF = re.compile(r'\d\d:\d\d:\d\d|"forecast": ?\{[^}]*\}|Forecast: .*|name="document_id" value="[^"]*"')
-"""Times, forecasts, and the random id in the upload form."""
+CHANGES_BY_ITSELF = re.compile(
+    r"""
+    \d\d:\d\d(:\d\d)?                           # a time
+    | <tr[^>]*data-usd="0.0">.*                 # an hour without spending, which may have begun meanwhile
+    | "forecast":\s\{[^}]*\} | Forecast:.*
+    | name="document_id"\svalue="[^"]*"         # the upload form's random id
+    """,
+    re.VERBOSE,
+)
 DERIVED_TABLES = {UsageEntry, UsageChange, RejectedWebhook}
 """The scheduler's sums, and the log that the walk's unsigned webhooks add to."""
 PARSE = {"tier": "cost_effective", "version": "latest"}
@@ -153,7 +161,8 @@ def stored_data(office, traces):
 @pytest.fixture(params=["sqlite", "postgresql"])
 def office(request, simulator, tmp_path, monkeypatch):
     monkeypatch.setattr(waiting, "POLL_INTERVAL_S", 0.005)
-    with ocr_site(simulator, tmp_path, kind=request.param, PARSEGATE_TOKEN_RATE="100000/1") as opened:
+    settings = {"PARSEGATE_TOKEN_RATE": "100000/1", "PARSEGATE_BUDGET_TIMEZONE": noon_zone()}
+    with ocr_site(simulator, tmp_path, kind=request.param, **settings) as opened:
         yield opened
 
 
