@@ -8,6 +8,7 @@ from uuid import uuid4
 
 import httpx
 
+from actors.scheduler.loop import sweep
 from domain.ids import internal_id
 from domain.money.budgets import parse_budget_key
 from domain.money.settlement import DriftKind
@@ -149,6 +150,8 @@ def start_work(user, word, belongings):
         Delivery.create(delivery_id=delivery_ids[0], job=waiting, tenant=user.tenant, **event)
         Delivery.create(delivery_id=delivery_ids[1], batch_id=batch_id, tenant=user.tenant, **event)
         record_failure(user.tenant, receiver, word, now)
+    sweep(user.office.world.services)  # It sends the budget's alert.
+    user.office.world.drain()
 
     user_id = internal_id(user.tenant, user.name)
     jobs = list(Job.select().join(Document).where(Document.user_id == user_id))

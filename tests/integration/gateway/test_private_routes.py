@@ -71,7 +71,7 @@ def requests_without_path_ids(other, content):
     """Requests that name another user's data in a query, body or header: (method, path, arguments, status)."""
     file = {"file": ("mine.pdf", content)}
     jobs = {f"job-{job_id}": "on" for job_id in other.ids["job_id"]}
-    headers = {"X-OpenWebUI-User-Id": "bob", "Parsegate-Model": "local"}
+    headers = {"X-OpenWebUI-User-Id": "bob", "X-OpenWebUI-User-Name": "Renamed", "Parsegate-Model": "local"}
     yield "GET", "/v1/documents", {"params": {"user_id": "bob"}}, 200
     yield "GET", "/v1/documents", {"params": {"batch_id": other.ids["batch_id"][0]}}, 200
     yield "GET", "/v1/documents", {"params": {"tenant": "globex"}}, 403
