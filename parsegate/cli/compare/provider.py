@@ -18,10 +18,11 @@ from domain.job.states import JobState
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.fingerprints import Fingerprints
-from parsegate.cli.parse.jobs import Job, Jobs
+from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.runner import Runner
 from parsegate.cli.parse.server import Server
@@ -106,11 +107,11 @@ class _Outcomes(Report):
         self.pages: dict[str, ProviderPage] = {}
         self.usd = Decimal(0)
 
-    def finished(self, name: str, entry: Entry, job: Mapping[str, Any], *, is_new: bool) -> None:
+    def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
         if is_new:
-            self.usd += Decimal(str(job["usd"]))
-        if job["state"] != JobState.COMPLETED:
-            self.failed(name, f"{sentence(job['message'] or job['state'])} ({job['reason']}, job {job['job_id']})")
+            self.usd += Decimal(str(job.usd))
+        if job.state != JobState.COMPLETED:
+            self.failed(name, f"{sentence(job.message or job.state.value)} ({job.reason}, job {job.job_id})")
             return
         if entry.origin == Origin.LOCAL_PARSER:
             self.failed(name, FALLBACK)

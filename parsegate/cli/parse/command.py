@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import signal
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Mapping, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,12 +13,13 @@ import click
 from domain.errors import RequestRejected
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.parse.decision import Action, Reason
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
-from parsegate.cli.parse.plan import Planner, may_be_billed
+from parsegate.cli.parse.plan import Planner, Task
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
 from parsegate.cli.parse.quote import check_fields, quote_lines, same_routings
 from parsegate.cli.parse.report import Report, count
@@ -145,22 +145,34 @@ def _parse(
     with report.progress("Reading"):
         same = same_routings(server.client, fields)
         tasks = deque(Planner(manifest, writer, fields, server.origin, report, same_routings=same).tasks(inputs))
-        is_billed = partial(may_be_billed, origin=server.origin, retry_all=retry_all)
-        if lost := [task for task in tasks if not is_billed(task.entry) and jobs.is_lost(task)]:
-            report.say(f"The server no longer has {count(len(lost), 'document')}, which must be parsed again.")
-        if unfinished := sum(jobs.pays_for_gaps(task) for task in tasks):
-            report.say(
-                f"No quote for the missing pages of {count(unfinished, 'incomplete result')}. "
-                "Only those pages are billed, and the budget applies."
-            )
-        if billable := [task for task in tasks if is_billed(task.entry)] + lost:
-            for line in quote_lines(server.client, billable, fields):
-                report.say(line)
-            report.say(f"Documents are parsed by {server.parser}.")
-        elif dry_run and not unfinished:
-            report.say("There is nothing new to submit.")
-        del billable, lost
+        _show_quote(tasks, jobs, server, fields, report, dry_run=dry_run)
     if not dry_run:
         with report.progress("Parsing", len(tasks)):
             Runner(server.client, jobs, report).run(tasks)
         report.summary(is_server_temporary=server.is_temporary)
+
+
+def _show_quote(
+    tasks: Sequence[Task], jobs: Jobs, server: Server, fields: Mapping[str, Any], report: Report, *, dry_run: bool
+) -> None:
+    """Say what the run is about to pay for."""
+    billable = []
+    reasons = Counter[Reason]()
+    for task in tasks:
+        decision = jobs.preview(task)
+        reasons[decision.reason] += 1
+        if decision.action is Action.SUBMIT or decision.reason is Reason.FAILED:
+            billable.append(task)
+    if lost := reasons[Reason.LOST]:
+        report.say(f"The server no longer has {count(lost, 'document')}, which must be parsed again.")
+    if incomplete := reasons[Reason.MISSING_PAGES]:
+        report.say(
+            f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
+            "Only those pages are billed, and the budget applies."
+        )
+    if billable:
+        for line in quote_lines(server.client, billable, fields):
+            report.say(line)
+        report.say(f"Documents are parsed by {server.parser}.")
+    elif dry_run and not incomplete:
+        report.say("There is nothing new to submit.")

@@ -16,6 +16,7 @@ from domain.job.submission import extension
 from domain.money.pricing import DEFAULT_TIER
 from domain.settings import Routing
 from parsegate.cli.parse.manifest import Entry
+from parsegate.cli.parse.records import Job
 
 LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id", "mode"})
 """Request fields whose change parses nothing again. They do not affect the result, or `Origin` accounts for them."""
@@ -54,13 +55,13 @@ class Fingerprints:
             return self.equivalents()
         return self._variants([*self._routings, Routing.PROVIDER, None])
 
-    def of_result(self, job: Mapping[str, Any]) -> str:
+    def of_result(self, job: Job) -> str:
         """The fingerprint of a completed job of this request, without the fields that had no effect on its result."""
-        if job["truncated"] or job["parsed_pages"] is None:
+        if job.truncated or job.parsed_pages is None:
             return ""
-        is_limited = self._limit is not None and job["parsed_pages"] >= self._limit
+        is_limited = self._limit is not None and job.parsed_pages >= self._limit
         options = self._options if is_limited else _without_limit(self._options)
-        return self._hash(options, Routing.AUTO if job.get("local_pages") else None)
+        return self._hash(options, Routing.AUTO if job.local_pages else None)
 
     def is_served_by(self, entry: Entry) -> bool:
         """Whether a completed entry's result is one that this request could have had."""

@@ -17,7 +17,7 @@ from uuid import uuid4
 
 from domain.errors import StoreUnavailable
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
-from domain.job.states import JobState
+from domain.job.states import FINAL, JobState
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
@@ -87,6 +87,16 @@ class Entry:
     def __post_init__(self) -> None:
         if self.state is not None:
             self.state = JobState(self.state)  # The record stores its value.
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether there is a job that no run has seen end."""
+        return self.job_id is not None and self.state not in FINAL
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the job has ended without a result."""
+        return self.state in FINAL and self.state != JobState.COMPLETED
 
     @property
     def has_gaps(self) -> bool:

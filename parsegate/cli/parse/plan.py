@@ -6,25 +6,17 @@ import hashlib
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Any
 from uuid import uuid4
 
 from domain.job.states import FINAL, JobState
+from parsegate.cli.parse.decision import is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.report import Report
-
-PERMANENT_REASONS: Final = frozenset(
-    {
-        *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),
-        *("DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES", "document_refused", "call_refused", "order_refused"),
-        *("not_priced", "no_such_pages", "file_empty", "UNKNOWN"),
-    }
-)
-"""Failures that the same content and options would probably meet again, and may be billed for."""
 
 
 @dataclass(eq=False, slots=True)
@@ -57,21 +49,6 @@ def file_signature(path: str) -> tuple[int, int]:
     return status.st_size, status.st_mtime_ns
 
 
-def is_retryable(state: JobState | None, reason: str | None, *, retry_all: bool) -> bool:
-    """Whether a job ended without a result and, unless `retry_all`, for a reason that may have passed."""
-    return state in FINAL and state != JobState.COMPLETED and (retry_all or reason not in PERMANENT_REASONS)
-
-
-def needs_better_parser(entry: Entry, origin: Origin) -> bool:
-    """Whether the entry's job went to a stand-in, such as the simulator, and the server now has something better."""
-    return entry.job_id is not None and entry.origin < origin
-
-
-def may_be_billed(entry: Entry, origin: Origin, *, retry_all: bool) -> bool:
-    is_retry = is_retryable(entry.state, entry.reason, retry_all=retry_all)
-    return entry.job_id is None or is_retry or needs_better_parser(entry, origin)
-
-
 class Planner:
     """Turns inputs into tasks, and reports those that are up to date or unusable."""
 
@@ -98,8 +75,7 @@ class Planner:
             except FileFailed as error:
                 self._report.failed(item.shown, str(error))
                 continue
-            is_final = not task.entry.has_gaps and not needs_better_parser(task.entry, self._origin)
-            if is_final and not task.entry.may_be_outdated and self._writer.is_complete(task.entry):
+            if is_up_to_date(task.entry, self._origin) and self._writer.is_complete(task.entry):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task

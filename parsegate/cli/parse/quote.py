@@ -8,8 +8,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
+from domain.job.page_sets import PageSet
+from domain.job.states import Provenance
 from domain.money.amounts import format_usd
+from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import count, format_time
 from parsegate.cli.quote_notes import price_notes, rate_note
 from parsegate.cli.submission_options import form_fields, without_page_selection
@@ -105,6 +109,24 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
         yield f"The remaining budget may not cover {len(starts):,} of them until {format_time(min(starts))}."
     if lost := len(over) - (0 if outcome else len(starts)):
         yield f"The budget does not cover {lost:,} of them, which will be {outcome or 'rejected'}."
+
+
+def is_renewal_free(client: Client, job: Job, item: Input) -> bool:
+    """Whether routing still keeps every page that it kept for a job, so that a retry pays for nothing."""
+    if item.is_url or not job.local_pages or job.remaining_pages or job.has_failed_pages:
+        return False
+    pages = client.request("GET", f"/v1/documents/{job.job_id}/result", params={"format": "json"}).json()["pages"]
+    kept = PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.LOCAL)
+    # A file without fixed pages was kept whole, and a page selection would send it to the provider.
+    options = {} if job.pages_guessed else {"page_ranges": {"target_pages": str(kept)}}
+    fields = {"routing": "auto", "options": options}
+    try:
+        with open(item.location, "rb") as file:
+            files = {"file": (item.filename, file)}
+            quote = client.request("POST", "/v1/quote", files=files, data=form_fields(fields), timeout=UPLOAD_TIMEOUT_S)
+    except OSError:
+        return False
+    return bool(quote.json().get("local_pages") and not quote.json()["paid_pages"])
 
 
 def _routing_saved_usd(file: Mapping[str, Any]) -> Decimal:

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 from rich.console import Console
@@ -19,6 +19,7 @@ from domain.job.states import JobState
 from domain.money.amounts import format_usd
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.parse.records import Job
 from parsegate.cli.tables import printable
 
 _IDS_AND_NUMBERS: Final = re.compile(r"[\w-]*\d[\w-]*")
@@ -87,14 +88,14 @@ class Report:
             finally:
                 self._bar = None
 
-    def finished(self, name: str, entry: Entry, job: Mapping[str, Any], *, is_new: bool) -> None:
+    def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
         """Report a job in a final state. Its cost counts if `is_new`."""
         if is_new:
-            self._usd += Decimal(str(job["usd"]))
-        if job["state"] != JobState.COMPLETED:
-            message = sentence(job["message"] or f"The job was {job['state']}")
-            message = f"{message} ({job['reason']}, job {job['job_id']})"
-            if job["job_id"] == entry.rest_job_id:
+            self._usd += Decimal(str(job.usd))
+        if job.state != JobState.COMPLETED:
+            message = sentence(job.message or f"The job was {job.state}")
+            message = f"{message} ({job.reason}, job {job.job_id})"
+            if job.job_id == entry.rest_job_id:
                 self.unchanged(name, entry, why=message)
             else:
                 self.failed(name, message)

@@ -16,9 +16,10 @@ from domain.job.states import FINAL, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
-from parsegate.cli.parse.jobs import Job, Unchanged
+from parsegate.cli.parse.jobs import Unchanged
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report, describe_wait
 from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError
 
@@ -148,10 +149,10 @@ class Runner:
             self._report.unchanged(task.input.shown, task.entry, why=str(outcome))
         elif isinstance(outcome, Exception):
             self._fail(task, outcome)
-        elif outcome["state"] == JobState.DEFERRED:
-            starts_at = outcome.get("expected_start_at") or outcome["due_at"]
-            self._deferred[task] = starts_at, outcome["message"], outcome["usd"]
-        elif outcome["state"] in FINAL:
+        elif outcome.state == JobState.DEFERRED:
+            starts_at = outcome.expected_start_at or outcome.due_at
+            self._deferred[task] = starts_at, outcome.message, outcome.usd
+        elif outcome.has_ended:
             self._provider_seen = time.monotonic()  # in hybrid mode, results arrive during an outage too
             self._report.finished(task.input.shown, task.entry, outcome, is_new=task.is_new)
         else:

@@ -22,12 +22,14 @@ from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
 from parsegate.cli.loading import loading_modules
 from parsegate.cli.parse.manifest import Origin
+from parsegate.cli.parse.records import Job
 from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
-from parsegate_client import Client
+from parsegate_client import APIError, Client
 
 START_POLL_S: Final = 0.1
 MAX_RETRIES: Final = 6
 """Enough for a long run to outlast a restart of the server."""
+_GONE: Final = (404, 410)
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
 Stack = contextlib.AbstractContextManager[object]
@@ -52,6 +54,26 @@ class Server:
     parser: str
     is_trial: bool = False
     verifies_pages: bool = False
+
+    def job(self, job_id: str | None) -> Job:
+        return Job.from_json(self.client.request("GET", f"/v1/documents/{job_id}").json())
+
+    def find_job(self, job_id: str) -> Job | None:
+        """Return a job, or None if the server has deleted it or never had it."""
+        try:
+            return self.job(job_id)
+        except APIError as error:
+            if error.status not in _GONE:
+                raise
+            return None
+
+    def jobs_of(self, document_id: str | None) -> list[Job]:
+        """Return a document's jobs, newest first."""
+        return [Job.from_json(job.raw) for job in self.client.jobs(document_id=document_id)]
+
+    def is_other(self, name: str) -> bool:
+        """Whether a recorded name is that of another server, which may still exist."""
+        return name != self.name and ("://" in name or os.path.isdir(name))
 
 
 class _ProviderWorkWaits(Exception):

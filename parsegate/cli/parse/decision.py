@@ -1,0 +1,248 @@
+"""Decides what a run does with each input, and so whether it pays for it. Nothing here does I/O.
+
+`decide` has the rules, `Reason` says what each outcome costs, and `jobs.py` makes the requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Final
+
+from domain.job.documents import UNVERIFIED_WARNING
+from domain.job.states import JobState
+from domain.settings import Mode
+from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.parse.records import Job
+
+PERMANENT_REASONS: Final = frozenset(
+    {
+        *("UNSUPPORTED_FILE_TYPE", "PDF_IS_PROTECTED", "PDF_IS_BROKEN", "NO_DATA_FOUND_IN_FILE"),
+        *("DOCUMENT_TOO_LARGE", "TOO_MANY_PAGES", "document_refused", "call_refused", "order_refused"),
+        *("not_priced", "no_such_pages", "file_empty", "UNKNOWN"),
+    }
+)
+"""Failures that the same content and options would probably meet again, and may be billed for."""
+
+
+@dataclass(frozen=True)
+class Run:
+    """What this run asks for, and what its server offers."""
+
+    origin: Origin
+    """What would parse the input now."""
+    retry_all: bool = False
+    """``--retry-failed``."""
+    split: bool = False
+    has_document_id: bool = False
+    """With ``--document-id``, another idempotency key does not give another document."""
+    verifies_pages: bool = False
+    """The server's local parser is known to verify pages."""
+
+    @property
+    def can_resubmit_for_free(self) -> bool:
+        return self.origin == Origin.LOCAL_PARSER and not self.has_document_id
+
+
+@dataclass(frozen=True)
+class Facts:
+    """What the server and the output folder have for an entry now."""
+
+    jobs: Sequence[Job] = ()
+    """The jobs of its document, newest first. Empty if the server does not have the document."""
+    is_written: bool = False
+    """The output folder has every file that this run wants of the entry's job."""
+    is_on_other_server: bool = False
+    """The entry's job went to another server, which may still exist."""
+    is_renewal_free: bool = False
+    """Routing still keeps every page that it kept for the outdated result."""
+
+    @property
+    def result(self) -> Job | None:
+        """The newest completed job."""
+        return next((job for job in self.jobs if job.is_completed), None)
+
+
+class Action(Enum):
+    """What to do with an input. Only `SUBMIT` and `RETRY` can cost money."""
+
+    SUBMIT = auto()
+    """Submit it as a new document."""
+    RETRY = auto()
+    """Retry the job, which pays only for the pages that its document lacks."""
+    COLLECT = auto()
+    """Wait for the job, and write its result or report its failure."""
+    KEEP = auto()
+    """Leave the written result as it is."""
+    REFUSE = auto()
+    """Report the input as failed, because submitting it would pay twice."""
+
+
+class Reason(Enum):
+    """Why the action was chosen."""
+
+    # These may be billed.
+    NO_JOB = auto()
+    """The input is new, its content or options changed (see `Fingerprints`), or only a trial has parsed it."""
+    BETTER_PARSER = auto()
+    """Its job went to the local parser or the simulator, and the server now has something better."""
+    LOST = auto()
+    """The output folder lacks the result, or one of its formats, and the server no longer has the job."""
+    NEEDS_SPLIT = auto()
+    """The budget has kept its job from starting, and this run adds ``--split``."""
+    FAILED = auto()
+    """Its job ended without a result, for a reason that may have passed or with ``--retry-failed``."""
+    MISSING_PAGES = auto()
+    """Its result is truncated, or has failed pages and ``--retry-failed`` was given."""
+    OUTDATED = auto()
+    """An earlier local parser made some of its pages, and those that now need the provider are paid for."""
+
+    # These are free.
+    BETTER_LOCAL_RESULT = auto()
+    """Its local result is outdated or unverified, and this run parses locally too."""
+    HAS_JOB = auto()
+    """Its job is running, has a result to write, or has failed for good."""
+    HAS_RESULT = auto()
+    """The written result is the best that this run can get without paying for every page again."""
+    RENEWAL_NOT_FREE = auto()
+    """Its result is outdated, but renewing it may be billed, so that waits for ``--retry-failed``."""
+    OTHER_SERVER = auto()
+    """Another server has, or may still get, a paid result."""
+
+
+@dataclass(frozen=True)
+class Decision:
+    """An action, and the jobs that it applies to."""
+
+    action: Action
+    reason: Reason
+    job: Job | None = None
+    """The job to retry or collect. For `SUBMIT`, the unfinished job that the new one replaces."""
+    result: Job | None = None
+    """A completed job to write first. The input keeps that result unless `job` completes."""
+
+
+def decide(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: C901 - one list of rules
+    """Choose what to do with an input, given its entry in the output folder's record. The first rule that fits wins."""
+    if entry.job_id is None:
+        return Decision(Action.SUBMIT, Reason.NO_JOB)
+    if _can_verify(entry.warnings, run):
+        return Decision(Action.SUBMIT, Reason.BETTER_LOCAL_RESULT)
+
+    has_better_parser = entry.origin < run.origin
+    if entry.state == JobState.COMPLETED and not has_better_parser:
+        if entry.may_be_outdated and (renewal := _renew(entry, run, facts)) is not None:
+            return renewal
+        if entry.has_gaps and any(job.job_id == entry.job_id for job in facts.jobs):
+            return _fill_gaps(entry, run, facts)
+        if facts.is_written:
+            # Also if the server has lost the job: a new one would pay for every page again.
+            return Decision(Action.KEEP, Reason.HAS_RESULT)
+
+    if not facts.jobs:
+        is_paid = entry.origin > Origin.SIMULATOR and not entry.has_failed
+        if is_paid and facts.is_on_other_server:
+            return Decision(Action.REFUSE, Reason.OTHER_SERVER)
+        return Decision(Action.SUBMIT, Reason.BETTER_PARSER if has_better_parser else Reason.LOST)
+
+    latest = facts.jobs[0]
+    if has_better_parser and not is_redo(latest, entry):
+        return Decision(Action.SUBMIT, Reason.BETTER_PARSER, None if latest.has_ended else latest)
+    if run.split and not latest.split and _is_stopped_by_budget(latest):
+        return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
+    if _is_retryable(latest, run):
+        return Decision(Action.RETRY, Reason.FAILED, latest)
+    if latest.is_completed and latest.warnings and not entry.is_unfinished:
+        return _fill_gaps(entry, run, facts)
+    return Decision(Action.COLLECT, Reason.HAS_JOB, latest)
+
+
+def decide_for_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decision:
+    """Choose what to do when a submission's idempotency key brings back a job that the record does not have."""
+    if _is_retryable(job, run):
+        return Decision(Action.RETRY, Reason.FAILED, job)
+    if job.is_outdated:
+        return Decision(Action.RETRY, Reason.OUTDATED, job)
+    if job.is_completed and job.warnings:
+        return _fill_gaps(entry, run, facts)
+    return Decision(Action.COLLECT, Reason.HAS_JOB, job)
+
+
+def is_up_to_date(entry: Entry, origin: Origin) -> bool:
+    """Whether the entry's result, once it is written, needs no request: `decide` would keep it in any case."""
+    is_whole = entry.state == JobState.COMPLETED and not entry.has_gaps
+    return is_whole and not entry.may_be_outdated and entry.origin >= origin
+
+
+def needs_another_key(job: Job, run: Run) -> bool:
+    """Whether to pass over the job that a submission returned, because a new one is better and free.
+
+    A retry would keep that job's mode, which need not be the free one of this run.
+    """
+    return (run.can_resubmit_for_free and job.is_outdated) or _can_verify(job.warnings, run)
+
+
+def is_redo(job: Job, entry: Entry) -> bool:
+    """Whether ``jobs redo`` created this job, to replace the entry's fallback result."""
+    return entry.origin == Origin.LOCAL_PARSER and job.job_id != entry.job_id and job.mode == Mode.REAL
+
+
+def _renew(entry: Entry, run: Run, facts: Facts) -> Decision | None:
+    """Decide for a result that may have pages from an earlier local parser. None leaves it to the other rules."""
+    result = facts.result
+    is_local = run.origin == entry.origin == Origin.LOCAL_PARSER
+    if is_local and (result is None or (result.is_outdated and result.is_all_local)):
+        return Decision(Action.SUBMIT, Reason.BETTER_LOCAL_RESULT)
+    if result is None:
+        return None
+    if result.job_id != entry.job_id:
+        return _fill_gaps(entry, run, facts)  # A retry has renewed it already.
+    if not result.is_outdated:
+        # Only the record is outdated, and writing the result corrects it.
+        is_whole = facts.is_written and not entry.has_gaps
+        return Decision(Action.KEEP, Reason.HAS_RESULT, result=result) if is_whole else None
+    if _wants_missing_pages(result, run):
+        return None  # The retry for those pages renews the others too.
+    latest = facts.jobs[0]
+    if not latest.has_ended:
+        return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
+    if run.retry_all or facts.is_renewal_free:
+        return Decision(Action.RETRY, Reason.OUTDATED, latest, result)
+    if facts.is_written:
+        return Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE)
+    return None
+
+
+def _fill_gaps(entry: Entry, run: Run, facts: Facts) -> Decision:
+    """Take the document's best result, and find or create the retry that pays for only the pages that it lacks."""
+    latest = facts.jobs[0]
+    result = facts.result
+    assert result is not None
+    if not latest.has_ended:
+        return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
+    if _wants_missing_pages(result, run):
+        return Decision(Action.RETRY, Reason.MISSING_PAGES, latest, result)
+    if result.job_id == entry.job_id and facts.is_written:
+        return Decision(Action.KEEP, Reason.HAS_RESULT, result=result)
+    return Decision(Action.COLLECT, Reason.HAS_JOB, result)
+
+
+def _wants_missing_pages(job: Job, run: Run) -> bool:
+    is_truncated = job.truncated and bool(job.remaining_pages)
+    is_wanted = is_truncated or (run.retry_all and job.has_failed_pages)
+    return is_wanted and run.origin != Origin.LOCAL_PARSER
+
+
+def _can_verify(warnings: Sequence[str], run: Run) -> bool:
+    """Whether a result with these warnings was not verified, and this run can verify it for free."""
+    return UNVERIFIED_WARNING in warnings and run.verifies_pages and run.can_resubmit_for_free
+
+
+def _is_stopped_by_budget(job: Job) -> bool:
+    return job.state in {JobState.DEFERRED, JobState.REJECTED} and not job.parsed_pages
+
+
+def _is_retryable(job: Job, run: Run) -> bool:
+    has_failed = job.has_ended and not job.is_completed
+    return has_failed and (run.retry_all or job.reason not in PERMANENT_REASONS)

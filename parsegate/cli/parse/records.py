@@ -1,0 +1,67 @@
+"""The server's job, with the fields that ``parse`` reads."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, fields
+from typing import Any, Self
+
+from domain.job.local_version import LOCAL_VERSION
+from domain.job.page_sets import PageSet
+from domain.job.states import FINAL, JobState, Provenance
+from domain.settings import Mode
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """A job as ``GET /v1/documents/{job_id}`` describes it. The defaults stand in for what an older server omits."""
+
+    job_id: str
+    document_id: str
+    state: JobState
+    correlation_id: str = ""
+    reason: str | None = None
+    message: str | None = None
+    usd: float = 0
+    due_at: str | None = None
+    expected_start_at: str | None = None
+    mode: Mode | None = None
+    split: bool = False
+    provenance: Provenance | None = None
+    warnings: tuple[str, ...] = ()
+    pages_guessed: bool = False
+    parsed_pages: int | None = None
+    local_pages: int = 0
+    local_version: int = LOCAL_VERSION
+    fallback_pages: str | None = None
+    truncated: bool = False
+    remaining_pages: str | None = None
+    has_failed_pages: bool = False
+
+    @classmethod
+    def from_json(cls, body: Mapping[str, Any]) -> Self:
+        """Read a job from the body of a response."""
+        values = {field.name: body[field.name] for field in fields(cls) if body.get(field.name) is not None}
+        for name, convert in (("state", JobState), ("mode", Mode), ("provenance", Provenance), ("warnings", tuple)):
+            if name in values:
+                values[name] = convert(values[name])
+        return cls(**values, has_failed_pages=bool(body["failed_pages"]))
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in FINAL
+
+    @property
+    def is_completed(self) -> bool:
+        return self.state == JobState.COMPLETED
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether it has completed with pages from an earlier local parser."""
+        return self.is_completed and self.local_version < LOCAL_VERSION
+
+    @property
+    def is_all_local(self) -> bool:
+        """Whether it has a result, none of whose pages came from the provider."""
+        local_pages = self.local_pages + len(PageSet.parse(self.fallback_pages))
+        return self.provenance == Provenance.MOCK or local_pages == self.parsed_pages

@@ -1,0 +1,217 @@
+"""When ``parse`` pays for an input, and when it does not."""
+
+from dataclasses import replace
+
+import pytest
+
+from domain.job.documents import UNVERIFIED_WARNING
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
+from domain.job.states import JobState, Provenance
+from domain.settings import Mode
+from parsegate.cli.parse.decision import (
+    Action,
+    Decision,
+    Facts,
+    Reason,
+    Run,
+    decide,
+    decide_for_earlier_job,
+    is_up_to_date,
+    needs_another_key,
+)
+from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.parse.records import Job
+
+LIVE = Run(Origin.PROVIDER)
+LOCAL = Run(Origin.LOCAL_PARSER, verifies_pages=True)
+RETRY_ALL = Run(Origin.PROVIDER, retry_all=True)
+SPLIT = Run(Origin.PROVIDER, split=True)
+
+PAID = Job("first", "document", JobState.COMPLETED, provenance=Provenance.REAL, parsed_pages=4)
+RUNNING = Job("first", "document", JobState.PARSING)
+DEFERRED = replace(RUNNING, state=JobState.DEFERRED)
+CANCELLED = replace(RUNNING, state=JobState.CANCELLED)
+BROKEN = replace(RUNNING, state=JobState.FAILED, reason="PDF_IS_BROKEN")
+TRUNCATED = replace(PAID, truncated=True, remaining_pages="5-8", warnings=("Truncated.",))
+WITH_FAILED_PAGE = replace(PAID, has_failed_pages=True, warnings=("Page 2 failed.",))
+FALLBACK = replace(PAID, provenance=Provenance.MOCK)
+UNVERIFIED = replace(FALLBACK, warnings=(UNVERIFIED_WARNING,))
+OLD_FALLBACK = replace(FALLBACK, local_version=FIRST_LOCAL_VERSION)
+OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, local_version=FIRST_LOCAL_VERSION)
+RUNNING_RETRY = replace(RUNNING, job_id="second")
+FINISHED_RETRY = replace(PAID, job_id="second")
+REDO = replace(FINISHED_RETRY, mode=Mode.REAL)
+NEW = Entry("a", "/in/a.pdf", "a.pdf")
+
+
+def recorded(job, **changes):
+    """The entry of a run that last saw the job like this."""
+    entry = replace(
+        NEW,
+        job_id=job.job_id,
+        state=job.state,
+        warnings=list(job.warnings),
+        local_version=job.local_version,
+        origin=Origin.LOCAL_PARSER if job.provenance == Provenance.MOCK else Origin.PROVIDER,
+    )
+    return replace(entry, **changes)
+
+
+def written(*jobs, **more):
+    return Facts(jobs, is_written=True, **more)
+
+
+def unwritten(*jobs, **more):
+    return Facts(jobs, **more)
+
+
+def submit(reason, replaces=None):
+    return Decision(Action.SUBMIT, reason, replaces)
+
+
+def retry(reason, job, result=None):
+    return Decision(Action.RETRY, reason, job, result)
+
+
+def collect(job, result=None):
+    return Decision(Action.COLLECT, Reason.HAS_JOB, job, result)
+
+
+def keep(result=None):
+    return Decision(Action.KEEP, Reason.HAS_RESULT, result=result)
+
+
+REFUSE = Decision(Action.REFUSE, Reason.OTHER_SERVER)
+ELSEWHERE = unwritten(is_on_other_server=True)
+
+CASES = {
+    "new input": (NEW, LIVE, unwritten(), submit(Reason.NO_JOB)),
+    "written result": (recorded(PAID), LIVE, written(PAID), keep()),
+    "deleted output": (recorded(PAID), LIVE, unwritten(PAID), collect(PAID)),
+    "running job": (recorded(RUNNING), LIVE, unwritten(RUNNING), collect(RUNNING)),
+    # The server no longer has the job.
+    "lost, but written": (recorded(PAID), RETRY_ALL, written(), keep()),
+    "lost and truncated, but written": (recorded(TRUNCATED), RETRY_ALL, written(), keep()),
+    "lost and outdated, but written": (recorded(OLD_ROUTED), RETRY_ALL, written(), keep()),
+    "lost and not written": (recorded(PAID), LIVE, unwritten(), submit(Reason.LOST)),
+    "result on another server": (recorded(PAID), LIVE, ELSEWHERE, REFUSE),
+    "running on another server": (recorded(RUNNING), LIVE, ELSEWHERE, REFUSE),
+    "failed on another server": (recorded(BROKEN), LIVE, ELSEWHERE, submit(Reason.LOST)),
+    "free result on another server": (recorded(FALLBACK), LOCAL, ELSEWHERE, submit(Reason.LOST)),
+    # Another parser is available.
+    "fallback, now live": (recorded(FALLBACK), LIVE, written(FALLBACK), submit(Reason.BETTER_PARSER)),
+    "lost fallback, now live": (recorded(FALLBACK), LIVE, written(), submit(Reason.BETTER_PARSER)),
+    "waiting simulated job, now live": (
+        recorded(DEFERRED, origin=Origin.SIMULATOR),
+        LIVE,
+        unwritten(DEFERRED),
+        submit(Reason.BETTER_PARSER, replaces=DEFERRED),
+    ),
+    "fallback that was redone": (recorded(FALLBACK), LIVE, written(REDO, FALLBACK), collect(REDO)),
+    "paid result, now local": (recorded(PAID), LOCAL, written(PAID), keep()),
+    "unverified": (recorded(UNVERIFIED), LOCAL, written(UNVERIFIED), submit(Reason.BETTER_LOCAL_RESULT)),
+    "unverified, with a document id": (
+        recorded(UNVERIFIED),
+        replace(LOCAL, has_document_id=True),
+        written(UNVERIFIED),
+        keep(UNVERIFIED),
+    ),
+    # There is no result.
+    "cancelled": (recorded(CANCELLED), LIVE, unwritten(CANCELLED), retry(Reason.FAILED, CANCELLED)),
+    "cancelled, and retried since": (
+        recorded(CANCELLED),
+        LIVE,
+        unwritten(FINISHED_RETRY, CANCELLED),
+        collect(FINISHED_RETRY),
+    ),
+    "broken": (recorded(BROKEN), LIVE, unwritten(BROKEN), collect(BROKEN)),
+    "broken, on request": (recorded(BROKEN), RETRY_ALL, unwritten(BROKEN), retry(Reason.FAILED, BROKEN)),
+    "deferred": (recorded(DEFERRED), LIVE, unwritten(DEFERRED), collect(DEFERRED)),
+    "deferred, now split": (recorded(DEFERRED), SPLIT, unwritten(DEFERRED), submit(Reason.NEEDS_SPLIT, DEFERRED)),
+    "running, now split": (recorded(RUNNING), SPLIT, unwritten(RUNNING), collect(RUNNING)),
+    # The result lacks pages.
+    "truncated": (recorded(TRUNCATED), LIVE, written(TRUNCATED), retry(Reason.MISSING_PAGES, TRUNCATED, TRUNCATED)),
+    "truncated since the last run": (recorded(RUNNING), LIVE, unwritten(TRUNCATED), collect(TRUNCATED)),
+    "truncated, now local": (recorded(TRUNCATED), LOCAL, written(TRUNCATED), keep(TRUNCATED)),
+    "truncated, rest running": (
+        recorded(TRUNCATED),
+        LIVE,
+        written(RUNNING_RETRY, TRUNCATED),
+        collect(RUNNING_RETRY, TRUNCATED),
+    ),
+    "truncated, rest paid": (recorded(TRUNCATED), LIVE, written(FINISHED_RETRY, TRUNCATED), collect(FINISHED_RETRY)),
+    "failed page": (recorded(WITH_FAILED_PAGE), LIVE, written(WITH_FAILED_PAGE), keep(WITH_FAILED_PAGE)),
+    "failed page, on request": (
+        recorded(WITH_FAILED_PAGE),
+        RETRY_ALL,
+        written(WITH_FAILED_PAGE),
+        retry(Reason.MISSING_PAGES, WITH_FAILED_PAGE, WITH_FAILED_PAGE),
+    ),
+    # An earlier local parser made some pages.
+    "outdated fallback": (recorded(OLD_FALLBACK), LOCAL, written(OLD_FALLBACK), submit(Reason.BETTER_LOCAL_RESULT)),
+    "outdated, free to renew": (
+        recorded(OLD_ROUTED),
+        LIVE,
+        written(OLD_ROUTED, is_renewal_free=True),
+        retry(Reason.OUTDATED, OLD_ROUTED, OLD_ROUTED),
+    ),
+    "outdated, not free to renew": (
+        recorded(OLD_ROUTED),
+        LIVE,
+        written(OLD_ROUTED),
+        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
+    ),
+    "outdated, on request": (
+        recorded(OLD_ROUTED),
+        RETRY_ALL,
+        written(OLD_ROUTED),
+        retry(Reason.OUTDATED, OLD_ROUTED, OLD_ROUTED),
+    ),
+    "outdated and not written": (recorded(OLD_ROUTED), LIVE, unwritten(OLD_ROUTED), collect(OLD_ROUTED)),
+    "outdated, renewed since": (
+        recorded(OLD_ROUTED),
+        LIVE,
+        written(FINISHED_RETRY, OLD_ROUTED),
+        collect(FINISHED_RETRY),
+    ),
+    "record without a version": (recorded(PAID, local_version=FIRST_LOCAL_VERSION), LIVE, written(PAID), keep(PAID)),
+}
+
+
+@pytest.mark.parametrize(("entry", "run", "facts", "expected"), CASES.values(), ids=CASES)
+def test_the_decision_for_a_recorded_input(entry, run, facts, expected):
+    assert decide(entry, run, facts) == expected
+
+
+def test_the_table_has_every_reason():
+    assert {expected.reason for *_, expected in CASES.values()} == set(Reason)
+
+
+def test_only_inputs_that_would_be_kept_skip_the_decision():
+    skipped = [name for name, (entry, run, *_) in CASES.items() if is_up_to_date(entry, run.origin)]
+    assert "written result" in skipped
+    for name in skipped:
+        entry, run, facts, _ = CASES[name]
+        assert decide(entry, run, replace(facts, is_written=True)) == keep(), name
+
+
+@pytest.mark.parametrize(
+    ("job", "expected"),
+    [
+        (PAID, collect(PAID)),
+        (RUNNING, collect(RUNNING)),
+        (BROKEN, collect(BROKEN)),
+        (CANCELLED, retry(Reason.FAILED, CANCELLED)),
+        (OLD_ROUTED, retry(Reason.OUTDATED, OLD_ROUTED)),
+        (TRUNCATED, retry(Reason.MISSING_PAGES, TRUNCATED, TRUNCATED)),
+    ],
+)
+def test_the_decision_for_a_job_that_its_key_brought_back(job, expected):
+    assert decide_for_earlier_job(job, NEW, LIVE, unwritten(job)) == expected
+
+
+@pytest.mark.parametrize("job", [OLD_FALLBACK, UNVERIFIED])
+def test_a_weak_local_result_is_passed_over_only_if_a_new_one_is_free(job):
+    assert needs_another_key(job, LOCAL)
+    assert not needs_another_key(job, LIVE)
+    assert not needs_another_key(replace(job, warnings=(), local_version=LOCAL_VERSION), LOCAL)
