@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Annotated, Final, Literal, Self
 
 import falcon.asgi
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from domain.config.sources import redact_url
 from domain.errors import Misconfigured, StoreUnavailable
@@ -91,6 +91,9 @@ class ModeResponse(ResponseModel):
     source: str
     provider: str | None
     simulator: bool
+    enforces_local_only: bool = Field(
+        description="True: a document with the tag `local-only` is never uploaded. Absent before release 0.3.0."
+    )
     endpoints: list[ProviderEndpointResponse]
     out_of_credits_until: Time | None
 
@@ -205,6 +208,7 @@ class ModeResource(Resource):
             source=mode.source,
             provider=redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
             simulator=is_trial(),
+            enforces_local_only=True,
             endpoints=[ProviderEndpointResponse.from_status(view) for view in list_breakers(self._clock())],
             out_of_credits_until=exhausted_until,
         )

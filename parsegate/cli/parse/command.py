@@ -5,17 +5,20 @@ from __future__ import annotations
 import signal
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
 from domain.errors import RequestRejected
+from domain.job.local_only import has_local_only_tag
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.parse.decision import Action, Reason
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.jobs import Jobs
+from parsegate.cli.parse.local_only import protect_jobs, record_local_only
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
@@ -75,6 +78,8 @@ def parse(
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed or is waiting for budget.
 
+    With --tag local-only, the files are parsed locally from then on, also by later runs into the same folder.
+
     Without -o, one document's result goes to standard output and everything else to standard error. The exit status
     is then also 1 if the result lacks pages.
 
@@ -100,9 +105,13 @@ def parse(
             if is_printed:
                 check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
-            with open_server(
-                settings, simulator=simulator, dry_run=dry_run, note=report.note, mode=chosen_mode
-            ) as server:
+            opened = partial(open_server, settings, simulator=simulator, note=report.note, mode=chosen_mode)
+            is_protecting = has_local_only_tag(fields.get("tags", ())) and not dry_run
+            if is_protecting and (earlier := record_local_only(inputs, manifest)):
+                # A server that starts for a dry run continues no job, so it uploads none before that has the tag.
+                with opened(dry_run=True) as server:
+                    protect_jobs(earlier, server, fields, report)
+            with opened(dry_run=dry_run) as server:
                 writer = Writer(manifest, server.client, formats, with_files=not is_printed)
                 _parse(inputs, server, manifest, writer, fields, report, retry_all=retry_failed, dry_run=dry_run)
                 if is_printed:
@@ -150,6 +159,8 @@ def _parse(
         with report.progress("Parsing", len(tasks)):
             Runner(server.client, jobs, report).run(tasks)
         report.summary(is_server_temporary=server.is_temporary)
+        has_tag = has_local_only_tag(fields.get("tags", ()))
+        report.local_only_summary(has_tag=has_tag, is_enforced=server.enforces_local_only)
 
 
 def _show_quote(
@@ -157,11 +168,16 @@ def _show_quote(
 ) -> None:
     """Say what the run is about to pay for."""
     billable = []
+    local_only = 0
     reasons = Counter[Reason]()
     for task in tasks:
         decision = jobs.preview(task)
         reasons[decision.reason] += 1
-        if decision.action is Action.SUBMIT or decision.reason is Reason.FAILED:
+        is_parsed = decision.action is Action.SUBMIT or decision.reason is Reason.FAILED
+        if task.is_local_only:
+            report.local_only(task.input.shown)
+            local_only += is_parsed
+        elif is_parsed:
             billable.append(task)
     if lost := reasons[Reason.LOST]:
         report.say(f"The server no longer has {count(lost, 'document')}, which must be parsed again.")
@@ -170,9 +186,11 @@ def _show_quote(
             f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
             "Only those pages are billed, and the budget applies."
         )
+    if local_only:
+        report.say(f"Quote: {count(local_only, 'local-only document')}, at no cost.")
     if billable:
         for line in quote_lines(server.client, billable, fields):
             report.say(line)
         report.say(f"Documents are parsed by {server.parser}.")
-    elif dry_run and not incomplete:
+    elif dry_run and not incomplete and not local_only:
         report.say("There is nothing new to submit.")

@@ -11,7 +11,7 @@ from enum import Enum, auto
 from typing import Final
 
 from domain.job.documents import UNVERIFIED_WARNING
-from domain.job.states import JobState
+from domain.job.states import WAITING, JobState
 from domain.settings import Mode
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
@@ -39,6 +39,8 @@ class Run:
     """With ``--document-id``, another idempotency key does not give another document."""
     verifies_pages: bool = False
     """The server's local parser is known to verify pages."""
+    is_local_only: bool = False
+    """The input must not be uploaded. `origin` is then the local parser, so no rule asks for the provider."""
 
     @property
     def can_resubmit_for_free(self) -> bool:
@@ -101,6 +103,8 @@ class Reason(Enum):
     # These are free.
     BETTER_LOCAL_RESULT = auto()
     """Its local result is outdated or unverified, and this run parses locally too."""
+    UNPROTECTED_JOB = auto()
+    """It is local-only, but its job lacks the tag and would go to the provider."""
     HAS_JOB = auto()
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()
@@ -149,6 +153,8 @@ def decide(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: C901 - on
     latest = facts.jobs[0]
     if has_better_parser and not is_redo(latest, entry):
         return Decision(Action.SUBMIT, Reason.BETTER_PARSER, None if latest.has_ended else latest)
+    if _is_unprotected(latest, run) and (latest.state in WAITING or _is_retryable(latest, run)):
+        return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, None if latest.has_ended else latest)
     if run.split and not latest.split and _is_stopped_by_budget(latest):
         return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
     if _is_retryable(latest, run):
@@ -207,7 +213,7 @@ def _renew(entry: Entry, run: Run, facts: Facts) -> Decision | None:
     latest = facts.jobs[0]
     if not latest.has_ended:
         return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
-    if run.retry_all or facts.is_renewal_free:
+    if (run.retry_all or facts.is_renewal_free) and not _is_unprotected(latest, run):
         return Decision(Action.RETRY, Reason.OUTDATED, latest, result)
     if facts.is_written:
         return Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE)
@@ -237,6 +243,10 @@ def _wants_missing_pages(job: Job, run: Run) -> bool:
 def _can_verify(warnings: Sequence[str], run: Run) -> bool:
     """Whether a result with these warnings was not verified, and this run can verify it for free."""
     return UNVERIFIED_WARNING in warnings and run.verifies_pages and run.can_resubmit_for_free
+
+
+def _is_unprotected(job: Job, run: Run) -> bool:
+    return run.is_local_only and not job.is_local_only
 
 
 def _is_stopped_by_budget(job: Job) -> bool:

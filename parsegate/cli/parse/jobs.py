@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from domain.job.local_only import with_local_only_tag
 from domain.job.states import FROM_LOCAL_PARSER, WAITING, Provenance
 from parsegate.cli.parse.decision import (
     Action,
@@ -65,8 +66,10 @@ class Jobs:
         )
 
     def preview(self, task: Task) -> Decision:
-        """Return what `start` would do, apart from a free renewal. This changes nothing."""
-        return decide(task.entry, self._run, self._facts(task.entry))
+        """Return what `start` would do, apart from a free renewal. This changes nothing on the server."""
+        facts = self._facts(task.entry)
+        self._inherit_local_only(task, facts)
+        return decide(task.entry, self._run_for(task), facts)
 
     def start(self, task: Task) -> Job:
         """Find or create the task's job, and write its result if it has completed."""
@@ -74,14 +77,36 @@ class Jobs:
         facts = self._facts(entry)
         if entry.may_be_outdated and facts.result is not None and facts.result.is_outdated:
             facts = replace(facts, is_renewal_free=is_renewal_free(self._server.client, facts.result, task.input))
-        decision = decide(entry, self._run, facts)
+        decision = decide(entry, self._run_for(task), facts)
+        if task.is_local_only and decision.action in {Action.SUBMIT, Action.RETRY} and self._would_ignore_tag:
+            raise FileFailed(
+                "It is local-only, but this server is too old to enforce that. Upgrade it, or add --mode local."
+            )
         if facts.jobs and is_redo(facts.jobs[0], entry):
-            entry.origin = self._run.origin
+            entry.origin = self._server.origin
         return self._carry_out(task, decision)
 
     def check(self, task: Task) -> Job:
         """Fetch the task's job, and write its result if it has completed."""
         return self._record(task, self._server.job(task.job_id))
+
+    @property
+    def _would_ignore_tag(self) -> bool:
+        return not self._server.enforces_local_only and self._server.origin != Origin.LOCAL_PARSER
+
+    def _run_for(self, task: Task) -> Run:
+        return replace(self._run, origin=Origin.LOCAL_PARSER, is_local_only=True) if task.is_local_only else self._run
+
+    def _inherit_local_only(self, task: Task, facts: Facts) -> None:
+        """Record a tag that only the server knows of, since an earlier release or another client set it."""
+        if task.is_local_only:
+            return
+        job = next(iter(facts.jobs), None)
+        if job is None and task.earlier_job_id is not None:
+            job = self._server.find_job(task.earlier_job_id)
+        if job is not None and job.is_local_only:
+            self._manifest.add_local_only(task.input.source, task.input.label, task.fingerprints.content)
+            task.is_local_only = True
 
     def _facts(self, entry: Entry) -> Facts:
         if entry.job_id is None:
@@ -122,7 +147,7 @@ class Jobs:
             task.is_new = True
             return self._record(task, job)
         facts = Facts(jobs=self._server.jobs_of(job.document_id))
-        return self._carry_out(task, decide_for_earlier_job(job, entry, self._run, facts))
+        return self._carry_out(task, decide_for_earlier_job(job, entry, self._run_for(task), facts))
 
     def _retry(self, task: Task, decision: Decision) -> Job:
         assert decision.job is not None
@@ -204,7 +229,8 @@ class Jobs:
 
     def _send_with_usable_key(self, task: Task) -> Job:
         entry = task.entry
-        entry.origin = self._run.origin
+        run = self._run_for(task)
+        entry.origin = run.origin
         entry.server = self._server.name
         entry.fingerprint = task.fingerprints.request
         for _ in range(MAX_USED_KEYS):
@@ -212,10 +238,10 @@ class Jobs:
                 job = self._send(task)
             except APIError as error:
                 # The key's document was deleted, or was submitted with other tags.
-                if error.code != "idempotency_key_reused" or self._run.has_document_id:
+                if error.code != "idempotency_key_reused" or run.has_document_id:
                     raise
             else:
-                if not needs_another_key(job, self._run):
+                if not needs_another_key(job, run):
                     return job
             entry.generation += 1
         self._manifest.save(entry)
@@ -224,6 +250,8 @@ class Jobs:
     def _send(self, task: Task) -> Job:
         item = task.input
         fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self._key(task)}
+        if task.is_local_only:
+            fields["tags"] = with_local_only_tag(fields.get("tags", ()))
         if item.is_url:
             return Job.from_json(self._server.client.submit(item.location, **fields).raw)
         try:

@@ -21,8 +21,10 @@ from domain.job.states import FINAL, JobState
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
-VERSION: Final = 1
-_SCHEMA: Final = f"""
+FIRST_VERSION: Final = 1
+VERSION: Final = 2
+"""A record gets it with its first local-only input. An earlier release, which would upload that, then refuses it."""
+_SCHEMA: Final = """
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
     CREATE TABLE IF NOT EXISTS folder (id TEXT NOT NULL);
@@ -32,7 +34,9 @@ _SCHEMA: Final = f"""
     CREATE INDEX IF NOT EXISTS entries_by_fingerprint ON entries (fingerprint);
     CREATE TABLE IF NOT EXISTS files (path TEXT, sha256 TEXT, name TEXT, PRIMARY KEY (path, sha256));
     CREATE INDEX IF NOT EXISTS files_by_name ON files (name);
-    PRAGMA user_version = {VERSION};
+    CREATE TABLE IF NOT EXISTS local_only (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
+    CREATE INDEX IF NOT EXISTS local_only_by_label ON local_only (label);
+    CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
 """
 
 
@@ -137,6 +141,23 @@ class Manifest:
     def by_label(self, label: str) -> list[Entry]:
         return self._entries("label = ?", os.fsencode(label))
 
+    def by_content(self, content: str) -> list[Entry]:
+        """Find the entries of a file and its copies, whatever their options."""
+        # A range can use the index, and "!" is the character after the space.
+        return self._entries("fingerprint > ? AND fingerprint < ?", f"{content} ", f"{content}!")
+
+    def add_local_only(self, source: str, label: str, content: str) -> None:
+        """Record for good that an input must not be uploaded."""
+        self._run(f"PRAGMA user_version = {VERSION}")
+        self._run("INSERT OR IGNORE INTO local_only VALUES (?, ?, ?)", os.fsencode(source), os.fsencode(label), content)
+
+    def is_local_only(self, source: str, label: str, content: str) -> bool:
+        """Whether an input is one that must not be uploaded, or a copy, a later version or a moved version of one."""
+        if self._run("SELECT 1 FROM local_only WHERE source = ? OR content = ?", os.fsencode(source), content):
+            return True
+        namesakes = self._run("SELECT source FROM local_only WHERE label = ?", os.fsencode(label))
+        return any(os.path.isabs(path) and not os.path.exists(path) for (path,) in namesakes)
+
     def completed(self, fingerprint: str, origin: Origin) -> Entry | None:
         """Find an entry with a result for this fingerprint, from this origin or a higher one."""
         condition = "json_extract(entry, '$.state') = 'completed' AND json_extract(entry, '$.origin') >= ?"
@@ -189,9 +210,12 @@ def open_manifest(folder: Path, note: Callable[[str], None]) -> Iterator[Manifes
                 on_error.callback(database.close)
                 # WAL then needs no shared memory, which network file systems lack.
                 database.execute("PRAGMA locking_mode = EXCLUSIVE")
-                if database.execute("PRAGMA user_version").fetchone()[0] > VERSION:
+                [version] = database.execute("PRAGMA user_version").fetchone()
+                if version > VERSION:
                     raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade, or use another output folder.")
                 database.executescript(_SCHEMA)
+                if version < FIRST_VERSION:
+                    database.execute(f"PRAGMA user_version = {FIRST_VERSION}")
                 manifest = Manifest(folder.resolve(), database)
                 on_error.pop_all()
             stack.callback(manifest.close)

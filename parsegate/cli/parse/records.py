@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Self
 
+from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
@@ -20,6 +21,10 @@ class Job:
     document_id: str
     state: JobState
     correlation_id: str = ""
+    user_id: str | None = None
+    tier: str | None = None
+    is_local_only: bool = False
+    simulated: bool = False
     reason: str | None = None
     message: str | None = None
     usd: float = 0
@@ -45,7 +50,9 @@ class Job:
         for name, convert in (("state", JobState), ("mode", Mode), ("provenance", Provenance), ("warnings", tuple)):
             if name in values:
                 values[name] = convert(values[name])
-        return cls(**values, has_failed_pages=bool(body["failed_pages"]))
+        values["has_failed_pages"] = bool(body["failed_pages"])
+        values["is_local_only"] = has_local_only_tag(body["tags"])
+        return cls(**values)
 
     @property
     def has_ended(self) -> bool:

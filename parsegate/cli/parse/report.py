@@ -55,13 +55,15 @@ class Report:
         self._counts: Counter[str] = Counter()
         self._stand_ins: Counter[str] = Counter()
         self._wait_messages: set[str] = set()
+        self._local_only: set[str] = set()
+        self._unprotected: set[str] = set()
         self._usd = self._deferred_usd = Decimal(0)
         self._bar: Progress | None = None
 
     @property
     def is_success(self) -> bool:
-        """Whether every input has its result."""
-        return not self._counts["failed"] and not self._counts["deferred"]
+        """Whether every input has its result, and the protection that was asked for."""
+        return not self._counts["failed"] and not self._counts["deferred"] and not self._unprotected
 
     def say(self, text: str, *, err: bool = False) -> None:
         err = err or self._folder is None
@@ -118,6 +120,15 @@ class Report:
         self.note(f"failed    {name}: {message}")
         self._count("failed")
 
+    def local_only(self, name: str) -> None:
+        """Count an input that must not be uploaded."""
+        self._local_only.add(name)
+
+    def unprotected(self, name: str, message: str) -> None:
+        """Report a local-only input with an earlier job that could still be uploaded."""
+        self.note(f"warning   {name}: {message}")
+        self._unprotected.add(name)
+
     def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
         """Report a job that waits for budget. A split job has already paid `usd` for its first pages."""
         self._deferred_usd += Decimal(str(usd))
@@ -130,6 +141,19 @@ class Report:
         if kind and kind not in self._wait_messages:
             self._wait_messages.add(kind)
             self.note(f"waiting   {name}: {message}")
+
+    def local_only_summary(self, *, has_tag: bool, is_enforced: bool) -> None:
+        """Say how many inputs are local-only. Only a run that `has_tag` has checked their earlier jobs."""
+        names = self._local_only - self._unprotected
+        if not names:
+            return
+        documents = count(len(names), "document")
+        if not is_enforced:
+            self.note("This server is too old to enforce the tag local-only. Upgrade it, and run this with the tag.")
+        elif has_tag:
+            self.say(f"Protected from upload by the tag local-only: {documents}.")
+        else:
+            self.say(f"Not sent to LlamaParse, because of an earlier run's tag local-only: {documents}.")
 
     def summary(self, *, is_server_temporary: bool) -> None:
         order = ("parsed", "fetched", "unchanged", "incomplete", "deferred", "failed")
@@ -157,7 +181,7 @@ class Report:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(entry.warnings)
         self._counts["truncated"] += bool(entry.remaining_pages)
-        if parser := _STAND_INS.get(entry.origin):
+        if name not in self._local_only and (parser := _STAND_INS.get(entry.origin)):
             self._stand_ins[parser] += 1
         self._count(outcome)
 

@@ -45,6 +45,7 @@ class Server:
         parser: what parses its documents, in words.
         is_trial: it uses the trial's data.
         verifies_pages: its local parser is known to verify pages.
+        enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
     """
 
     client: Client
@@ -54,6 +55,7 @@ class Server:
     parser: str
     is_trial: bool = False
     verifies_pages: bool = False
+    enforces_local_only: bool = False
 
     def job(self, job_id: str | None) -> Job:
         return Job.from_json(self.client.request("GET", f"/v1/documents/{job_id}").json())
@@ -118,7 +120,16 @@ def open_server(
             )
         is_trial = bool(status.get("simulator"))
         name = trial_name(name) if is_trial else name
-        yield Server(client, name, is_temporary, origin, parser, is_trial, is_temporary and settings.verify_pages)
+        yield Server(
+            client,
+            name,
+            is_temporary=is_temporary,
+            origin=origin,
+            parser=parser,
+            is_trial=is_trial,
+            verifies_pages=is_temporary and settings.verify_pages,
+            enforces_local_only=bool(status.get("enforces_local_only")),
+        )
 
 
 def trial_name(name: str) -> str:
@@ -197,7 +208,7 @@ def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note:
         check_startup_settings(settings.model_copy(update={"mode": mode}))
 
     def before_work() -> None:
-        if is_offline and has_work_for_provider():
+        if is_offline and not dry_run and has_work_for_provider():
             raise _ProviderWorkWaits
         if not dry_run and not is_offline:
             note_earlier_jobs(settings.data_dir, note)

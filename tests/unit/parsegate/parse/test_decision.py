@@ -25,6 +25,7 @@ from parsegate.cli.parse.records import Job
 LIVE = Run(Origin.PROVIDER)
 LOCAL = Run(Origin.LOCAL_PARSER, verifies_pages=True)
 RETRY_ALL = Run(Origin.PROVIDER, retry_all=True)
+LOCAL_ONLY = Run(Origin.LOCAL_PARSER, retry_all=True, is_local_only=True)
 SPLIT = Run(Origin.PROVIDER, split=True)
 
 PAID = Job("first", "document", JobState.COMPLETED, provenance=Provenance.REAL, parsed_pages=4)
@@ -38,6 +39,7 @@ FALLBACK = replace(PAID, provenance=Provenance.MOCK)
 UNVERIFIED = replace(FALLBACK, warnings=(UNVERIFIED_WARNING,))
 OLD_FALLBACK = replace(FALLBACK, local_version=FIRST_LOCAL_VERSION)
 OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, local_version=FIRST_LOCAL_VERSION)
+PROTECTED = replace(CANCELLED, is_local_only=True)
 RUNNING_RETRY = replace(RUNNING, job_id="second")
 FINISHED_RETRY = replace(PAID, job_id="second")
 REDO = replace(FINISHED_RETRY, mode=Mode.REAL)
@@ -146,6 +148,34 @@ CASES = {
         RETRY_ALL,
         written(WITH_FAILED_PAGE),
         retry(Reason.MISSING_PAGES, WITH_FAILED_PAGE, WITH_FAILED_PAGE),
+    ),
+    # The input must not be uploaded.
+    "local-only fallback": (recorded(FALLBACK), LOCAL_ONLY, written(FALLBACK), keep()),
+    "local-only, truncated": (recorded(TRUNCATED), LOCAL_ONLY, written(TRUNCATED), keep(TRUNCATED)),
+    "local-only, job has the tag": (
+        recorded(PROTECTED),
+        LOCAL_ONLY,
+        unwritten(PROTECTED),
+        retry(Reason.FAILED, PROTECTED),
+    ),
+    "local-only, job lacks the tag": (
+        recorded(CANCELLED),
+        LOCAL_ONLY,
+        unwritten(CANCELLED),
+        submit(Reason.UNPROTECTED_JOB),
+    ),
+    "local-only, waiting job lacks the tag": (
+        recorded(DEFERRED),
+        LOCAL_ONLY,
+        unwritten(DEFERRED),
+        submit(Reason.UNPROTECTED_JOB, replaces=DEFERRED),
+    ),
+    "local-only, already at the provider": (recorded(RUNNING), LOCAL_ONLY, unwritten(RUNNING), collect(RUNNING)),
+    "local-only, outdated job lacks the tag": (
+        recorded(OLD_ROUTED),
+        LOCAL_ONLY,
+        written(OLD_ROUTED),
+        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
     ),
     # An earlier local parser made some pages.
     "outdated fallback": (recorded(OLD_FALLBACK), LOCAL, written(OLD_FALLBACK), submit(Reason.BETTER_LOCAL_RESULT)),

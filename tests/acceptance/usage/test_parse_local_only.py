@@ -1,0 +1,110 @@
+"""``parsegate parse --tag local-only`` protects files from then on, also if they were parsed before."""
+
+import shutil
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+from uuid import uuid4
+
+import httpx
+import pytest
+from click.testing import CliRunner
+
+from parsegate.cli.parse import command, server
+from tests.acceptance.usage.test_parse import at_noon, in_tmp_path, parse, pdf, real, shared_site, simulator, site
+
+__all__ = ["in_tmp_path", "shared_site", "simulator", "site"]
+
+TAG = ("--tag", "local-only")
+FOLDERS = ("in", "-o", "out")
+
+
+def uploads(provider_url):
+    return httpx.get(f"{str(provider_url).rstrip('/')}/_sim/stats").json()["uploads"]
+
+
+def record_version():
+    with closing(sqlite3.connect("out/.parsegate/manifest.db")) as database:
+        return database.execute("PRAGMA user_version").fetchone()[0]
+
+
+def test_a_local_result_is_protected_without_a_new_job_and_stays_protected(site):
+    pdf("in/a.pdf")
+    site.parse(*FOLDERS, "--mode", "local", "--tag", "case-1", "--user-id", uuid4().hex)
+    jobs, uploaded = site.jobs(), uploads(site.provider.base_url)
+    assert record_version() == 1
+
+    output = site.parse(*FOLDERS, *TAG)
+    assert "protected in/a.pdf" in output
+    assert "uploaded" not in output
+    assert (len(site.jobs()), site.jobs()[0]["tags"]) == (len(jobs), ["case-1", "local-only"])
+    assert record_version() == 2
+    assert "1 unchanged" in site.parse(*FOLDERS)
+
+    site.http.delete(f"/v1/documents/{jobs[0]['job_id']}").raise_for_status()
+    shutil.copy("in/a.pdf", "in/copy.pdf")
+    assert "2 parsed" in site.parse(*FOLDERS, "--tier", "agentic", "--mode", "real")
+    Path("in").rename("moved")
+    pdf("moved/a.pdf")
+    assert "1 parsed" in site.parse("moved/a.pdf", "-o", "out")
+    assert uploads(site.provider.base_url) == uploaded
+
+    pdf("moved/other.pdf")
+    assert "Quote: 1 document, up to 1 page" in site.parse("moved", "-o", "out")
+    assert uploads(site.provider.base_url) == uploaded + 1
+
+
+def test_a_paid_result_is_kept_and_its_upload_is_reported(site):
+    pdf("in/a.pdf")
+    site.parse(*FOLDERS)
+    jobs = site.jobs()
+    site.parse(*FOLDERS, *TAG, "--dry-run")
+    assert (site.jobs()[0]["tags"], record_version()) == ([], 1)
+    output = site.parse(*FOLDERS, *TAG)
+    assert "was uploaded to LlamaParse before" in output
+    assert "1 unchanged. Cost: $0.00" in output
+    assert (len(site.jobs()), site.jobs()[0]["tags"]) == (len(jobs), ["local-only"])
+
+
+def test_a_job_that_cannot_get_the_tag_is_reported(site):
+    pdf("in/a.pdf", pages=2)
+    site.parse(*FOLDERS, "--mode", "local", "--pages", "1")
+    earlier = site.jobs()[0]["job_id"]
+    output = site.parse(*FOLDERS, *TAG, status=1)
+    assert f"jobs delete {earlier}" in output
+    assert "Protected" not in output
+
+
+def test_a_tag_that_only_the_server_knows_of_survives_a_change(site):
+    pdf("in/a.pdf")
+    site.parse(*FOLDERS, "--mode", "local", *TAG)
+    with closing(sqlite3.connect("out/.parsegate/manifest.db")) as database:
+        database.executescript("DROP TABLE local_only; PRAGMA user_version = 1")  # as release 0.2 left it
+    uploaded = uploads(site.provider.base_url)
+    pdf("in/a.pdf")
+    assert "1 parsed" in site.parse(*FOLDERS)
+    assert uploads(site.provider.base_url) == uploaded
+
+
+@pytest.mark.parametrize("flags", [(), ("--mode", "local")])
+def test_a_waiting_job_gets_the_tag_before_the_commands_own_server_continues_it(simulator, flags):
+    pdf("in/a.pdf", 2), pdf("in/b.pdf", 2)
+    parse(*FOLDERS, environment=real(simulator, "0.01") | at_noon(), status=1)
+    output = parse(*FOLDERS, *TAG, *flags, environment=real(simulator) | at_noon())
+    assert "1 parsed, 1 unchanged" in output
+    assert uploads(simulator.base_url) == 1
+
+
+def test_an_older_server_gets_no_local_only_file_and_nothing_is_called_protected(site, monkeypatch):
+    pdf("in/a.pdf")
+    site.parse(*FOLDERS, "--mode", "local")
+    pdf("in/new.pdf")
+    jobs, current = site.jobs(), server.Server
+    monkeypatch.setattr(
+        server, "Server", lambda *values, **named: current(*values, **named | {"enforces_local_only": False})
+    )
+    done = CliRunner().invoke(command.parse, [*FOLDERS, *TAG], env=site.environment)
+    assert (done.exit_code, site.jobs()) == (1, jobs)
+    assert "1 unchanged, 1 failed" in done.output
+    assert "protected in" not in done.output
+    assert "Protected" not in done.output
