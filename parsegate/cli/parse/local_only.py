@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from domain.job.states import WAITING, JobState
+from domain.job.states import WAITING, JobState, Provenance
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed
@@ -19,10 +19,14 @@ from parsegate.cli.parse.plan import read_input
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
-from parsegate_client import APIError, Conflict, InvalidRequest
+from parsegate_client import APIError, Conflict, InvalidRequest, PermissionDenied
 
 UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
 MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
+MAX_NAMESAKES: Final = 10
+"""How many of the newest jobs with an input's file name are tried. Each try sends the file to the server."""
+MAX_SEARCH_LENGTH: Final = 200
+"""The server's limit, in characters."""
 _AFTER_UPLOAD: Final = frozenset({JobState.SUBMITTING, JobState.IN_DOUBT, JobState.PARSING})
 _BEFORE_UPLOAD: Final = WAITING | {JobState.REJECTED}
 
@@ -72,20 +76,43 @@ def _protect(earlier: EarlierJob, server: Server, fields: Mapping[str, Any], rep
             )
         return
     latest = jobs[0]
-    if latest.is_local_only:
-        return
-    if server.enforces_local_only and earlier.has_same_content and _add_tag(latest, earlier.input, server, fields):
-        report.say(f"protected {name}")
-        return
-    if latest.state in WAITING:
+    if not latest.is_local_only:
+        if server.enforces_local_only and earlier.has_same_content and _add_tag(latest, earlier.input, server, fields):
+            report.say(f"protected {name}")
+        else:
+            _give_up(latest, name, server, report)
+    if server.enforces_local_only:
+        _protect_namesakes(earlier.input, latest.user_id, server, fields)
+
+
+def _give_up(job: Job, name: str, server: Server, report: Report) -> None:
+    """Cancel a job that cannot get the tag, if it has not started, and report it."""
+    if job.state in WAITING:
         with contextlib.suppress(APIError):
-            server.client.cancel(latest.job_id)
+            server.client.cancel(job.job_id)
     cause = "it had other content or options" if server.enforces_local_only else "the server is too old"
     report.unprotected(
         name,
         f"Its earlier job is not protected, because {cause}, so a retry or a redo could upload it. "
-        f"Remove it with 'parsegate jobs delete {latest.job_id}'.",
+        f"Remove it with 'parsegate jobs delete {job.job_id}'.",
     )
+
+
+def _protect_namesakes(item: Input, user_id: str | None, server: Server, fields: Mapping[str, Any]) -> None:
+    """Tag the local results of the same file that the record no longer has, which ``jobs redo`` would upload.
+
+    A renewal or another tier leaves such a result behind. The server refuses the tag for any other content.
+    """
+    filters = {
+        "q": item.filename[:MAX_SEARCH_LENGTH],
+        "user_id": user_id,
+        "state": JobState.COMPLETED.value,
+        "limit": MAX_NAMESAKES,
+    }
+    for body in server.client.request("GET", "/v1/documents", params=filters).json()["items"]:
+        job = Job.from_json(body)
+        if body["filename"] == item.filename and job.provenance == Provenance.MOCK and not job.is_local_only:
+            _add_tag(job, item, server, fields)
 
 
 def _add_tag(job: Job, item: Input, server: Server, fields: Mapping[str, Any]) -> bool:
@@ -94,7 +121,7 @@ def _add_tag(job: Job, item: Input, server: Server, fields: Mapping[str, Any]) -
     # The server wants the job's own options but does not show them, so try this run's, and then none.
     candidates: list[Mapping[str, Any]] = [fields["options"], {}] if "options" in fields else [{}]
     for options in candidates:
-        with contextlib.suppress(Conflict, InvalidRequest, OSError):
+        with contextlib.suppress(Conflict, InvalidRequest, PermissionDenied, OSError):
             _submit(item, server, repeat | {"options": options})
             return server.job(job.job_id).is_local_only
     return False

@@ -66,6 +66,17 @@ def test_a_paid_result_is_kept_and_its_upload_is_reported(site):
     assert (len(site.jobs()), site.jobs()[0]["tags"]) == (len(jobs), ["local-only"])
 
 
+def test_an_earlier_local_result_of_the_same_file_is_protected_too(site):
+    arguments = (*FOLDERS, "--mode", "local", "--user-id", uuid4().hex)
+    pdf("in/a.pdf")
+    site.parse(*arguments)
+    pdf("in/a.pdf")
+    site.parse(*arguments)
+    site.parse(*arguments, "--tier", "fast")
+    site.parse(*arguments, "--tier", "fast", *TAG)
+    assert [job["tags"] for job in site.jobs()[:3]] == [["local-only"], ["local-only"], []]
+
+
 def test_a_job_that_cannot_get_the_tag_is_reported(site):
     pdf("in/a.pdf", pages=2)
     site.parse(*FOLDERS, "--mode", "local", "--pages", "1")
