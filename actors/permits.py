@@ -64,7 +64,7 @@ class MessagePermits:
     _unfinished: set[int] = field(default_factory=set)
 
     def take(self, holder: UUID, job_id: UUID | None, min_interval_s: float) -> None:
-        """See `take_permit`."""
+        """Take the step's permit, unless it has one already. See `take_permit`."""
         if self._has_taken:
             return
         for waits_left in range(MAX_SHORT_WAITS, -1, -1):

@@ -17,7 +17,6 @@ import httpx
 from dramatiq import Broker, Middleware
 from dramatiq.worker import WorkerThread
 
-from actors.admission.work_keys import upgrade_old_work_keys
 from actors.backlog import Backlog
 from actors.broker import EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
@@ -34,6 +33,7 @@ from llamaparse.client import LlamaParseClient
 from models.admin.runtime_settings import Cached, check_writable, configure_mode, instance_id, read_flags
 from models.db.database import DatabaseClock, server_now
 from models.db.startup import configure_budget, store_url, wait_for
+from models.jobs.old_work_keys import upgrade_work_keys
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
@@ -90,8 +90,16 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
     return context
 
 
+def upgrade_old_work_keys(context: Context) -> None:
+    """Give the jobs of earlier releases today's work keys, which depend on the name of the upload."""
+    upgrade_work_keys(context.settings, context.store, context.clock(), context.upload_name_of)
+
+
 def _warn_if_alerts_are_blocked(settings: Settings) -> None:
-    """Otherwise nobody would notice until a budget has run out without an alert."""
+    """Log a warning if the address guard rejects the URL for budget alerts.
+
+    Otherwise nobody would notice until a budget has run out without an alert.
+    """
     if settings.budget_alert_url is None:
         return
     try:
@@ -126,7 +134,10 @@ def check_storage(context: Context) -> None:
 
 @contextmanager
 def _exit_on_error(cleanup: Callable[[], None] = lambda: None) -> Iterator[None]:
-    """Dramatiq would log an exception from a middleware hook and keep running."""
+    """Report an error in the block, and exit.
+
+    Dramatiq would log an exception from a middleware hook and keep running.
+    """
     try:
         yield
     except Exception as error:  # noqa: BLE001 - see above

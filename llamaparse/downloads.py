@@ -215,7 +215,7 @@ def _origin(url: httpx.URL) -> tuple[str, bytes, int | None]:
 
 @contextmanager
 def _translate_errors() -> Iterator[None]:
-    """Raise `DownloadFailed` instead. httpx's errors can quote the link, so only their type is kept."""
+    """Turn the block's errors into `DownloadFailed`. httpx's errors can quote the link, so only their type is kept."""
     try:
         yield
     except RequestRejected as error:

@@ -94,7 +94,7 @@ class Expansions:
         self._failures: Counter[str] = Counter()
 
     def choose(self, request: ResultRequest) -> frozenset[str]:
-        """Everything that is not known to be refused."""
+        """Choose the parts of a result to request: every wanted one that the provider is not known to refuse."""
         refused = self._recall(_job_key(request)) | self._recall(_tier_key(request))
         if request.tier == "fast":
             refused |= {"forms", "forms_content_metadata"}  # the option is not available on this tier

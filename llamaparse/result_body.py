@@ -58,7 +58,7 @@ def _split(raw: RawResponse, policy: ResponsePolicy) -> tuple[Mapping[str, bytes
 
 
 def _check_utf8(body: bytes) -> None:
-    """msgspec does not check the strings that it skips."""
+    """Raise `UnicodeDecodeError` if the body is not UTF-8. msgspec does not check the strings that it skips."""
     decoder = codecs.getincrementaldecoder("utf-8")()
     for start in range(0, len(body), _SLICE_BYTES):
         decoder.decode(body[start : start + _SLICE_BYTES])

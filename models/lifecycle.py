@@ -188,7 +188,7 @@ def _changed(before: Snapshot, change: Change) -> Snapshot:
 
 
 def _is_new(attempt_columns: Mapping[str, Any]) -> bool:
-    """Only a new attempt is given a number."""
+    """Whether the columns are those of a new attempt. Only a new attempt is given a number."""
     return "number" in attempt_columns
 
 

@@ -108,135 +108,163 @@ class ReplacedSubmission(Base):
 
 
 class Job(Base):
-    """One request to parse a document. `due_at` is set in every state that is not final.
-
-    `version` counts the events applied to the job and its attempts (`models.lifecycle`).
-
-    `pages` is the number of pages priced, `parsed_pages` the number in the result. `turn` is the job's position in the
-    admission queue, and `waits_for` the budget that refused it. `mode` is set if the submission chose one. `work_key`
-    is equal for duplicates; `leader_job_id` is the running duplicate that this job waits for, `reused_from` the job
-    whose result it copied, and `redoes` the job that it repeats. `user_metadata` comes from callers of the
-    LlamaCloud-compatible API. `token` names the submitter's API token; it is None for queue messages and before
-    migration 0018. `erased_at` mirrors `Document.deleted_at`, which is authoritative, for the sake of a partial index.
-
-    `is_private` marks the jobs of a private token and their retries. They share pages only within their user.
-
-    `page_count` is the `PageCount` of a document whose pages are estimated. Then `pages` is the page limit with
-    headroom, and until the job is admitted `estimate` is the smallest reservation it can start with.
-
-    `archive_bytes` is the size of the archive with the provider's full result. `failed_pages` lists the pages that
-    could not be parsed, and `warnings` the parts of the result that could not be fetched. All three are None for
-    results stored before migration 0029.
-
-    A result that is assembled from page ranges is stored as it grows, and the columns above describe it before the job
-    completes. `done_pages` is the `PageSet` that the job is done with. `inherited_pages` is set until a retry or redo
-    has taken its document's earlier result over, and names the pages that it need not parse again.
-    `partial_bytes` is the size of the result until it is complete. `paid_pages` counts the pages that came from the
-    provider, and `fallback_pages` is the set of those that the local parser stood in for. `parts` lists the
-    `StoredPart`s of an unfinished result that is in several sets of files; `parsed_path` is then that of the newest.
-
-    With `routing` set to `auto`, `local_pages` counts the pages that were kept local, and `blank_pages` those of them
-    that the provider might not have made. `unrouted_reason` says why the document was not divided, and `routing_note`
-    says the same in words. `local_version` is the version of the local parser that made the local and fallback pages.
-
-    `offer` is the `Offer` that other jobs may copy from; `offer_key` and `newest_parse_at` index it. A job with
-    `disable_cache` has a `retired_key` in place of its work key, and its `offer` names the pages that it retires.
-    `parsed_at` is when the oldest of a job's pages was parsed. `copied_pages` counts the provider's pages that this
-    document did not pay for on this tier.
-    `reuse_saved` and `routing_saved` are the savings of earlier releases' jobs. Other jobs have a `DirectBill`.
-    `copied_from` lists the ids of the jobs that it copied from; it is None for copies made by earlier releases.
-    `has_old_work_key` marks the rows whose work key has yet to be upgraded.
-
-    Only `domain.job.earlier_releases` knows what the columns mean whose names begin with `old_`.
-
-    `replaced_by` is the job of the corrected submission that replaced this job's, and `replaced_filename` the name
-    that this job's file had until then.
-
-    `simulated` marks a trial's job that an earlier release left in live data; see `models.trial.open_data`.
-
-    `reader_format` and `reader_finished` belong to jobs of LlamaIndex's reader. `message` is for people; `message_code`
-    is set for the messages that the program must recognize later.
-    """
+    """One request to parse a document."""
 
     document_id: UUID
+
+    # The request
     job_id = UUIDField(primary_key=True)
     document = ForeignKeyField(Document, column_name="document_id", on_delete="RESTRICT")
     tenant = TextField()
-    state = EnumField(JobState)
     tier = TextField()
+    """The LlamaParse tier."""
     options = JSONField()
+    """The LlamaParse options, as they were submitted."""
     tags = JSONField()
+    """Labels for the usage report. `local-only` also forbids the upload."""
     priority = IntegerField()
+    """Jobs with a higher priority start first."""
+    mode = TextField(null=True)
+    """Set if the submission chose a mode."""
+    split = BooleanField(default=False)
+    """The job may run in page ranges, as the budget allows."""
+    routing = TextField(default="provider")
+    """`auto` if easy pages may be parsed locally."""
     correlation_id = UUIDField()
+    """Included in the job's log lines and events."""
     callback_url = TextField(null=True)
-    pages = IntegerField(null=True)
-    pages_guessed = BooleanField(default=False)
-    page_count = JSONField(null=True)
-    estimate = BigIntegerField(null=True)
-    cost = BigIntegerField(default=0)
-    provenance = OptionalEnumField(Provenance)
-    truncated = BooleanField(default=False)
-    parsed_path = TextField(null=True)
-    parsed_sha256 = TextField(null=True)
+    has_webhooks = BooleanField(default=False)
+    """The job has rows in `JobWebhook`."""
+    user_metadata = JSONField(null=True)
+    """From callers of the LlamaCloud-compatible API."""
+    batch_id = UUIDField(null=True)
+    token = TextField(null=True)
+    """The name of the submitter's API token. None for queue messages, and before migration 0018."""
+    is_private = BooleanField(default=False)
+    """A private token submitted the job, so it shares pages only with its user's other private jobs."""
+    reader_format = JSONField(null=True)
+    """For a job of LlamaIndex's reader, how to format its result."""
+    reader_finished = BooleanField(default=False)
+    """The reader has seen the job complete, so an identical upload starts a new one."""
+
+    # The lifecycle
+    state = EnumField(JobState)
+    version = BigIntegerField(default=0)
+    """Counts the events applied to the job and its attempts (`models.lifecycle`)."""
     reason = TextField(null=True)
+    """A stable code that says why the job ended without a result."""
     message = TextField(null=True)
+    """Why the job waits or failed, for people."""
     message_code = TextField(null=True)
+    """Set for the messages that the program must recognize later."""
     tries = IntegerField(default=0)
+    """Counts the failures of the current step, which lengthen its backoff."""
     due_at = OptionalUtcField()
+    """When the scheduler next checks the job. It is set in every state that is not final."""
     created_at = UtcField()
     updated_at = UtcField()
     finished_at = OptionalUtcField()
+    erased_at = OptionalUtcField()
+    """Mirrors `Document.deleted_at`, which is authoritative, for the sake of a partial index."""
     turn = BigIntegerField(null=True)
+    """The job's position in the admission queue. None unless it waits there."""
     waits_for = TextField(null=True)
-    parsed_pages = IntegerField(null=True)
-    mode = TextField(null=True)
+    """The budget that refused the job."""
+    redoes = UUIDField(null=True)
+    """The earlier job that this one repeats."""
+    replaced_by = UUIDField(null=True)
+    """The job of the corrected submission that replaced this job's."""
+    replaced_filename = TextField(null=True)
+    """The name that this job's file had until that correction."""
+
+    # The price
+    pages = IntegerField(null=True)
+    """The number of pages priced. If they are estimated, this is the page limit with headroom."""
+    pages_guessed = BooleanField(default=False)
+    """The pages could not be counted exactly."""
+    page_count = JSONField(null=True)
+    """The `PageCount` of a document whose pages are estimated."""
+    estimate = BigIntegerField(null=True)
+    """The quoted cost. If the pages are estimated, it is the smallest reservation to start with, until admission."""
+    cost = BigIntegerField(default=0)
+    """What the job has cost so far."""
+
+    # The result. One that is assembled from page ranges is stored as it grows, so these may be set before completion.
+    provenance = OptionalEnumField(Provenance)
     in_local_mode = BooleanField(null=True, default=False)
     """The job was parsed in local mode, so its result is no fallback. None for jobs of earlier releases."""
-    work_key = TextField(null=True)
-    leader_job_id = UUIDField(null=True, column_name="twin_of")
-    reused_from = UUIDField(null=True)
-    redoes = UUIDField(null=True)
-    user_metadata = JSONField(null=True)
-    has_webhooks = BooleanField(default=False)
-    erased_at = OptionalUtcField()
-    batch_id = UUIDField(null=True)
-    token = TextField(null=True)
-    is_private = BooleanField(default=False)
-    archive_bytes = BigIntegerField(null=True)
-    failed_pages = JSONField(null=True)
-    warnings = JSONField(null=True)
-    reader_format = JSONField(null=True)
-    reader_finished = BooleanField(default=False)
-    version = BigIntegerField(default=0)
-    split = BooleanField(default=False)
-    done_pages = TextField(null=True, default="")
-    inherited_pages = TextField(null=True)
-    old_remaining_pages = TextField(null=True, column_name="remaining_pages")
-    fallback_pages = TextField(null=True)
-    paid_pages = IntegerField(default=0)
-    partial_bytes = BigIntegerField(default=0)
-    parts = JSONField(null=True)
-    routing = TextField(default="provider")
-    unrouted_reason = TextField(null=True)
-    routing_note = TextField(null=True)
-    local_pages = IntegerField(default=0)
-    blank_pages = IntegerField(default=0)
-    local_version = IntegerField(default=1)
-    routing_saved = BigIntegerField(default=0)
-    simulated = BooleanField(default=False)
-    replaced_by = UUIDField(null=True)
-    replaced_filename = TextField(null=True)
-    offer = JSONField(null=True)
-    offer_key = TextField(null=True, default="")
-    newest_parse_at = OptionalUtcField()
+    parsed_path = TextField(null=True)
+    """The store path of the Markdown. With `parts`, that of the newest part."""
+    parsed_sha256 = TextField(null=True)
+    parsed_pages = IntegerField(null=True)
+    """The number of pages in the result."""
     parsed_at = OptionalUtcField()
+    """When the oldest of its pages was parsed."""
+    truncated = BooleanField(default=False)
+    """Pages may be missing at the end."""
+    archive_bytes = BigIntegerField(null=True)
+    """The size of the archive with the provider's full result. None before migration 0029."""
+    failed_pages = JSONField(null=True)
+    """The pages that could not be parsed. None before migration 0029."""
+    warnings = JSONField(null=True)
+    """The parts of the result that could not be fetched. None before migration 0029."""
+    done_pages = TextField(null=True, default="")
+    """The `PageSet` that the job is done with."""
+    inherited_pages = TextField(null=True)
+    """The pages that a retry or redo need not parse again. Set until it has taken the earlier result over."""
+    paid_pages = IntegerField(default=0)
+    """The number of pages that came from the provider."""
+    fallback_pages = TextField(null=True)
+    """The `PageSet` that the local parser stood in for."""
+    partial_bytes = BigIntegerField(default=0)
+    """The size of the result until it is complete."""
+    parts = JSONField(null=True)
+    """The `StoredPart`s of an unfinished result that is in several sets of files."""
+
+    # Routing
+    local_pages = IntegerField(default=0)
+    """The number of pages that routing kept local."""
+    blank_pages = IntegerField(default=0)
+    """How many of those the provider might not have made."""
+    local_version = IntegerField(default=1)
+    """The version of the local parser that made the local and fallback pages."""
+    unrouted_reason = TextField(null=True)
+    """A code that says why the document was not divided."""
+    routing_note = TextField(null=True)
+    """The same, in words."""
+
+    # Duplicates and reuse
+    work_key = TextField(null=True)
+    """Equal for duplicates."""
     retired_key = TextField(null=True)
+    """Replaces the work key of a job with `disable_cache`, whose `offer` names the pages that it retires."""
+    leader_job_id = UUIDField(null=True, column_name="twin_of")
+    """The running duplicate that this job waits for."""
+    offer = JSONField(null=True)
+    """The `Offer` that other jobs may copy from."""
+    offer_key = TextField(null=True, default="")
+    """Indexes the offer."""
+    newest_parse_at = OptionalUtcField()
+    """When the offer's newest page was parsed. It is part of that index."""
+    reused_from = UUIDField(null=True)
+    """The job whose result this one copied. If several, the last."""
+    copied_from = JSONField(null=True)
+    """The ids of all jobs that it copied from. None for copies made by earlier releases."""
+    copied_pages = IntegerField(default=0)
+    """The number of the provider's pages that this document did not pay for on this tier."""
+
+    # Rows of earlier releases. Only `domain.job.earlier_releases` knows what the `old_` columns mean.
+    old_remaining_pages = TextField(null=True, column_name="remaining_pages")
     old_own_pages = TextField(default="", column_name="own_pages")
     old_absent_from = IntegerField(null=True, column_name="absent_from")
-    copied_pages = IntegerField(default=0)
-    reuse_saved = BigIntegerField(default=0)
-    copied_from = JSONField(null=True)
     has_old_work_key = BooleanField(default=False)
+    """The work key has yet to be upgraded."""
+    reuse_saved = BigIntegerField(default=0)
+    """What reuse saved. Newer jobs have a `DirectBill` instead."""
+    routing_saved = BigIntegerField(default=0)
+    """What routing saved. Newer jobs have a `DirectBill` instead."""
+    simulated = BooleanField(default=False)
+    """A trial's job that was left in live data; see `models.trial.open_data`."""
 
 
 class Attempt(Base):

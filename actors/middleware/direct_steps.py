@@ -124,7 +124,10 @@ class DirectSteps(Middleware):
         self._context().enqueue(step.actor_name, job_id=step.snapshot.job.job_id)
 
     def _resume_sending(self, redelivered: MessageProxy) -> None:
-        """A worker may have died in an upload for this message. The scheduler would wait out the upload's lease."""
+        """Resume the upload of a redelivered message's job.
+
+        Its worker may have died, and the scheduler would wait out the upload's lease.
+        """
         if redelivered.actor_name not in _MAY_LEAD_TO_SENDING:
             return
         with suppress(StoreUnavailable):

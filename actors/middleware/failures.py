@@ -68,7 +68,7 @@ class FailureHandler(Middleware):
 
     @property
     def actor_options(self) -> set[str]:
-        """`throws` lists expected exceptions, which are logged without a traceback."""
+        """Declare the option `throws`, which lists the exceptions that are logged without a traceback."""
         return {"throws"}
 
     def before_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
@@ -149,5 +149,5 @@ def _dead_letter(message: MessageProxy, error: BaseException) -> None:
 
 
 def _is_submission(message: MessageProxy) -> bool:
-    """A submission may exist only as this message, so an outage does not dead-letter it early."""
+    """True for a submit message. It may be the submission's only copy, so an outage does not dead-letter it early."""
     return bool(message.actor_name == "submit_document")

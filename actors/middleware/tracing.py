@@ -21,7 +21,7 @@ class _CurrentSpan(threading.local):
 
 
 class Tracing(Middleware):
-    """Must come after `Correlation`, whose ids it reads."""
+    """Records a span for each message. It must come after `Correlation`, whose ids it reads."""
 
     def __init__(self) -> None:
         self._current = _CurrentSpan()

@@ -267,7 +267,10 @@ class NoResult:
         return self.attempt.state == AttemptState.SENT and is_overdue(self.context, self.attempt, margin_s)
 
     def _may_send_again(self) -> bool:
-        """A document, or each range of it, gets at most two provider jobs of its own."""
+        """Whether the job may be sent again.
+
+        A document, or each range of it, gets at most two provider jobs of its own.
+        """
         return all(other.state == AttemptState.NEVER_MADE or other.borrowed for other in self._earlier_attempts())
 
     def _earlier_attempts(self) -> list[Attempt]:

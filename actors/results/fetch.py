@@ -32,7 +32,7 @@ FIRST_RENEWAL: Final = timedelta(seconds=1)
 
 @contextmanager
 def collect_result(context: Context, job: Job, attempt: Attempt, result: ProviderResult) -> Iterator[ParsedDocument]:
-    """Download a completed job's files and yield the result. Call `complete_job` inside the block.
+    """Download a completed job's files and yield the result. Call `store_part` inside the block.
 
     Raises:
         InvalidResponse: the response has no usable result.
@@ -81,7 +81,10 @@ def _download_files(
 
 
 def _checkpoint_path(job: Job, result: ProviderResult) -> str:
-    """In the staging area under the job's id, so that a deletion or the daily clean-up removes an abandoned one."""
+    """Return the path of a result's download checkpoint.
+
+    It is in the staging area under the job's id, so that a deletion or the daily clean-up removes an abandoned one.
+    """
     return f"{STAGING}/{job.job_id}.downloads-{sha256(result.job.id.encode()).hexdigest()[:16]}"
 
 

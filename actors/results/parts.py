@@ -114,7 +114,7 @@ def _stage(context: Context, stack: ExitStack, job: Job, part: Part) -> tuple[Pa
 
 
 def _path_of(job: Job, part: Part, end: AttemptEnd | None) -> str:
-    """A part that is stored again after a crash gets the same path."""
+    """Return the store path for a part. A part that is stored again after a crash gets the same path."""
     user_id = job.document.user_id
     if part.is_final:
         return parsed_path(user_id, job.document_id)

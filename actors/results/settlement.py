@@ -94,7 +94,7 @@ def _is_under_a_limit(context: Context, attempt: Attempt) -> bool:
 
 
 def _reserved_for_own_pages(attempt: Attempt) -> Millicredits:
-    """A range's reservation may also cover the job's later ranges."""
+    """The part of an attempt's reservation that is for its own pages. The rest covers the job's later ranges."""
     if attempt.page_limit and attempt.page_price:
         return Millicredits(min(attempt.estimate, attempt.page_limit * attempt.page_price))
     return Millicredits(attempt.estimate)

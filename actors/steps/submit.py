@@ -205,7 +205,7 @@ def _fits(context: Context, document: Document, content: records.StoredFile) -> 
 
 
 def _delete_superseded_files(context: Context, job: Job) -> None:
-    """If this fails, the files go when the document is deleted."""
+    """Delete the files that a correction replaced. If this fails, the files go when the document is deleted."""
     with suppress(StoreUnavailable):
         for path in superseded_files(records.get_job(job.job_id).document):
             context.store.delete(path)

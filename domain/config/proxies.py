@@ -67,7 +67,7 @@ class Proxies:
             return None
         if not _is_loopback(host):
             return _parse(variable, value)
-        # A remote proxy would reach its own loopback. TLS through a local proxy is somebody inspecting the calls.
+        # A remote proxy would reach its own loopback. TLS through a local proxy means that a tool inspects the calls.
         with suppress(BadSetting):
             if scheme == "https" and _is_loopback((proxy := _parse(variable, value)).host):
                 return proxy

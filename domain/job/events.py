@@ -70,7 +70,10 @@ FREE: Final = Cost(ZERO, "no charge")
 
 @dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(field,))
 class Event:
-    """Every subclass is a frozen, keyword-only dataclass. `who` and `why` go to the job's history."""
+    """Something that happened to a job.
+
+    Every subclass is a frozen, keyword-only dataclass. `who` and `why` go to the job's history.
+    """
 
     def __init_subclass__(cls) -> None:
         dataclass(frozen=True, kw_only=True)(cls)

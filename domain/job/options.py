@@ -156,7 +156,7 @@ class _Output(_Section):
 
 
 class _PageRanges(_Section):
-    """Its fields are checked by `billable_pages`."""
+    """The option `page_ranges`. Its fields are checked by `billable_pages`."""
 
     model_config = ConfigDict(json_schema_extra={"additionalProperties": False})
 
@@ -228,7 +228,10 @@ class _Processing(_PricedSection):
 
 
 class _Options(_Section):
-    """The provider's other top-level fields are set by Parsegate, or have no price."""
+    """The parse options that a submission may set.
+
+    The provider's other top-level fields are set by Parsegate, or have no price.
+    """
 
     model_config = ConfigDict(json_schema_extra={"additionalProperties": False})
 

@@ -124,5 +124,8 @@ EMPTY: Final = PageSet()
 
 @lru_cache(maxsize=1024)
 def _parse_short(text: str) -> PageSet:
-    """Every step of a job parses its remaining pages, and each range those of the earlier ranges."""
+    """Parse a short set of pages, with a cache.
+
+    Every step of a job parses its remaining pages, and each range those of the earlier ranges.
+    """
     return PageSet.joining(parse_target_pages(text))

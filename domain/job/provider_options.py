@@ -33,7 +33,10 @@ def _raise_zero_limits(control: dict[str, Any]) -> None:
 
 
 def _drop_features_that_are_off(processing: dict[str, Any]) -> None:
-    """The provider knows neither false nor "default" for most of these, and each is off unless it is requested."""
+    """Remove the unpriced features that are set to false or "default".
+
+    The provider accepts neither value for most of them, and each is off unless it is requested.
+    """
     rules = [rule["parsing_conf"] for rule in processing.get("auto_mode_configuration", ())]
     for section in (processing, *rules):
         for name in UNPRICED_IN_RULES:

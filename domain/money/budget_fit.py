@@ -100,7 +100,10 @@ class BudgetProjection:
         return Fit(False, None, "it does not fit in any budget period of the next ten years")
 
     def _lower_bound(self, amount: int) -> datetime:
-        """Windows only fill up, so an amount cannot start earlier than a smaller or equal one did."""
+        """The earliest time at which an amount may fit.
+
+        Windows only fill up, so an amount cannot start earlier than a smaller or equal one did.
+        """
         index = bisect_right(self._lower_bounds, amount, key=_bound_amount)
         return self._lower_bounds[index - 1][1] if index else self.now
 

@@ -57,7 +57,7 @@ class Account:
         return self.limits.hourly if held is None else (*self.limits.hourly, held)
 
     def safe_rate(self, group: EndpointGroup, now: datetime) -> Rate | None:
-        """As in `Gate`."""
+        """The rate at which a group's calls are not expected to be refused. See `Gate`."""
         if self.learned[SHARED].is_limited:
             return ONE_AT_A_TIME
         learned = self.learned[group]
@@ -68,7 +68,7 @@ class Account:
         return learned.safe_rate(now, trusted=trusted)
 
     def expects_429(self, group: EndpointGroup, now: datetime) -> bool:
-        """As in `Gate`."""
+        """Whether a group was refused before, and has no reduced rate now. See `Gate`."""
         learned = self.learned[group]
         return learned.refused_at is not None and learned.held_rate(now) is None
 

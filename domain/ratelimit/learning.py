@@ -188,7 +188,7 @@ class Learned:
         return window_s
 
     def _hold_again(self, ceiling: int, cut_at: datetime, history: CallHistory, now: datetime) -> Learned:
-        """A test has met a limit again."""
+        """Restore a learned limit, after its test has met a refusal."""
         accepted = history.busiest(self.window_s)
         hold = self._hold_duration(self.retests)
         if self.retest_at is None or self.retest_at - cut_at < hold / 3:

@@ -75,7 +75,10 @@ class ParserBulkhead:
                 self._changed.notify_all()
 
     def _wait_for_room(self, tenant: str) -> None:
-        """One thread of a tenant waits in any case, so that a parser that becomes free has work."""
+        """Wait until the tenant may use a parser, or raise `ParsersBusy`.
+
+        One thread of a tenant waits in any case, so that a parser that becomes free has work.
+        """
         is_next = not self._waiting[tenant]
         give_up_at = time.monotonic() + MAX_WAIT_S
         self._waiting[tenant] += 1

@@ -240,7 +240,7 @@ def spacing(gate: Gate) -> timedelta:
 
 
 def describe_rate(rate: Rate) -> str:
-    """``50 per 10 s``."""
+    """Format a rate, as in ``50 per 10 s``."""
     return f"{rate.count} per {rate.seconds} s"
 
 

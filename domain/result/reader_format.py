@@ -78,7 +78,10 @@ class ReaderFormat:
         return _numbered(self.page_prefix, page.page_number) + content + _numbered(self.page_suffix, page.page_number)
 
     def _failed(self, page: ParsedPage) -> str:
-        """Unless the caller chose otherwise, a notice: `load_data` returns nothing but text."""
+        """The text that stands for a failed page.
+
+        By default it is a notice, because `load_data` returns nothing but text.
+        """
         error = page.error or "unknown error"
         prefix = self.replace_failed_page_with_error_message_prefix
         suffix = self.replace_failed_page_with_error_message_suffix

@@ -124,7 +124,10 @@ class Authentication:
         return bearer
 
     async def _from_cookie(self, req: falcon.asgi.Request, known_for_s: float) -> Bearer:
-        """A cookie is valid only on the dashboard, and a bearer token only outside it."""
+        """Authenticate a request by its session cookie, or redirect to the login.
+
+        A cookie is valid only on the dashboard, and a bearer token only outside it.
+        """
         session = self._sessions.from_request(req)
         bearer = None if session is None else await self._from_session(session, known_for_s)
         if bearer is None:

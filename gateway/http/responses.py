@@ -20,7 +20,7 @@ _T = TypeVar("_T")
 
 
 def json_number(amount: Decimal) -> int | float:
-    """A whole amount is written without a fraction: ``3``, not ``3.0``."""
+    """Convert an amount to a JSON number. A whole amount is written without a fraction: ``3``, not ``3.0``."""
     if amount == amount.to_integral_value():
         return int(amount)
     return float(amount)
@@ -54,7 +54,10 @@ Warnings = Annotated[list[str], Field(description="What is missing from the resu
 
 
 def _allow_new_fields(schema: dict[str, Any]) -> None:
-    """Unknown fields are forbidden only to catch typos here. Clients must expect new ones."""
+    """Let a response's schema accept unknown fields.
+
+    Clients must expect new ones; the model forbids them only to catch typos.
+    """
     del schema["additionalProperties"]
 
 

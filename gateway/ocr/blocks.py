@@ -123,7 +123,10 @@ class BlockWriter:
         return OcrBlock(type=kind, content=content, **(box or self._whole_page)._asdict())
 
     def _name_tables(self, blocks: Sequence[OcrBlock]) -> None:
-        """Items and Markdown may spell a table differently, so they are matched by position."""
+        """Give each table block its table's id.
+
+        Items and Markdown may spell a table differently, so they are matched by position.
+        """
         if len(blocks) == len(self._tables):
             for block, table in zip(blocks, self._tables, strict=True):
                 block.table_id = table.id
@@ -138,7 +141,7 @@ def _items_from_markdown(page: Page) -> list[Json]:
 
 
 def _boxes(item: Json) -> list[Any]:
-    """A container, such as a list, may have boxes only on its entries."""
+    """An item's boxes, or else those of its entries. A container, such as a list, may have none of its own."""
     return item.get("bbox") or [box for child in item.get("items") or () for box in _boxes(child)]
 
 

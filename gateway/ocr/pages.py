@@ -19,7 +19,10 @@ _TABLE_EXTENSIONS: Final = {"markdown": "md", "html": "html"}
 
 
 class ResponseWriter:
-    """Images and tables are numbered through the whole response."""
+    """Converts a result's pages to those of an OCR response.
+
+    Images and tables are numbered through the whole response.
+    """
 
     def __init__(self, request: OcrRequest, result: OcrResult) -> None:
         self._request = request
@@ -88,7 +91,7 @@ class ResponseWriter:
         )
 
     def _next_image_id(self, image: Artifact) -> str | None:
-        """None for an image that the request leaves out."""
+        """Give an image the next id. Return None if the request leaves it out."""
         limit = self._request.image_limit
         if limit is not None and self._image_count >= limit:
             return None

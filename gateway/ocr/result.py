@@ -68,7 +68,7 @@ class _Numbered(msgspec.Struct):
 
 
 class OcrResult:
-    """Reading raises `ResultLost` or `StoreUnavailable`."""
+    """A job's stored result, as the OCR API reads it. Reading raises `ResultLost` or `StoreUnavailable`."""
 
     def __init__(self, store: Store, job: Job, archive: ResultArchive | None, expects_local: bool) -> None:
         self.job = job

@@ -47,7 +47,10 @@ def format_of(table: str) -> TableFormat:
 
 
 def convert_table(table: str, table_format: TableFormat) -> str:
-    """An HTML table stays as it is if it has no cells, or repeating its merged cells would make it huge."""
+    """Convert a table between Markdown and HTML.
+
+    An HTML table stays as it is if it has no cells, or repeating its merged cells would make it huge.
+    """
     if format_of(table) == table_format:
         return table
     if table_format == "html":

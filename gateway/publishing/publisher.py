@@ -82,7 +82,7 @@ class Publisher(Protocol):
             StoreUnavailable: the message may not be durable. Sending it again is harmless.
         """
 
-    async def nudge(self, message: Message) -> None:
+    async def try_publish(self, message: Message) -> None:
         """Send on a best-effort basis. A failure is only logged, because the scheduler retries unfinished jobs."""
 
 
@@ -152,7 +152,7 @@ class AmqpPublisher:
         if session is not None:
             await session.close()
 
-    async def nudge(self, message: Message) -> None:
+    async def try_publish(self, message: Message) -> None:
         try:
             await self.send(message, min(BEST_EFFORT_TIMEOUT_S, self._confirm_timeout_s))
         except StoreUnavailable as error:
@@ -324,10 +324,10 @@ class EmbeddedPublisher:
         return True
 
     async def start(self) -> None:
-        """There is nothing to connect to."""
+        """Do nothing: there is no broker to connect to."""
 
     async def stop(self) -> None:
-        """There is nothing to disconnect from."""
+        """Do nothing: there is no broker to disconnect from."""
 
     async def send(self, message: Message) -> None:
         """Commit the event's provider job id and make its job due soon, then enqueue the message."""
@@ -336,7 +336,7 @@ class EmbeddedPublisher:
             await run_in(self._pool, self._persist, job_id, provider_job_id)
         self._enqueue(message)
 
-    async def nudge(self, message: Message) -> None:
+    async def try_publish(self, message: Message) -> None:
         self._enqueue(message)
 
     def _persist(self, job_id: UUID, provider_job_id: str | None) -> None:

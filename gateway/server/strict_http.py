@@ -128,7 +128,7 @@ class StrictProtocol(HttpToolsProtocol):
             self.transport.close()
 
     def _unsupported_upgrade_warning(self) -> None:
-        """Called after an `Upgrade` request. The parser treats all further bytes as the new protocol."""
+        """Stop reading after an `Upgrade` request, because the parser treats all further bytes as the new protocol."""
         self._stopped_reading = True
         self.cycle.keep_alive = False
 

@@ -55,7 +55,7 @@ class EmbeddedDatabase(SqliteDatabase):
             super().rollback()
 
     def run_sql(self, sql: str, parameters: Sequence[Any] = ()) -> Any:
-        """See `ServerDatabase.run_sql`."""
+        """Execute SQL and return its cursor, like `ServerDatabase.run_sql`."""
         return self.execute_sql(sql, parameters)  # type: ignore[no-untyped-call]
 
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 else:
 
     class _TypedField(Field, Generic[_Value]):
-        """Peewee's fields are generic in its stubs only."""
+        """A field that is generic at run time. Peewee's fields are generic in its stubs only."""
 
 
 class _MemberField(_TypedField[_Value]):

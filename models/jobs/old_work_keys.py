@@ -55,7 +55,10 @@ def _read(query: Iterable[Job]) -> list[Job]:
 
 
 def _new_key(settings: Settings, job: Job, upload_name_of: Callable[[Document], str]) -> str | None:
-    """A key that was made for another provider, or under other settings, stays as it is."""
+    """Return a job's work key in today's form.
+
+    A key that was made for another provider, or under other settings, stays as it is.
+    """
     content_sha256, extension = file_of(job)
     if content_sha256 is None:
         return job.work_key

@@ -165,7 +165,7 @@ def _document_columns(submission: Submission, document_id: UUID, content_sha256:
 
 
 def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
-    """A redo copies these columns too."""
+    """The job's columns that come from its submission. A redo copies them too."""
     return {
         "tenant": submission.tenant,
         "is_private": submission.is_private,

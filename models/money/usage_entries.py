@@ -146,7 +146,10 @@ def _job_entries(provenance: Provenance, has_some: Any, pages: Any, cached: Any 
 
 
 def _copied_pages() -> Any:
-    """A retry's `copied_pages` also has those that its document paid for on another tier, so it counts what is left."""
+    """The SQL for the pages that a job copied from other documents.
+
+    A retry's `copied_pages` also has those that its document paid for on another tier, so it counts what is left.
+    """
     attempt: Any = Attempt.alias()
     job: Any = Job.alias()
     paid = (

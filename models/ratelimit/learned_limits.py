@@ -30,7 +30,10 @@ def load_account(
 
 
 def _load(row: RateLimitState, shortest_s: int) -> Learned:
-    """A learned limit applies whatever is configured. A count of successes applies only to its own window."""
+    """Read what was learned from a row.
+
+    A learned limit applies whatever is configured. A count of successes applies only to its own window.
+    """
     if row.proven is None or row.window_s is None or (row.ceiling is None and row.window_s != shortest_s):
         return Learned.initial(shortest_s)
     return Learned(row.ceiling, row.cut_at, row.proven, row.window_s, row.refused_at, row.retest_at, row.retests)

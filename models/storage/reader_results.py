@@ -94,7 +94,7 @@ class ReaderResult:
         return self._with_truncation("\n\n".join(filter(None, (page[content].strip("\n") for page in self.pages))))
 
     def _with_truncation(self, text: str) -> str:
-        """`load_data` drops everything but the text, so the text itself has to say that it is incomplete."""
+        """Add a notice to the text of a truncated result. `load_data` drops everything but the text."""
         if not self.job.truncated:
             return text
         return with_notice(
@@ -178,7 +178,10 @@ def _page_hints(image: Artifact, linked: Mapping[str, int], offset: int) -> Iter
 
 
 def _index_offset(images: Sequence[Artifact], page_numbers: Collection[int]) -> int:
-    """Names such as ``img_p0_1.png`` count pages from 0 in v1. v2 does not document it, so check that they fit."""
+    """What to add to the index in an image's name to get its page number.
+
+    Names such as ``img_p0_1.png`` count pages from 0 in v1. v2 does not document it, so check that they fit.
+    """
     indexes = [int(match[1]) for image in images if (match := INDEX_IN_NAME.search(image.name))]
     return max((1, 0), key=lambda offset: sum(index + offset in page_numbers for index in indexes))
 

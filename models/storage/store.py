@@ -273,7 +273,7 @@ class Writer:
         raise NotImplementedError
 
     def _remove(self) -> None:
-        """Nothing remains of an anonymous file."""
+        """Do nothing, because nothing remains of an anonymous file."""
 
 
 class _DiskWriter(Writer):

@@ -42,8 +42,8 @@ from models.trial.selection import open_data_to_read
 from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
 from parsegate.cli.formatting import mode_name
+from parsegate.cli.quote_notes import read_rate
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
-from parsegate.doctor.price_check import describe_rate
 from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
@@ -116,7 +116,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     yield _run_check(
         "store", lambda: _check_store(settings), "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
     )
-    yield Finding("prices", True, describe_rate(settings, ask_gateway=mode_response is not None))
+    yield Finding("prices", True, _describe_rate(settings, ask_gateway=mode_response is not None))
     yield _check_ocr(settings)
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
     yield _run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)
@@ -137,8 +137,21 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield _run_check("provider", lambda: _check_provider(settings, current_mode), fix)
 
 
+def _describe_rate(settings: Settings, *, ask_gateway: bool) -> str:
+    """Describe the assumed price of a credit: the running gateway's, which may differ, or else this command's."""
+    rate = settings.prices_at(datetime.now(UTC)).rate
+    if ask_gateway:
+        # The gateway check reports a failure. A gateway of an earlier version states no rate.
+        with suppress(parsegate_client.ParsegateError, ParsegateError, KeyError), connect(settings) as client:
+            rate = read_rate(call(client, "POST", "/v1/quote", json={"pages": 1}))
+    return f"assuming {rate}; compare it with your invoice, and set PARSEGATE_PLAN or PARSEGATE_USD_PER_CREDIT"
+
+
 def _check_ocr(settings: Settings) -> Finding:
-    """OCR is optional, so its absence is a failure only if the settings name a language."""
+    """Check that OCR and its languages are installed.
+
+    OCR is optional, so its absence is a failure only if the settings name a language.
+    """
     if (wanted := choose_languages(settings.ocr_languages)).missing and settings.ocr_languages:
         problem = f"PARSEGATE_OCR_LANGUAGES needs {', '.join(wanted.missing)}, which is not installed"
         return Finding("OCR", False, problem, f"install it ({install_command(wanted.missing)})")

@@ -28,7 +28,10 @@ def spreadsheet_estimate(terms: Terms) -> int:
 
 
 def spreadsheet_allowance(terms: Terms) -> int:
-    """A page limit may not cap a spreadsheet's bill, so allow a whole page's price for every sheet and every cell."""
+    """The maximum that the spreadsheet probe may cost.
+
+    A page limit may not cap a spreadsheet's bill, so allow a whole page's price for every sheet and every cell.
+    """
     return max(spreadsheet_estimate(terms), SHEETS * (1 + CELLS_PER_SHEET) * terms.page_price)
 
 

@@ -315,7 +315,7 @@ class _Body(httpx.SyncByteStream):
 
 @functools.cache
 def _default_tls() -> ssl.SSLContext:
-    """Shared by the process, because loading the CA certificates takes 20 ms."""
+    """Return the default TLS context. The process shares it, because loading the CA certificates takes 20 ms."""
     try:
         return httpx.create_ssl_context()
     except OSError as error:

@@ -72,7 +72,7 @@ class RecordingPublisher:
             raise StoreUnavailable("RabbitMQ at secret-host is not connected")
         self.sent.append(message)
 
-    async def nudge(self, message: Message) -> None:
+    async def try_publish(self, message: Message) -> None:
         """Record the message."""
         self.enqueued.append(message)
 

@@ -16,12 +16,11 @@ from urllib.parse import urlsplit
 
 import httpx
 
-from actors.admission.work_keys import upgrade_old_work_keys
 from actors.backlog import Backlog
 from actors.context import Context
 from actors.registry import run_actor
 from actors.scheduler.loop import sweep
-from actors.startup import close_context
+from actors.startup import close_context, upgrade_old_work_keys
 from actors.steps.submit import submit_document
 from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission

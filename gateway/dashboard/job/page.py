@@ -91,7 +91,10 @@ class JobPage(Page):
             resp.set_headers(_HEADERS)
 
     def _context(self, job: Job, source: Job, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-        """`source` is the job that holds the result: `job` itself, or a later one for the same document."""
+        """Build the template's variables.
+
+        `source` is the job that holds the result: `job` itself, or a later one for the same document.
+        """
         position = estimate_start(job, configured_limits(self._settings), formatter.now)
         state, may_change = job.state, viewer.bearer.has_scope(TokenScope.SUBMIT)
         is_own = viewer.bearer.user_id in (None, job.document.user_id)

@@ -115,7 +115,7 @@ def _upload_form(chosen: Fields, formatter: Formatter) -> dict[str, Any]:
 
 
 def search_limit() -> asyncio.Semaphore:
-    """Text search may scan every filename. This limit keeps searches from blocking other requests."""
+    """Create the limit on concurrent text searches. One may scan every filename, and so block other requests."""
     return asyncio.Semaphore(MAX_CONCURRENT_SEARCHES)
 
 

@@ -147,16 +147,16 @@ def words(code: str, kind: str) -> str:
 
 
 def counted(number: int, noun: str) -> str:
-    """``1 job``, ``1,200 jobs``."""
+    """Format a count with its noun, as in ``1 job`` or ``1,200 jobs``."""
     return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"
 
 
 def describe_span(seconds: int) -> str:
-    """``10 seconds``, or ``hour`` for exactly one, to follow "per" or "the last"."""
+    """Format a duration to follow "per" or "the last": ``10 seconds``, or ``hour`` for exactly one."""
     size, unit = next((size, unit) for size, unit in _UNITS if seconds % size == 0)
     return unit if seconds == size else counted(seconds // size, unit)
 
 
 def describe_rate(rate: Rate) -> str:
-    """``50 per 10 seconds``."""
+    """Format a rate, as in ``50 per 10 seconds``."""
     return f"{rate.count:,} per {describe_span(rate.seconds)}"

@@ -66,7 +66,7 @@ def _convert_item(item: Json, lines: Mapping[str, deque[list[Json]]]) -> Json:
 
 
 def _enclosing_box(boxes: Sequence[Json]) -> Json | None:
-    """v1 has one box for an item, where v2 has one for each of its parts."""
+    """The smallest box around all the boxes. v1 has one box for an item, where v2 has one for each of its parts."""
     if len(boxes) <= 1:
         return boxes[0] if boxes else None
     left, top = min(box["x"] for box in boxes), min(box["y"] for box in boxes)

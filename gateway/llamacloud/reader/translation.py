@@ -138,7 +138,10 @@ def _tier(values: Values) -> str | None:
 
 
 def _page_limit(values: Values) -> Iterator[Setting]:
-    """In v1, 0 means no limit, and the limit also applies to `target_pages`; v2 would ignore it there."""
+    """Translate `max_pages`.
+
+    In v1, 0 means no limit, and the limit also applies to `target_pages`; v2 would ignore it there.
+    """
     if not (limit := values.get("max_pages")):
         return
     if target := values.get("target_pages"):
@@ -148,7 +151,10 @@ def _page_limit(values: Values) -> Iterator[Setting]:
 
 
 def _outputs(values: Values, tier: str) -> Iterator[Setting]:
-    """By default v1 makes images, pipe tables and a spreadsheet of the tables. v2 has to be asked for each."""
+    """Translate the choice of outputs.
+
+    By default v1 makes images, pipe tables and a spreadsheet of the tables. v2 has to be asked for each.
+    """
     wanted = {
         "embedded": values.get("save_images", True) and not values.get("disable_image_extraction"),
         "layout": values.get("extract_charts") or values.get("inline_images_in_markdown"),

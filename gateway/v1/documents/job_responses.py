@@ -126,7 +126,10 @@ class JobResponse(ResponseModel):
 
     @classmethod
     def from_job(cls, job: Job, settings: Settings, completeness: Completeness, saved: int) -> Self:
-        """Dollars use the price at the time that it finished or was last updated. `saved` is in millicredits."""
+        """Describe a job.
+
+        Dollars use the price at the time that it finished or was last updated. `saved` is in millicredits.
+        """
         prices = past_prices(settings, job.finished_at or job.updated_at)
         has_result = shows_result(job)
         return cls(

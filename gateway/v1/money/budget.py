@@ -191,7 +191,9 @@ def users_by_default(
 
 
 def can_see_budget(bearer: Bearer, entry: Balance) -> bool:
-    """An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's.
+    """Whether a token may see a budget.
+
+    An admin token sees every budget. Others see the global ones, their own, their tenant's and their user's.
 
     A private token sees no budget that other users spend from.
     """

@@ -358,7 +358,10 @@ def _fits_in_ranges(
     whole: Sequence[Fit],
     now: datetime,
 ) -> list[Fit]:
-    """With `split`, a document that does not fit as a whole starts as soon as its smallest range does."""
+    """Say for each document whether it fits with `split`.
+
+    One that does not fit as a whole starts as soon as its smallest range does.
+    """
     limit, amounts = min((capacity.limit_at(now) for capacity in capacities), default=None), []
     for plan, fit in zip(plans, whole, strict=True):
         first = plan if fit.fits or plan.floor else plan_range(plan, plan.wanted, split=True, limit=limit)

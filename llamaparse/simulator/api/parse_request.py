@@ -48,7 +48,7 @@ NOT_IN_CACHE_KEY: Final = {
 
 
 class StrictModel(BaseModel):
-    """Unknown fields are errors, as with the provider (``Extra inputs are not permitted``)."""
+    """A model that rejects unknown fields, as the provider does (``Extra inputs are not permitted``)."""
 
     model_config = ConfigDict(extra="forbid")
 
@@ -106,7 +106,7 @@ class PageRanges(StrictModel):
         return value
 
     def selection(self) -> PageSelection:
-        """`target_pages` takes precedence where both are given."""
+        """The pages to parse. `target_pages` takes precedence where both are given."""
         if self.target_pages is not None:
             return PageSelection.parse(self.target_pages)
         return PageSelection(max_pages=self.max_pages)
@@ -250,7 +250,7 @@ class WebhookConfiguration(StrictModel):
         return value
 
     def subscribes_to(self, event: Event) -> bool:
-        """A configuration without a list of events subscribes to all of them."""
+        """Whether this webhook receives an event. Without a list of events, it receives all of them."""
         return self.webhook_url is not None and (self.webhook_events is None or event in self.webhook_events)
 
 

@@ -107,7 +107,7 @@ def _fields(element: Element) -> Json:
 
 
 def _typed_cell(cell: str) -> str | float | None:
-    """A cell of `rows` is a string, a number or null."""
+    """Convert a cell's text to a string, a number or null, as in the provider's `rows`."""
     if NUMBER.fullmatch(cell):
         return float(cell) if "." in cell else int(cell)
     return cell or None

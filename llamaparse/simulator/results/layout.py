@@ -38,7 +38,7 @@ MAX_PADDING: Final = 40
 
 @dataclass(frozen=True)
 class Element:
-    """`rows` holds the cells of a table and is empty for every other kind."""
+    """A block of a page. `rows` holds the cells of a table and is empty for every other kind."""
 
     kind: Kind
     markdown: str

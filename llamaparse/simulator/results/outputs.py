@@ -35,7 +35,7 @@ IMAGE_NAMES: Final[Mapping[ImageCategory, str]] = {
 
 @dataclass(frozen=True)
 class Image:
-    """Each page has one image of each requested category. It shows noise, not the page."""
+    """An image of a result. Each page has one image of each requested category. It shows noise, not the page."""
 
     index: int
     category: ImageCategory
@@ -72,7 +72,10 @@ class Outputs:
 
     @cached_property
     def images(self) -> dict[str, Image]:
-        """By file name. Without `images_to_save`, the figures that the Markdown links to are saved."""
+        """The result's images, by file name.
+
+        Without `images_to_save`, the figures that the Markdown links to are saved.
+        """
         pages, requested = self._result.document.pages, self._options.images_to_save
         pairs: list[tuple[ImageCategory, Page]]
         if requested is None:
@@ -219,7 +222,7 @@ def _with_page_size(page: Page, page_items: list[Json]) -> Json:
 
 
 def _confidence(page: Page) -> float:
-    """From 0.8 to 0.999, varying with the text."""
+    """Make up a page's confidence: from 0.8 to 0.999, varying with the text."""
     return (800 + zlib.crc32(page.text.encode(errors="replace")) % 200) / 1000
 
 

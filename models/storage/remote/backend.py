@@ -98,5 +98,5 @@ class FsspecBackend:
         return None
 
     def abort_uploads(self, folder: str, before: datetime, now: datetime) -> int:
-        """Google Cloud Storage and Azure discard unfinished uploads themselves, after a week."""
+        """Do nothing: Google Cloud Storage and Azure discard unfinished uploads themselves, after a week."""
         return 0

@@ -32,7 +32,7 @@ log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
 @dataclass
 class StagedFile:
-    """`confirm` is set once the file has been uploaded ahead of its move."""
+    """A file that waits to be moved into place. `confirm` is set once the file has been uploaded ahead of its move."""
 
     content: IO[bytes]
     sha256: str
@@ -134,7 +134,10 @@ class RemoteFiles:
             self._watchdog.run(partial(self._backend.delete, path))
 
     def list_files(self, folder: str, prefix: str = "") -> list[tuple[str, datetime | None]]:
-        """See `Backend.list_files`. Empty if listing is denied, so that deleting documents still works."""
+        """List files, like `Backend.list_files`.
+
+        The list is empty if that is denied, so that deleting documents still works.
+        """
         with store_errors("read", is_local=False):
             try:
                 return self._watchdog.run(lambda: list(self._backend.list_files(folder, prefix)), None)

@@ -94,7 +94,9 @@ class S3Backend:
         self._call("put_object", Key=self._prefix + path, Body=content, **checksum)
 
     def _needs_md5(self) -> bool:
-        """Object Lock requires a checksum, and Content-MD5 is the one that compatible stores accept too.
+        """Whether to send Content-MD5 with an upload.
+
+        Object Lock requires a checksum, and Content-MD5 is the one that compatible stores accept too.
 
         Directory buckets support neither, and some stores reject it beside another checksum.
         """
@@ -112,7 +114,10 @@ class S3Backend:
             yield item["Key"].removeprefix(self._prefix), item["LastModified"]
 
     def abort_uploads(self, folder: str, before: datetime, now: datetime) -> int:
-        """Only release 0.1 made multipart uploads, so the permission to list them is optional."""
+        """Abort the multipart uploads that began before a time, and count them.
+
+        Only release 0.1 made any, so the permission to list them is optional.
+        """
         aborted = 0
         with suppress(PermissionError, FileNotFoundError):
             for upload in list(self._list("list_multipart_uploads", "Uploads", f"{folder}/")):

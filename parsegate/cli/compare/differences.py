@@ -48,7 +48,7 @@ def align(local: Sequence[Word], provider: Sequence[Word]) -> list[Passage]:
 
 
 def _kind(words: Sequence[Word], unbalanced: set[tuple[str, str, bool]]) -> Kind:
-    """Words that both results have equally often have only moved."""
+    """Classify a difference. Words that both results have equally often have only moved."""
     changed = "".join(word.text for word in words if word.key in unbalanced)
     if any(map(str.isdigit, changed)):
         return Kind.NUMBERS

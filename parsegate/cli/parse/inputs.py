@@ -201,7 +201,7 @@ def _glob(root: str, parts: list[str]) -> Iterator[str]:
 
 
 def _guess_extension(path: Path) -> str:
-    """The provider detects a file's type from its extension."""
+    """Guess a file's extension from its content. The provider detects a file's type from its extension."""
     with path.open("rb") as file:
         head = file.read(16)
         kind = file_kind(file, "")

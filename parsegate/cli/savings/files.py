@@ -93,7 +93,10 @@ def describe_read_error(error: OSError) -> str:
 
 
 def _importance(size: int) -> float:
-    """Pages grow more slowly than bytes, because the largest files are mostly pictures."""
+    """A file's weight in the sample.
+
+    Pages grow more slowly than bytes, because the largest files are mostly pictures.
+    """
     return math.sqrt(size)
 
 

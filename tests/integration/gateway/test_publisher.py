@@ -332,7 +332,7 @@ def test_outage_fails_fast_and_recovers(broker: RabbitMQ) -> None:
             assert "not connected" in error_text
             assert took_s < 0.5
             with structlog.testing.capture_logs() as lines:
-                await publisher.nudge(event())
+                await publisher.try_publish(event())
             assert [line["log_level"] for line in lines if line.get("actor")] == ["warning"]
             await asyncio.to_thread(broker.start_app)
             await until(lambda: publisher.ready)
@@ -547,7 +547,7 @@ def test_embedded_send_commits_due_time_before_enqueueing(tmp_path: Path, was_s:
                 lambda _: due_when_enqueued.append(get_job(job.job_id).due_at), pool, lambda: now
             )
             assert publisher.ready
-            await publisher.nudge(event(str(job.job_id)))
+            await publisher.try_publish(event(str(job.job_id)))
             await publisher.send(event(str(job.job_id)))
 
         run(test)

@@ -6,7 +6,7 @@ from hashlib import sha256
 
 import pytest
 
-from actors.admission.work_keys import upgrade_old_work_keys
+from actors.startup import upgrade_old_work_keys
 from domain.job.states import JobState
 from domain.job.submission import result_paths
 from domain.money.amounts import Millicredits
