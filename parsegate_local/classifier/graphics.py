@@ -1,7 +1,7 @@
 """Tell graphics that carry content from those that only decorate text.
 
 Decoration is a short list: rules, panels behind text, bullets, and artwork that runs through the document.
-Anything else is content.
+Anything else is content. Running artwork may have words too, so the provider reads one page that has it.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from parsegate_local.pdf.layout.lines import Line
 
 _B = TypeVar("_B", bound=Box)
 _Identity = tuple[int, int, int, int]
+_ON_HARD_PAGE: Final = 0
+"""Stands for the first page of artwork that the provider reads anyway. It is lower than any page's number."""
 _MIN_SCAN_SHARE: Final = 0.7
 """Of the page's area. A scan may be placed within margins."""
 _MARGIN_SHARE: Final = 0.12
@@ -72,11 +74,13 @@ class Graphics:
         reason: None if they are all decoration, provided that `logos` and `stationery` run through the document.
         logos: small artwork in the margins that may hold words. Another page must have it too.
         stationery: larger artwork, and watermarks without words. Most pages must have it.
+        worded: those of both that may hold unread words.
     """
 
     reason: PageReason | None = None
     logos: list[Mark] = field(default_factory=list)
     stationery: list[Mark] = field(default_factory=list)
+    worded: list[Mark] = field(default_factory=list)
     reason_unless_running: PageReason = PageReason.PICTURE
 
 
@@ -86,21 +90,33 @@ class ArtworkCounter:
     def __init__(self) -> None:
         self._page_count = 0
         self._pages: Counter[_Identity] = Counter()
+        self._first_pages: dict[_Identity, int] = {}
 
-    def add(self, evidence: Evidence) -> None:
+    def add(self, number: int, evidence: Evidence, *, is_easy: bool) -> None:
         """Count the artwork of one page."""
         self._page_count += 1
         at_edges = [mark for mark in evidence.marks if not mark.is_rule and _is_near_edge(evidence.page, mark)]
-        self._pages.update(set(map(_identity, [*at_edges, *evidence.background])))
+        for identity in set(map(_identity, [*at_edges, *evidence.background])):
+            self._count(identity, 1, number if is_easy else _ON_HARD_PAGE)
 
     def export(self) -> dict[str, Any]:
         """Return what was counted, in a form that survives JSON."""
-        return {"pages": self._page_count, "artwork": list(self._pages.items())}
+        artwork = [(identity, count, self._first_pages[identity]) for identity, count in self._pages.items()]
+        return {"pages": self._page_count, "artwork": artwork}
 
     def merge(self, exported: dict[str, Any]) -> None:
         """Add what another counter has counted."""
         self._page_count += exported["pages"]
-        self._pages.update({tuple(identity): count for identity, count in exported["artwork"]})
+        for identity, count, first_page in exported["artwork"]:
+            self._count(tuple(identity), count, first_page)
+
+    def _count(self, identity: _Identity, count: int, first_page: int) -> None:
+        self._pages[identity] += count
+        self._first_pages[identity] = min(first_page, self._first_pages.get(identity, first_page))
+
+    def must_be_read(self, number: int, graphics: Graphics) -> bool:
+        """Whether a page is the first with some artwork that may hold words, and no hard page has that artwork."""
+        return any(self._first_pages.get(_identity(mark), number) == number for mark in graphics.worded)
 
     def is_running(self, graphics: Graphics) -> bool:
         """Whether all the artwork of a page is on enough other pages."""
@@ -141,10 +157,12 @@ def judge_graphics(evidence: Evidence, draft: Draft) -> Graphics:
         return Graphics(PageReason.PICTURE)
     is_scan = image_share(page, evidence.background) >= _MIN_SCAN_SHARE
     otherwise = PageReason.SCAN if is_scan else PageReason.PICTURE
-    if inner or sum(mark.area for mark in artwork) > _MAX_LOGO_SHARE * page.area:
-        return Graphics(stationery=[*artwork, *evidence.background], reason_unless_running=otherwise)
     logos = [mark for mark in artwork if mark.is_detailed or len(artwork) > _MAX_WORDLESS_SHAPES]
-    return Graphics(logos=logos, stationery=evidence.background, reason_unless_running=otherwise)
+    worded = [mark for mark in logos if mark not in evidence.read_marks]
+    worded += [mark for mark in evidence.background if mark.is_detailed]
+    if inner or sum(mark.area for mark in artwork) > _MAX_LOGO_SHARE * page.area:
+        return Graphics(stationery=[*artwork, *evidence.background], worded=worded, reason_unless_running=otherwise)
+    return Graphics(logos=logos, stationery=evidence.background, worded=worded, reason_unless_running=otherwise)
 
 
 def _is_diagram(panels: dict[Mark, list[Line]], rules: list[Mark]) -> bool:

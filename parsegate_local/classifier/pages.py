@@ -20,6 +20,7 @@ from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
+from parsegate_local.pdf.ink.stamps import Artwork, read_stamp
 from parsegate_local.pdf.layout.heading_levels import Outline
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.steps import Steps
@@ -47,9 +48,17 @@ _MOST_TELLING_FIRST: Final = (
 
 
 def classify_pdf(
-    content: BinaryIO, pages: Sequence[int] | None = None, *, with_text: bool = True, steps: Steps | None = None
+    content: BinaryIO,
+    pages: Sequence[int] | None = None,
+    *,
+    with_text: bool = True,
+    is_later_sample: bool = False,
+    steps: Steps | None = None,
 ) -> ClassifiedPages:
     """Classify those of `pages` that exist, or all pages. Any other type of file has no classes.
+
+    Args:
+        is_later_sample: for an estimate, assume that the provider reads the running artwork on an earlier page.
 
     Raises:
         DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
@@ -61,7 +70,8 @@ def classify_pdf(
     steps = steps or Steps()
     reasons: dict[int, PageReason] = {}
     parsed: list[ParsedPage] = []
-    for result in steps.read(numbers, _Classifier(content, steps, with_text=with_text)):
+    classifier = _Classifier(content, steps, with_text=with_text, is_later_sample=is_later_sample)
+    for result in steps.read(numbers, classifier):
         reasons |= {number: PageReason(reason) for number, reason in result["reasons"]}
         parsed += starmap(ParsedPage, result["pages"])
     if sum(reason is PageReason.BLANK for reason in reasons.values()) == len(existing):
@@ -74,15 +84,16 @@ def classify_pdf(
 class _Classifier:
     """Classifies the batches of one PDF; see `BatchReader`. A damaged page gets no verdict."""
 
-    def __init__(self, content: BinaryIO, steps: Steps, *, with_text: bool) -> None:
+    def __init__(self, content: BinaryIO, steps: Steps, *, with_text: bool, is_later_sample: bool) -> None:
         self._content = content
         self._steps = steps
         self._with_text = with_text
+        self._is_later_sample = is_later_sample
         self._vocabulary = Vocabulary()
         self._outline = Outline()
         self._artwork = ArtworkCounter()
         self._reasons: dict[int, PageReason] = {}
-        self._candidates: dict[int, tuple[Draft, Graphics]] = {}
+        self._candidates: dict[int, tuple[Draft, Graphics, list[Artwork]]] = {}
 
     def draft(self, numbers: Sequence[int]) -> dict[str, Any]:
         examined = dict(self._examine(numbers))
@@ -99,10 +110,11 @@ class _Classifier:
             words.learn(draft.lines)
             if draft.is_typeset:
                 outline.learn(draft.headings)
-            artwork.add(evidence)
             self._reasons[number] = _reason(evidence, draft, graphics)
-            if PageClass(number, self._reasons[number]).is_easy:
-                self._candidates[number] = draft, graphics
+            is_easy = PageClass(number, self._reasons[number]).is_easy
+            artwork.add(number, evidence, is_easy=is_easy)
+            if is_easy:
+                self._candidates[number] = draft, graphics, evidence.dark_artwork
         return {"words": words.export(), "outline": outline.export(), "artwork": artwork.export()}
 
     def _examine(self, numbers: Sequence[int]) -> Iterator[tuple[int, tuple[Evidence, Draft]]]:
@@ -127,13 +139,20 @@ class _Classifier:
     def write(self) -> dict[str, Any]:
         reasons = self._reasons
         pages = []
-        for number, (draft, graphics) in self._candidates.items():
+        for number, (draft, graphics, dark_artwork) in self._candidates.items():
             self._steps.begin([number])
+            is_first = self._artwork.must_be_read(number, graphics) and not self._is_later_sample
+            if is_first or not self._artwork.is_running(graphics):
+                reasons[number] = graphics.reason_unless_running
+                continue
+            stamps = [read_stamp(artwork) for artwork in dark_artwork]
+            if None in stamps:
+                reasons[number] = PageReason.PICTURE
+                continue
+            draft.notes += dict.fromkeys(filter(None, stamps))
             self._outline.set_levels(draft.headings)
             page = draft.write(number, self._vocabulary)
-            if not self._artwork.is_running(graphics):
-                reasons[number] = graphics.reason_unless_running
-            elif draft.doubts:
+            if draft.doubts:
                 reasons[number] = PageReason.LAYOUT
             elif self._with_text:
                 pages.append(astuple(page))

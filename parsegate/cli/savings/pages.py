@@ -96,10 +96,16 @@ def classify(
 ) -> ClassifiedPages:
     """Classify some of a file's selected pages, or all, as a worker would. A file that is gone has no classes."""
     pages = list(file.selected) if numbers is None else numbers
+    is_later_sample = bool(numbers) and pages[0] != next(iter(file.selected))
     try:
         with open(file.input.location, "rb") as content:
             return readers.parsers.classify(
-                content, file.input.filename, pages=pages, with_text=with_text, on_wait=readers.check_time
+                content,
+                file.input.filename,
+                pages=pages,
+                with_text=with_text,
+                is_later_sample=is_later_sample,
+                on_wait=readers.check_time,
             )
     except OSError:
         return ClassifiedPages()

@@ -14,7 +14,7 @@ import pypdfium2 as pdfium
 import pypdfium2.raw as pdfium_c
 
 from parsegate_local.pdf.doubts import Doubt
-from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
@@ -30,8 +30,10 @@ from parsegate_local.pdf.ink.picture import (
     levels,
 )
 from parsegate_local.pdf.ink.repeats import restore_repeats
+from parsegate_local.pdf.ink.stamps import Artwork
+from parsegate_local.pdf.ink.substitutes import reset_substitute_fonts
 from parsegate_local.pdf.ink.visibility import visible_text
-from parsegate_local.pdf.ink.watermarks import centre_of, find_watermark, read_margins
+from parsegate_local.pdf.ink.watermarks import centre_of, find_watermark, is_pale, margin_artwork, read_pale
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 _MIN_FIGURE_SHARE: Final = 0.03
@@ -53,6 +55,8 @@ class Evidence:
         marks: the graphics that can be seen.
         watermark: the words of a watermark, which is in neither `glyphs` nor `marks`.
         background: a watermark without words, or an image behind all the text. It is not in `marks`.
+        read_marks: those of `marks` whose words are in `watermark`.
+        dark_artwork: pictures of what may be logos or stamps in the margins.
         wrong_share: the share of the glyphs that may not be the characters that they claim to be.
         hidden_annotations: the indexes of those that a viewer does not show.
     """
@@ -62,6 +66,8 @@ class Evidence:
     marks: list[Mark] = field(default_factory=list)
     watermark: str = ""
     background: list[Mark] = field(default_factory=list)
+    read_marks: set[Mark] = field(default_factory=set)
+    dark_artwork: list[Artwork] = field(default_factory=list)
     doubts: set[Doubt] = field(default_factory=set)
     wrong_share: float = 0.0
     has_annotations: bool = False
@@ -81,6 +87,7 @@ def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker |
         PAGE_ERRORS: the page is damaged, or its geometry is impossible.
     """
     with PDFIUM_LOCK:
+        reset_substitute_fonts()
         with closing(document[number - 1]) as page:
             if not has_annotations(page):
                 return _examine(page, fonts)
@@ -137,6 +144,8 @@ def _compare_with_picture(
         if watermark.objects and picture.clear_backdrop_of(watermark.objects):
             evidence.watermark = watermark.text
             evidence.background = [] if watermark.text else [mark for mark in marks if mark.source in watermark.objects]
+            for mark in evidence.background:
+                mark.is_detailed = watermark.has_dark_margins
         text = visible_text(glyphs, evidence.page, picture, _artwork(evidence.page, marks))
     evidence.glyphs = text.glyphs
     evidence.doubts |= text.doubts
@@ -145,10 +154,8 @@ def _compare_with_picture(
     for mark in evidence.marks:
         if mark.kind is Kind.IMAGE and not mark.is_rule:
             mark.is_detailed = mark in figures or _is_detailed(mark, picture)
-    marginal = read_margins(evidence.page, evidence.marks, picture) if text.glyphs and not text.is_ocr_layer else []
-    evidence.watermark = " ".join(filter(None, dict.fromkeys([evidence.watermark, *marginal])))
-    if None in marginal:
-        evidence.doubts.add(Doubt.UNCLEAR_TEXT)
+    if text.glyphs and not text.is_ocr_layer:
+        _read_margins(evidence, picture)
     if not text.glyphs and not watermark.objects and all(mark.kind is Kind.RECTANGLE for mark in marks):
         evidence.is_blank = contrast(picture.backdrop) == contrast(picture.text_ink) == 0
     if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
@@ -156,6 +163,21 @@ def _compare_with_picture(
         evidence.wrong_share = len(wrong) / len(text.glyphs)
     if any(len(glyph.text) > 1 and _REPLACEMENT_TEXT.search(glyph.text) for glyph in text.glyphs):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
+
+
+def _read_margins(evidence: Evidence, picture: PagePicture) -> None:
+    """Add the words of pale artwork to the watermark, and set dark artwork aside."""
+    for group in margin_artwork(evidence.page, evidence.marks):
+        image = picture.crop(picture.backdrop, around(group))
+        artwork = Artwork(image.size, image.tobytes())
+        if not is_pale(image):
+            evidence.dark_artwork.append(artwork)
+        elif (words := read_pale(artwork)) is None:
+            evidence.doubts.add(Doubt.UNCLEAR_TEXT)
+        elif words:
+            evidence.read_marks.update(group)
+            if words not in evidence.watermark:
+                evidence.watermark = f"{evidence.watermark} {words}".strip()
 
 
 def _on_page(glyphs: list[Glyph], page: Box) -> list[Glyph]:

@@ -63,7 +63,7 @@ class Mark(Box):
 
     Args:
         pen: the width of its outline, or 0 if it is only filled.
-        is_detailed: an image with enough strokes to hold a word.
+        is_detailed: an image or a long path with enough strokes to hold a word.
         source: PDFium's handle of the object that draws it.
         checksum: of an image's data. None for anything else, such as a gradient or a pattern.
         tone: the grey level of a path's darkest paint on white paper. None for an image.
@@ -139,7 +139,7 @@ def _marks(item: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
     elif object_type != pdfium_c.FPDF_PAGEOBJ_PATH:
         yield _whole(item, view, Kind.IMAGE)
     elif pdfium_c.FPDFPath_CountSegments(item) > _MAX_SEGMENTS:
-        yield _whole(item, view, Kind.SHAPE)
+        yield replace(_whole(item, view, Kind.SHAPE), is_detailed=True)
     else:
         yield from _path_marks(item, _matrix(item).multiply(view))
 

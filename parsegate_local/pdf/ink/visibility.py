@@ -59,6 +59,10 @@ _MIN_OVERLAP_ACROSS: Final = 0.7
 _INK_MARGIN_PX: Final = 2
 _INK_MARGIN_SHARE: Final = 0.2
 """Ink reaches beyond a run's box by rounding, and by a share of its height if the font is replaced or outlined."""
+_SIDE_MARGIN_EM: Final = 0.03
+"""To the left and right, only the pen of an outlined font is allowed for, since a dash is just 0.25 em long."""
+_MIN_SIGN_GAP_EM: Final = 0.45
+"""A space and a hyphen or a full stop are wider together."""
 _MAX_SINGLE_SIGNS: Final = 8
 """More signs in a line, as in a row of dots, are quicker to look at together."""
 _TYPED_STROKES: Final = frozenset("-–—=/")
@@ -110,7 +114,7 @@ def visible_text(glyphs: list[Glyph], page: Box, picture: PagePicture, artwork: 
         picture.add_colour()
         sights = _look_at_runs(runs, picture, picture.text_ink)
     _look_at_overprinted(runs, boxes, sights, picture, result.doubts)
-    if _has_other_text_ink(boxes, picture):
+    if _has_other_text_ink(runs, boxes, picture):
         result.doubts.add(Doubt.WRONG_CHARACTERS)
     for run, box in zip(runs, boxes, strict=True):
         unprinted = [glyph for glyph in run if glyph in sights and sights[glyph] is _Sight.ON_PICTURE]
@@ -352,12 +356,36 @@ def _overlap(first: Box, second: Box) -> bool:
     return down > _MIN_OVERLAP_DOWN * height and across > _MIN_OVERLAP_ACROSS * min(height, first.width, second.width)
 
 
-def _has_other_text_ink(boxes: list[Box], picture: PagePicture) -> bool:
-    """Whether a font prints something for which PDFium lists no character."""
+def _has_other_text_ink(runs: list[list[Glyph]], boxes: list[Box], picture: PagePicture) -> bool:
+    """Whether a font prints something for which PDFium lists no character.
+
+    That includes a sign that its font calls a space, after a real space: PDFium lists only the first of the two.
+    """
     remaining = picture.text_ink.copy()
-    for box in boxes:
+    for run, box in zip(runs, boxes, strict=True):
         left, top, right, bottom = picture.pixels(box)
         margin = _INK_MARGIN_PX + int(_INK_MARGIN_SHARE * min(right - left, bottom - top))
-        remaining.paste(0, (left - margin, top - margin, right + margin, bottom + margin))
+        style = run[0].style
+        if style.angle:
+            remaining.paste(0, (left - margin, top - margin, right + margin, bottom + margin))
+            continue
+        side = _INK_MARGIN_PX + int(_SIDE_MARGIN_EM * style.size * picture.scale)
+        for piece in _between_wide_gaps(run, box):
+            left, _, right, _ = picture.pixels(piece)
+            remaining.paste(0, (left - side, top - margin, right + side, bottom + margin))
     found = remaining.getbbox()
     return found is not None and levels(remaining.crop(found))[1] >= 2 * MIN_CONTRAST
+
+
+def _between_wide_gaps(run: list[Glyph], box: Box) -> Iterator[Box]:
+    """Divide a run at each gap that has room for a space and a sign.
+
+    Each piece covers the room of its glyphs too, because a substituted font is drawn as wide as that.
+    """
+    min_gap = _MIN_SIGN_GAP_EM * run[0].style.size
+    left = min(box.left, run[0].start)
+    for last, glyph in pairwise(run):
+        if glyph.follows_space and glyph.left - last.right > min_gap:
+            yield Box(left, box.top, max(last.right, last.end), box.bottom)
+            left = min(glyph.left, glyph.start)
+    yield Box(left, box.top, max(box.right, run[-1].end), box.bottom)

@@ -17,7 +17,8 @@ from parsegate_local.pdf.ink.glyphs import Glyph
 from parsegate_local.pdf.ink.lettering import read_lettering
 from parsegate_local.pdf.ink.mapping import has_claimed_outline
 from parsegate_local.pdf.ink.marks import Kind, Mark, PageObjects
-from parsegate_local.pdf.ink.picture import MAX_UNSEEN_CONTRAST, PagePicture, busy_rows, draw, levels
+from parsegate_local.pdf.ink.picture import MAX_UNSEEN_CONTRAST, busy_rows, draw, levels
+from parsegate_local.pdf.ink.stamps import Artwork
 
 _MAX_CONTRAST: Final = 110
 """In grey levels. Word's silver has 63, and its red, half transparent, has 90."""
@@ -50,10 +51,12 @@ class Watermark:
     Args:
         objects: PDFium's handles of the objects that draw it.
         text: its words. Without any, it may be a pale diagram, so it is decoration only if other pages have it too.
+        has_dark_margins: it is a background with a letterhead, whose words were not looked for.
     """
 
     objects: frozenset[int] = frozenset()
     text: str = ""
+    has_dark_margins: bool = False
 
 
 def find_watermark(page: pdfium.PdfPage, glyphs: list[Glyph], objects: PageObjects, text_size: float) -> Watermark:
@@ -68,29 +71,28 @@ def centre_of(page: Box) -> Box:
     return Box(across, down, page.right - across, page.bottom - down)
 
 
-def read_margins(page: Box, marks: list[Mark], picture: PagePicture) -> list[str | None]:
-    """Return the words of each pale image or shape in the margins. None stands for words that cannot be read."""
+def margin_artwork(page: Box, marks: list[Mark]) -> list[list[Mark]]:
+    """Return each image, and each group of shapes, that is in the margins and large enough for a word."""
     centre = centre_of(page)
-    pale = [mark for mark in marks if not mark.is_rule and not mark.overlaps(centre) and _may_be_pale(mark)]
     # An image stands alone. Letters that are drawn as outlines share a tone and an end of the page.
     groups: defaultdict[object, list[Mark]] = defaultdict(list)
-    for mark in pale:
-        groups[mark if mark.kind is Kind.IMAGE else (mark.tone, mark.middle < page.middle)].append(mark)
-    places = [around(group) for group in groups.values() if any(mark.kind is not Kind.RECTANGLE for mark in group)]
-    large = (place for place in places if max(place.width, place.height) >= _MIN_SIDE_PT)
-    images = (picture.crop(picture.backdrop, place) for place in large)
-    found = (_pale_words(image.size, image.tobytes()) for image in images if _is_pale(image))
-    return [text for text in found if text != ""]
+    for mark in marks:
+        if not mark.is_rule and not mark.overlaps(centre):
+            groups[mark if mark.kind is Kind.IMAGE else (mark.tone, mark.middle < page.middle)].append(mark)
+    places = [(around(group), group) for group in groups.values()]
+    large = [group for place, group in places if max(place.width, place.height) >= _MIN_SIDE_PT]
+    return [group for group in large if any(mark.kind is not Kind.RECTANGLE for mark in group)]
 
 
-def _is_pale(picture: Image.Image) -> bool:
+def is_pale(picture: Image.Image) -> bool:
+    """Whether a grey picture shows something, but nothing darker than a watermark."""
     return MAX_UNSEEN_CONTRAST < 255 - levels(picture)[0] <= _MAX_CONTRAST
 
 
 @lru_cache(maxsize=8)
-def _pale_words(size: tuple[int, int], pixels: bytes) -> str | None:
+def read_pale(artwork: Artwork) -> str | None:
     """Return the words in a pale picture, which may be none. None if it may have unread words."""
-    picture = Image.frombytes("L", size, pixels)
+    picture = Image.frombytes("L", artwork.size, artwork.pixels)
     return read_lettering(ImageChops.invert(picture)) or (None if _may_have_words(picture) else "")
 
 
@@ -109,10 +111,10 @@ def _typed_watermark(
         return None
     sources = frozenset(glyph.source for glyph in letters)
     text = _phrase(letters)
-    is_pale = _is_pale(_draw_alone(page, sources, objects))
+    is_faint = is_pale(_draw_alone(page, sources, objects))
     has_words = sum(len(word) == 1 for word in text.split()) <= _MAX_LONE_LETTERS
     distinct = {(glyph.style, glyph.text): glyph for glyph in letters if glyph.text != " "}.values()
-    return Watermark(sources, text) if is_pale and has_words and all(map(has_claimed_outline, distinct)) else None
+    return Watermark(sources, text) if is_faint and has_words and all(map(has_claimed_outline, distinct)) else None
 
 
 def _phrase(letters: list[Glyph]) -> str:
@@ -144,7 +146,7 @@ def _drawn_watermark(page: pdfium.PdfPage, glyphs: list[Glyph], objects: PageObj
     text = _words_in(picture.size, picture.tobytes())
     # A shape without words that touches no text is a figure, however pale.
     if text or (text == "" and is_on_text):
-        return Watermark(sources, text)
+        return Watermark(sources, text, has_dark_margins=not is_pale(picture))
     return None
 
 
@@ -175,7 +177,7 @@ def _words_in(size: tuple[int, int], pixels: bytes) -> str | None:
         return None
     if text := read_lettering(ImageChops.invert(picture)):
         return text
-    return None if _may_have_words(picture if _is_pale(picture) else centre) else ""
+    return None if _may_have_words(picture if is_pale(picture) else centre) else ""
 
 
 def _may_have_words(picture: Image.Image) -> bool:

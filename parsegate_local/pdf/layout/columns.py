@@ -27,6 +27,9 @@ _MIN_PROSE_WIDTH_EM: Final = 10.0
 """A newspaper's column is about 15 em wide. Narrower lines are mostly cells."""
 _MIN_PROSE_CHARACTERS: Final = 22
 """The same for condensed type."""
+_MIN_NARROW_COLUMN_ROWS: Final = 10
+"""A narrow text with fewer rows may be a table's cell."""
+_SENTENCE_START: Final = re.compile(r"\w\w[.?!] \w")
 _MIN_SECTION_GAP_EM: Final = 0.8
 """About an empty line, across both columns."""
 _MAX_RUN_IN_GAP_EM: Final = 0.6
@@ -182,6 +185,15 @@ def _is_prose(lines: list[Line]) -> bool:
     return bool(lines) and _are_mostly(lines, _is_long)
 
 
+def _is_text_column(rows: list[Line]) -> bool:
+    """Whether rows are prose: they are long, or there are many, and sentences begin within them and run on."""
+    if _is_prose(rows):
+        return True
+    if len(rows) < _MIN_NARROW_COLUMN_ROWS or not any(_SENTENCE_START.search(row.text) for row in rows):
+        return False
+    return _are_mostly(rows, lambda row: row.text[0].islower() and len(row.words) > 1)
+
+
 def _is_long(line: Line) -> bool:
     letters = sum(map(str.isalpha, line.text))
     is_wide = line.width >= _MIN_PROSE_WIDTH_EM * line.size or len(line.text) >= _MIN_PROSE_CHARACTERS
@@ -245,7 +257,7 @@ def _is_verified(paired: list[tuple[list[Line], list[Line]]], depth: int) -> boo
     if depth >= _MAX_VERIFIED_DEPTH or not paired:
         return False
     return all(
-        _is_drawn_in_turn(left, right) and _is_prose(rows_of(left)) and _is_prose(rows_of(right))
+        _is_drawn_in_turn(left, right) and _is_text_column(rows_of(left)) and _is_text_column(rows_of(right))
         for left, right in paired
     )
 

@@ -137,7 +137,7 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
         if _is_split_word(upper, lower):
             groups[-1].append(lower)
             continue
-        usual = _usual_pitch(upper, wraps, rows)
+        usual = _usual_pitch(upper, lower, wraps)
         is_spaced = _pitch_em(upper, lower) > _PITCH_TOLERANCE * usual + _PITCH_SLACK_EM
         is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < _MAX_NUMBER_PITCH_EM
         if (is_spaced and not is_numbered_by_upper) or not have_one_size(upper, lower) or not _is_beneath(upper, lower):
@@ -199,9 +199,12 @@ def _is_east_asian_wrap(upper: Line, lower: Line, right: float) -> bool:
     return is_full and upper.width > _MIN_EAST_ASIAN_WIDTH_EM * upper.size and not _is_row(upper)
 
 
-def _usual_pitch(line: Line, wraps: list[tuple[Line, float]], rows: list[Line]) -> float:
+def _usual_pitch(line: Line, following: Line, wraps: list[tuple[Line, float]]) -> float:
     """The pitch of the nearest wrapped lines above and below, since a quotation may be set tighter than its page."""
     alike = [(other, pitch) for other, pitch in wraps if abs(other.size - line.size) <= _MAX_SIZE_CHANGE * line.size]
+    if not alike and following.text[0].islower() and not ends_sentence(line):
+        # A heading that wraps has no other line in its size. It may be spaced as widely as the smaller text.
+        return max([_USUAL_PITCH_EM, *(pitch for other, pitch in wraps if other.size < line.size)])
     above = [pitch for other, pitch in alike if other.baseline <= line.baseline][-1:]
     below = [pitch for other, pitch in alike if other.baseline >= line.baseline][:1]
     return max(above + below, default=_USUAL_PITCH_EM)
@@ -363,8 +366,10 @@ def continues(block: Block, following: Block) -> bool:
     if block.kind not in {Kind.PARAGRAPH, Kind.LIST_ITEM} or following.kind is not Kind.PARAGRAPH:
         return False
     last, line = block.lines[-1], following.lines[0]
-    if ends_sentence(last) or not have_one_size(last, line):
+    if not have_one_size(last, line):
         return False
+    if ends_sentence(last):
+        return _continues_after_sentence(block, following)
     if line.text[0].islower():
         return len(last.words) > 2 or _is_split_word(last, line)
     if runs_into(last, line, max(other.right for other in (*block.lines[-2:], *following.lines))):
@@ -379,6 +384,23 @@ def continues(block: Block, following: Block) -> bool:
     right = max(other.right for other in block.lines[:-1])
     is_full = last.width > _MIN_FULL_WIDTH_EM * last.size and not would_have_fitted(last, line, right)
     return is_full or _is_east_asian_wrap(last, line, right)
+
+
+def _continues_after_sentence(block: Block, following: Block) -> bool:
+    """Whether a paragraph goes on in the next column although a sentence ends with its own.
+
+    Its last line must be full. Then it goes on if that line is justified, or if a new paragraph would be indented.
+    """
+    last, line = block.lines[-1], following.lines[0]
+    is_next_column = line.top < last.top and line.left > last.right
+    if not is_next_column or min(len(block.lines), len(following.lines)) < 2 or last.is_bold != line.is_bold:
+        return False
+    if abs(line.left - following.lines[1].left) > _MIN_INDENT_EM * line.size:
+        return False
+    if would_have_fitted(last, line, max(other.right for other in block.lines)):
+        return False
+    is_indented = block.lines[0].left - block.lines[1].left > _MIN_INDENT_EM * last.size
+    return is_indented or _is_flush(last, block.lines[-2:])
 
 
 def runs_into(upper: Line, lower: Line, right: float) -> bool:

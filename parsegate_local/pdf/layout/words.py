@@ -24,6 +24,7 @@ DESCENT_EM: Final = 0.15
 HYPHENS: Final = ("-", "\u2010")
 PLAIN_HYPHEN: Final = "plain"
 SCATTERED_HYPHEN: Final = "scattered"
+UNICODE_HYPHEN: Final = "U+2010"
 _RAISE_EM: Final = 0.35
 """The usual height of a superscript, given to a digit that its font raises."""
 _MAX_RUN_SHIFT_EM: Final = 0.7
@@ -203,7 +204,7 @@ def _hyphen_form(glyphs: list[Glyph]) -> str:
     index = max((index for index, glyph in enumerate(glyphs) if glyph.text in HYPHENS), default=0)
     hyphen = glyphs[index]
     if hyphen.text == HYPHENS[1]:
-        return "U+2010"
+        return UNICODE_HYPHEN
     neighbours = glyphs[index - 1 : index] if index else glyphs[1:2]
     if any(glyph.source == hyphen.source for glyph in neighbours):
         return PLAIN_HYPHEN

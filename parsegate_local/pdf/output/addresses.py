@@ -13,7 +13,8 @@ _FINISHED: Final = re.compile(r"[,;)\]>”\"]\.?$")
 _PLAIN_WORD: Final = re.compile(r"[(\[“\"]?[^\W\d_]+(?:[’'-][^\W\d_]+)?[)\]”\".,:;]*|[(\[].*|\W{1,2}")
 _ADDRESS_PART: Final = re.compile(r"[/_=%#]|\w\.[a-z]|[a-z]\d|\d[a-z]|\w-\w+-\w|[a-z]-\d")
 _MAX_SEARCHED_CHARACTERS: Final = 500
-_ENDINGS: Final = frozenset({"com", "org", "net", "edu", "gov", "pdf", "htm", "html", "php", "aspx"})
+_FILE_ENDINGS: Final = frozenset({"pdf", "html", "php", "aspx"})
+_ENDINGS: Final = _FILE_ENDINGS | {"com", "org", "net", "edu", "gov", "htm"}
 
 
 class Continuation(Enum):
@@ -27,6 +28,11 @@ class Continuation(Enum):
 def is_address(text: str) -> bool:
     """Whether a text without spaces is, or begins, a web address."""
     return _ADDRESS.search(text[:_MAX_SEARCHED_CHARACTERS]) is not None
+
+
+def ends_with_file_name(address: str) -> bool:
+    """Whether no letter can follow an address. One can follow ".com" or ".net", as in "www.company.example"."""
+    return address.rpartition(".")[2] in _FILE_ENDINGS
 
 
 def begins_address(before: str, after: str) -> bool:

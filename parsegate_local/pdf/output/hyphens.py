@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from parsegate_local.pdf.dictionary import guess_language, is_word
 from parsegate_local.pdf.layout.lines import Line
-from parsegate_local.pdf.layout.words import HYPHENS, PLAIN_HYPHEN, SCATTERED_HYPHEN
+from parsegate_local.pdf.layout.words import HYPHENS, PLAIN_HYPHEN, SCATTERED_HYPHEN, UNICODE_HYPHEN
 
 _WORD: Final = re.compile(r"[^\W\d_]+(?:-[^\W\d_]+)*")
 _LAST_PART: Final = re.compile(r"[^\W\d_]+$")
@@ -210,9 +210,11 @@ class Vocabulary:
     @property
     def _added_forms(self) -> set[str]:
         """The forms of the hyphens that the program added, if it draws them unlike any hyphen within a line."""
-        if not any(self._inner_forms) or SCATTERED_HYPHEN in {*self._inner_forms, *self._end_forms}:
+        if not any(self._inner_forms):
             return set()
         repeated = {form for form, count in self._end_forms.items() if count >= _MIN_ADDED_HYPHENS}
+        if SCATTERED_HYPHEN in {*self._inner_forms, *self._end_forms}:
+            repeated &= {UNICODE_HYPHEN}  # where words are drawn in pieces, only another character tells
         return repeated - self._inner_forms - {PLAIN_HYPHEN}
 
     @property

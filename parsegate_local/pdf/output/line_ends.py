@@ -18,6 +18,7 @@ from parsegate_local.pdf.output.addresses import (
     Continuation,
     begins_address,
     continues_address,
+    ends_with_file_name,
     is_address,
 )
 from parsegate_local.pdf.output.habits import Habits
@@ -130,6 +131,7 @@ class Joiner:
             return Joint.SPACE if end.line.ends_with_space else self._guess(Joint.SPACE)
         # An address that fills its line may have been cut after any letter, even where it looks complete.
         may_be_cut = end.is_full and " " not in end.line.text and not end.line.ends_with_space
+        may_be_cut &= not ends_with_file_name(end.before)
         if verdict is Continuation.NO and may_be_cut and end.before[-1].isalnum() and end.after[0].islower():
             return self._guess(Joint.SPACE)
         return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import io
 from math import cos, radians, sin
 
 import pytest
 from PIL import Image, ImageDraw, ImageFont
 
+from parsegate_local import steps
+from parsegate_local.classifier.pages import classify_pdf
 from parsegate_local.pdf.ocr.reading import Reading
 from parsegate_local.pdf.ocr.scanner import Scanner
 from tests.support.samples import expensive_pdfs
@@ -33,6 +36,24 @@ def lettered(words, *, degrees=45, level=200):
 def disc(level=225):
     picture = Image.new("L", (600, 800), 255)
     ImageDraw.Draw(picture).ellipse((150, 250, 450, 550), fill=level)
+    return picture
+
+
+def stamp(words, *, style="plain", degrees=0):
+    picture = Image.new("L", (600, 150), 255)
+    pen = ImageDraw.Draw(picture)
+    font = ImageFont.load_default(60)
+    left, top, right, bottom = pen.textbbox((300, 75), words, font=font, anchor="mm")
+    if style != "plain":
+        fill = 50 if style == "panel" else None
+        pen.rounded_rectangle((left - 20, top - 16, right + 20, bottom + 16), 10, fill=fill, outline=50, width=5)
+    pen.text((300, 75), words, fill=255 if style == "panel" else 50, font=font, anchor="mm")
+    return picture.rotate(degrees, Image.Resampling.BICUBIC, fillcolor=255)
+
+
+def logo(name):
+    picture = stamp(name)
+    ImageDraw.Draw(picture).ellipse((40, 10, 170, 140), fill=0)
     return picture
 
 
@@ -89,6 +110,50 @@ def test_a_watermark_at_the_foot_of_every_page_is_read_or_paid_for(height):
     assert "plain_text" not in reasons(at_the_foot("UTKAST 2", height))
 
 
+IN_MARGIN = b"q 200 0 0 50 350 735 cm /I0 Do Q\n"
+STAMPED = [IN_MARGIN + FIRST, IN_MARGIN + SECOND, IN_MARGIN + FIRST]
+
+
+@pytest.mark.parametrize("degrees", [0, 6])
+@pytest.mark.parametrize("style", ["plain", "framed", "panel"])
+def test_a_dark_stamp_in_a_margin_is_read_or_paid_for_on_every_page(style, degrees):
+    content = with_images(STAMPED, stamp("CANCELLED", style=style, degrees=degrees))
+    pages = classify_pdf(io.BytesIO(content)).pages
+    assert [page.markdown.split()[-1] for page in pages] == ["CANCELLED"] * 2
+    assert reasons(with_images(STAMPED, stamp("UTKAST 24", style=style, degrees=degrees))) == ["picture"] * 3
+
+
+@pytest.mark.parametrize("batch_pages", [2, 25])
+def test_the_provider_reads_a_running_logo_on_one_page(monkeypatch, batch_pages):
+    monkeypatch.setattr(steps, "BATCH_PAGES", batch_pages)
+    assert reasons(with_images([*STAMPED, STAMPED[1]], logo("North"))) == ["picture", *["plain_text"] * 3]
+
+
+def test_a_logo_costs_nothing_if_it_is_also_on_a_hard_page():
+    hard = STAMPED[1] + text(60, 680, "Name: ________ Date: ________")
+    assert reasons(with_images([STAMPED[0], hard], logo("North"))) == ["plain_text", "form"]
+
+
+def test_a_sample_from_the_middle_of_a_document_does_not_pay_for_its_logo_again():
+    content = io.BytesIO(with_images(STAMPED, logo("North")))
+    assert len(classify_pdf(content, [2, 3]).pages) == 1
+    assert len(classify_pdf(content, [2, 3], is_later_sample=True).pages) == 2
+
+
+def test_the_provider_reads_the_dark_letterhead_of_a_pale_background_once():
+    picture = disc()
+    picture.paste(logo("North"))
+    assert reasons(with_images([placed() + FIRST, placed() + SECOND], picture)) == ["scan", "plain_text"]
+
+
+def test_a_watermark_is_read_although_two_letters_touch():
+    picture = Image.new("L", (600, 800), 255)
+    font = ImageFont.load_default(120)
+    ImageDraw.Draw(picture).text((300, 400), "DR", fill=200, font=font, anchor="rs")
+    ImageDraw.Draw(picture).text((290, 400), "AFT", fill=200, font=font, anchor="ls")
+    assert kept(with_images([placed() + FIRST], picture)).markdown == f"{PLAIN}\n\nDRAFT"
+
+
 def test_unread_words_at_the_foot_of_a_pale_background_are_paid_for():
     picture = disc()
     ImageDraw.Draw(picture).text((300, 730), "UTKAST 2", fill=200, font=ImageFont.load_default(50), anchor="mm")
@@ -113,9 +178,9 @@ def test_a_pale_image_still_hides_the_text_under_it():
 
 
 def test_a_banner_is_decoration_only_if_the_same_image_is_on_most_pages():
-    banners = (lettered("North", degrees=0, level=0), lettered("South", degrees=0, level=0))
+    banners = (logo("North"), logo("South"))
     same = [placed(0, 10, 130) + FIRST, placed(0, 10, 130) + SECOND]
-    assert reasons(with_images(same, *banners)) == ["plain_text"] * 2
+    assert reasons(with_images(same, *banners)) == ["picture", "plain_text"]
     assert reasons(with_images([same[0], placed(1, 10, 130) + SECOND], *banners)) == ["picture"] * 2
     assert reasons(with_images([*same, *[FIRST] * 4], *banners))[:2] == ["picture"] * 2
 

@@ -252,3 +252,27 @@ def test_a_fully_ruled_table_is_kept():
 )
 def test_a_ruled_table_with_an_unverified_cell_is_paid_for(table):
     assert reasons(pdf(paragraph(60, 200, LEASE) + table)) == ["table"]
+
+
+def test_narrow_columns_of_running_text_are_kept():
+    drawing = paragraph(60, 200, LEASE, width=18) + paragraph(200, 200, RENT, width=18)
+    assert kept(pdf(drawing)).text.split() == f"{LEASE} {RENT}".split()
+
+
+def test_a_heading_that_wraps_in_widely_spaced_text_is_one_heading():
+    heading = lines(60, 150, ["Duties of", "the tenant"], pitch=29, font="B", size=18)
+    assert blocks(heading + paragraph(60, 220, LEASE, pitch=17.6))[0] == "# Duties of the tenant"
+
+
+@pytest.mark.parametrize(("indent", "count"), [(0, 1), (20, 2)])
+def test_among_indented_paragraphs_only_an_indent_begins_one_at_the_head_of_a_column(indent, count):
+    left = text(80, 200, "The tenant shall keep the rooms in")
+    left += lines(60, 214, ["good order and shall report any damage", "to the owner within ten days of finding it."])
+    right = text(320 + indent, 200, "The owner may enter the rooms on")
+    right += lines(320, 214, ["any working day to inspect or to repair", "them, and shall give notice before."])
+    assert len(blocks(left + right)) == count
+
+
+def test_a_word_after_the_address_of_a_file_is_no_part_of_it():
+    texts = ["The timetable is published at", "https://example.org/club/timetable.html", "every spring."]
+    assert kept(pdf(lines(60, 200, texts))).markdown.endswith("timetable.html every spring.")

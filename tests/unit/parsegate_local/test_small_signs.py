@@ -1,5 +1,7 @@
 """No printed sign vanishes from a page that routing keeps."""
 
+import pytest
+
 from tests.support.samples.drawn_pages import LEASE, box, paragraph, pdf, reasons, text
 from tests.support.samples.expensive_pdfs import stream
 from tests.support.samples.local_parsing import parse
@@ -24,8 +26,10 @@ def test_a_number_whose_point_is_covered_is_paid_for():
     assert reasons(pdf(drawing)) == ["layout"]
 
 
-def test_a_dash_that_its_font_calls_a_space_is_paid_for():
+@pytest.mark.parametrize("size", [8, 11, 14])
+@pytest.mark.parametrize("words", ["The ages are 10-25 years.", "It was -3 degrees.", "It was - 3.", "It was cold -"])
+def test_a_dash_that_its_font_calls_a_space_is_paid_for(words, size):
     font = b"/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding/ToUnicode 3 0 R"
     mapping = stream(b"", b"1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfchar <2d> <0020> endbfchar")
-    drawing = paragraph(60, 100, LEASE) + text(60, 200, "The ages are 10-25 years.", font="X")
+    drawing = paragraph(60, 100, LEASE) + text(60, 200, words, font="X", size=size)
     assert reasons(pdf(drawing, font=font, objects=[mapping])) == ["garbled"]

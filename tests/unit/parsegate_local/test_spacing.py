@@ -3,7 +3,8 @@
 import pytest
 from markdown_it import MarkdownIt
 
-from tests.support.samples.drawn_pages import LEASE, kept, lines, paragraph, pdf, reasons, text
+from tests.support.samples.drawn_pages import LEASE, kept, line, lines, paragraph, pdf, reasons, shown, text
+from tests.support.samples.expensive_pdfs import stream
 from tests.support.samples.local_parsing import parse
 
 SENTENCE = "Please water the young trees every evening until the end of the dry season."
@@ -92,3 +93,12 @@ def test_a_list_is_rendered_with_its_printed_numbers(items):
         for row, (level, number) in enumerate(items)
     )
     assert rendered_numbers(kept(pdf(drawing)).markdown) == [number for _, number in items]
+
+
+def test_hyphens_that_are_another_character_than_the_authors_were_added_by_the_program():
+    font = b"/Subtype/Type1/BaseFont/Helvetica/Encoding<</Differences[126/hyphen]>>/ToUnicode 3 0 R"
+    mapping = stream(b"", b"1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfchar <7e> <2010> endbfchar")
+    texts = ["Klub ogrodniczy spotyka sie w pierwszy po~", "niedzialek, a ubezpieczenie obej~", "muje pozar."]
+    in_pieces = line(60, 260, *map(shown, ["Czar", "no", "-", "biale fotografie."]))
+    content = pdf(lines(60, 200, texts, font="X") + in_pieces, font=font, objects=[mapping])
+    assert "poniedzialek, a ubezpieczenie obejmuje" in kept(content).text

@@ -136,10 +136,10 @@ def test_a_rule_with_slanted_ends_and_invisible_spaces_are_no_reason_to_pay():
     assert kept(pdf(BODY + rule + spaces)).markdown == LEASE
 
 
-def test_a_logo_with_words_is_paid_for_unless_it_runs_through_the_document():
+def test_a_logo_that_may_have_words_is_paid_for_once():
     logo = b"".join(b"%d 770 m %d 782 l %d 770 l f " % (left, left + 4, left + 8) for left in range(480, 540, 10))
     assert reasons(pdf(BODY + logo, paragraph(60, 200, RENT))) == ["picture", "plain_text"]
-    assert reasons(pdf(BODY + logo, paragraph(60, 200, RENT) + logo)) == ["plain_text", "plain_text"]
+    assert reasons(pdf(BODY + logo, paragraph(60, 200, RENT) + logo)) == ["picture", "plain_text"]
 
 
 def test_a_warning_names_the_pages_that_failed_verification():
@@ -232,3 +232,17 @@ def test_the_last_letter_of_a_replaced_word_stays_hidden():
 )
 def test_text_that_may_mean_something_else_is_paid_for(reason, drawing):
     assert reasons(pdf(BODY + drawing)) == [reason]
+
+
+def in_unknown_font(*, flags, stem, width):
+    """PDFium replaces a font that is neither embedded nor installed with a variable one."""
+    font = b"/Subtype/Type1/BaseFont/Unheard/Encoding/WinAnsiEncoding/FirstChar 32/LastChar 126/Widths[%b]"
+    font += b"/FontDescriptor<</Flags %d/StemV %d/ItalicAngle 0/Ascent 700/Descent -200/CapHeight 700>>"
+    return pdf(paragraph(60, 100, LEASE, font="X", width=40), font=font % (b"%d " % width * 95, flags, stem))
+
+
+@pytest.mark.parametrize("flags", [32, 34], ids=["sans serif", "serif"])
+@pytest.mark.parametrize(("stem", "width"), [(20, 250), (200, 1000)], ids=["thin and narrow", "bold and wide"])
+def test_a_verdict_does_not_depend_on_the_fonts_of_an_earlier_document(flags, stem, width):
+    reasons(in_unknown_font(flags=flags, stem=stem, width=width))
+    assert reasons(in_unknown_font(flags=flags, stem=80, width=550)) == ["plain_text"]
