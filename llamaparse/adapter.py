@@ -33,6 +33,7 @@ from domain.result.artifacts import has_links
 from llamaparse.adapter_result import LlamaParseResult
 from llamaparse.client import LlamaParseClient, follow_pages
 from llamaparse.expansions import COST, Expansions, ResultRequest
+from llamaparse.identity import SIMULATOR_NO_OCR
 from llamaparse.provider import Forbidden, Gate, JobRequest, JobStatus, Missing, ProviderJob, Tags, Unsearchable, Upload
 from llamaparse.result_body import FullResult
 from llamaparse.schemas import Job, JobPage, ParseRequest, ParseResult, WebhookConfiguration
@@ -297,6 +298,8 @@ def _failure(error_message: str) -> ParsegateError:
     if text in {"", reason}:
         known = PERMANENT_FAILURES | TRANSIENT_FAILURES
         text = known.get(reason, text or "The provider failed the job without giving a reason.")
+    elif SIMULATOR_NO_OCR in text:
+        text = f"The document has pages without text, and {SIMULATOR_NO_OCR}. Only LlamaParse or local OCR reads scans."
     return (Transient if reason in TRANSIENT_FAILURES else DocumentRefused)(text, reason=reason)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -12,7 +13,16 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from domain.money.amounts import allowance_credits, format_credits_with_unit, format_usd, format_usd_estimate, to_usd
-from domain.money.budgets import GLOBAL_DAY, BudgetScope, Period, Window, hour_starts, reached_thresholds, window_at
+from domain.money.budgets import (
+    GLOBAL_DAY,
+    BudgetKey,
+    BudgetScope,
+    Period,
+    Window,
+    hour_starts,
+    reached_thresholds,
+    window_at,
+)
 from domain.money.forecast import Forecast
 from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
@@ -20,6 +30,7 @@ from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
 from gateway.v1.money.budget import MAX_LISTED_USERS, can_see_budget, users_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
+from models.jobs.user_names import UserName, latest_user_names
 from models.money import drifts
 from models.money.budgets import Balance, find_balances
 from models.money.dollar_limits import Dollars, in_dollars
@@ -98,6 +109,7 @@ class UserView:
 
     key: str
     user: str
+    name: UserName | None
     tenant: str
     used: Amount
     remaining: Amount | None
@@ -283,14 +295,26 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
 
 def _users_view(period: Period, balances: Sequence[Balance], formatter: Formatter, all_users: bool) -> UsersView:
     rates = budget_rate_history(formatter.settings)
+    shown = balances if all_users else balances[:MAX_LISTED_USERS]
+    names = _user_names([balance.key for balance in shown])
     listed = []
-    for balance in balances if all_users else balances[:MAX_LISTED_USERS]:
+    for balance in shown:
         key, dollars = balance.key, in_dollars(balance, rates, formatter.now)
         used = Amount.of(dollars.spent + dollars.reserved, balance.used)
         _, _, remaining = _format_allowances(balance, dollars)
-        listed.append(UserView(str(key), key.subject, key.tenant, used, remaining, is_full=balance.remaining == 0))
+        name = names[key.tenant].get(UUID(key.internal_subject))
+        is_full = balance.remaining == 0
+        listed.append(UserView(str(key), key.subject, name, key.tenant, used, remaining, is_full=is_full))
     exhausted = sum(balance.remaining == 0 for balance in balances)
     return UsersView(period, len(balances), exhausted, listed)
+
+
+def _user_names(keys: Sequence[BudgetKey]) -> dict[str, dict[UUID, UserName]]:
+    """Return what apps call the users of these budgets, by tenant."""
+    user_ids: defaultdict[str, set[UUID]] = defaultdict(set)
+    for key in keys:
+        user_ids[key.tenant].add(UUID(key.internal_subject))
+    return {tenant: latest_user_names(ids, tenant) for tenant, ids in user_ids.items()}
 
 
 def describe_day(day: Window, zone: ZoneInfo) -> str:

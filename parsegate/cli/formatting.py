@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from decimal import Decimal
+from typing import Final
 
 from domain.money.amounts import format_usd, format_usd_column
+
+MAX_NAME_CHARS: Final = 30
+"""Users choose their own names, and one long name must not widen a whole table."""
 
 
 def format_dollars(amount: float) -> str:
@@ -16,6 +20,11 @@ def format_dollars(amount: float) -> str:
 def format_dollar_column(amounts: Iterable[float]) -> list[str]:
     """Format dollar amounts from an API response so that their points line up."""
     return format_usd_column([Decimal(str(amount)) for amount in amounts])
+
+
+def short_name(name: str) -> str:
+    """Shorten a user's name for a table."""
+    return name if len(name) <= MAX_NAME_CHARS else f"{name[: MAX_NAME_CHARS - 3]}..."
 
 
 def pluralize(number: float, noun: str) -> str:

@@ -14,7 +14,7 @@ from rich.table import Table
 
 from domain.ids import NO_USER
 from domain.money.amounts import format_usd_estimate
-from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize
+from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize, short_name
 from parsegate.cli.tables import printable
 
 
@@ -207,7 +207,7 @@ def _user_label(row: Mapping[str, Any]) -> str:
     if row["key"] == str(NO_USER):
         return "(no user)"
     if "user_name" in row:
-        return f"{row['user_name']} ({row['key']})"
+        return f"{short_name(row['user_name'])} ({row['key']})"
     return str(row["key"])
 
 

@@ -14,7 +14,7 @@ from rich.table import Table
 from rich.text import Text
 
 from domain.job.submission import is_displayable
-from parsegate.cli.formatting import format_dollars
+from parsegate.cli.formatting import format_dollars, short_name
 
 Job = Mapping[str, Any]
 
@@ -35,7 +35,7 @@ def print_job_list(jobs: Sequence[Job]) -> None:
             "provenance": _provenance(job),
             "credits": f"{job['credits']:.15g}",
             "submitted": format_time(job["created_at"]),
-            "user": job.get("user_name") or "-",
+            "user": short_name(job.get("user_name") or "-"),
             "file": job["filename"],
         }
         for job in jobs

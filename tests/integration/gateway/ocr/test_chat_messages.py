@@ -104,3 +104,4 @@ def test_a_scan_fails_with_the_hint_that_the_simulator_has_no_ocr(site, tmp_path
     response = site.process(make_pdf(tmp_path / "scan.pdf", pages).read_bytes())
     assert "simulator, which has no OCR" in sentence_of(response)
     assert "the simulator does not OCR" in Job.get().message
+    assert "_" not in Job.get().message

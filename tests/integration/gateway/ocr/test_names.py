@@ -11,12 +11,14 @@ import pytest
 from structlog.testing import capture_logs
 
 from actors.scheduler.retention import apply_retention
+from domain.money.budgets import Period, each_user_budget
 from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope, create_token
 from models.tables import Document, Job
 from parsegate.cli.money_tables import usage_table
 from parsegate.cli.tables import print_job_list
 from tests.support.dashboard import dashboard_page
+from tests.support.money import limit
 from tests.support.ocr import ocr_site, pages_of
 
 FILE_ID = "0b0e6f6e-3f0c-4a53-9d0b-6d1f0c7a9e11"
@@ -67,6 +69,8 @@ def test_only_open_webuis_uploads_lose_their_prefix(site, agent, name):
 
 @pytest.mark.parametrize("headers", [user(), signed(name="Zoë Example", email="zoe@example.org")], ids=["plain", "jwt"])
 def test_a_user_is_shown_by_name_and_identified_by_id(site, headers, capsys):
+    limit(each_user_budget(Period.DAY), 100)
+    site.process(site.pdf(1), headers=headers).raise_for_status()
     with capture_logs() as logs:
         job = send(site, headers)
     assert "example" not in str(logs).lower()
@@ -77,7 +81,7 @@ def test_a_user_is_shown_by_name_and_identified_by_id(site, headers, capsys):
     assert f"Zoë Example ({USER_ID})" in usage_table(usage(site).json())
     print_job_list([job])
     assert "Zoë Example" in capsys.readouterr().out
-    for path in ("jobs", f"jobs/{job['job_id']}", "overview?by=user", "?by=user"):
+    for path in ("jobs", f"jobs/{job['job_id']}", "overview?by=user", "?by=user", "budgets"):
         assert "Zoë Example" in dashboard_page(site.gateway, path), path
 
 
@@ -93,6 +97,11 @@ def test_a_name_is_reduced_to_one_short_line(site):
     ]
     for number, (headers, expected) in enumerate(cases):
         assert send(site, headers, f"Text {number}.")["user_name"] == expected
+
+
+def test_a_long_name_does_not_widen_the_terminals_table(site):
+    send(site, user("x" * 100))
+    assert f" {'x' * 27}... ({USER_ID})" in usage_table(usage(site).json())
 
 
 def test_a_name_is_neither_markup_nor_a_formula(site):
