@@ -116,7 +116,7 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         world = stack.enter_context(world_of(simulator, folder))
         shards = [BudgetKey(BudgetScope.TENANT, Period.DAY, f"shard{number}") for number in range(SHARDS)]
         for key in (GLOBAL_DAY, *shards):
-            set_budget(key, Millicredits(10**12), who="bench", now=datetime.now(UTC), zone=ZONE)
+            set_budget(key, Millicredits(10**12), initiator="bench", now=datetime.now(UTC), zone=ZONE)
         # As with the provider's own limits: what it publishes is not tried with each call.
         limits = Limits(dict.fromkeys(EndpointGroup, (ENOUGH,)), explicit=frozenset(EndpointGroup))
         limiter = RateLimiter(limits, server_now, published=dict.fromkeys(EndpointGroup, ENOUGH))

@@ -259,13 +259,14 @@ def new_database(postgres: Postgres, simulator: RunningSimulator, folder: Path, 
     open_database(grown.url)
     migrate()
     with world_of(simulator, grown.folder) as world:
-        set_budget(EXHAUSTED, ZERO, who="bench", now=world.now(), zone=ZoneInfo("UTC"))
+        set_budget(EXHAUSTED, ZERO, initiator="bench", now=world.now(), zone=ZoneInfo("UTC"))
         parse_one(world)
     close_connection()
     grow(grown.url, finished, waiting)
     now = world.now()
     ordered = [
-        accept_submission(make_submission(), who="bench", now=now, due_at=now + timedelta(days=1)) for _ in range(DUE)
+        accept_submission(make_submission(), initiator="bench", now=now, due_at=now + timedelta(days=1))
+        for _ in range(DUE)
     ]
     close_connection()
     return replace(grown, unfinished=[one.job.job_id for one in ordered])

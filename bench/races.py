@@ -28,7 +28,7 @@ def attempts(count: int, now: datetime) -> list[UUID]:
     """New attempts that hold nothing."""
     ids = [uuid4() for _ in range(count)]
     with transaction():
-        job = records.accept_submission(make_submission(), who="bench", now=now, due_at=now).job
+        job = records.accept_submission(make_submission(), initiator="bench", now=now, due_at=now).job
         rows = [
             {
                 "attempt_id": attempt_id,

@@ -81,29 +81,29 @@ class NoBudget(ParsegateError):
 
 
 def create_job(
-    document: Document, columns: Mapping[str, Any], *, who: str, why: str, now: datetime, due_at: datetime
+    document: Document, columns: Mapping[str, Any], *, initiator: str, why: str, now: datetime, due_at: datetime
 ) -> Job:
     """Add a job in the state `received`. `columns` are those that its submission determines."""
-    job, writes = _new_job(document, columns, who=who, why=why, now=now, due_at=due_at)
+    job, writes = _new_job(document, columns, initiator=initiator, why=why, now=now, due_at=due_at)
     write_batch(writes)
     return job
 
 
 def create_first_job(
-    document_columns: Mapping[str, Any], columns: Mapping[str, Any], *, who: str, now: datetime, due_at: datetime
+    document_columns: Mapping[str, Any], columns: Mapping[str, Any], *, initiator: str, now: datetime, due_at: datetime
 ) -> Job | None:
     """Add a document together with its job, atomically. Returns None if a document with this id exists."""
     document = build_row(Document, _with_defaults(Document, document_columns))
-    job, writes = _new_job(document, columns, who=who, why="submitted", now=now, due_at=due_at)
+    job, writes = _new_job(document, columns, initiator=initiator, why="submitted", now=now, due_at=due_at)
     return job if write_batch([insert_once(Document, columns_of(document)), *writes]) else None
 
 
 def _new_job(
-    document: Document, columns: Mapping[str, Any], *, who: str, why: str, now: datetime, due_at: datetime
+    document: Document, columns: Mapping[str, Any], *, initiator: str, why: str, now: datetime, due_at: datetime
 ) -> tuple[Job, list[Write]]:
     row = {"job_id": uuid4(), "document": document.document_id, "created_at": now, "updated_at": now, **columns}
     row = _with_defaults(Job, row | {"state": JobState.RECEIVED, "due_at": due_at})
-    entry = HistoryEntry(None, None, JobState.RECEIVED, who, why)
+    entry = HistoryEntry(None, None, JobState.RECEIVED, initiator, why)
     return build_row(Job, row, document=document), [insert(Job, row), _insert_history(row["job_id"], [entry], now)]
 
 
@@ -152,7 +152,7 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
     now = environment.now
     change.job["version"] = job.version + 1
     if change.queue is not None:
-        change.job["turn"] = queue.front_turn(job) if change.queue == "front" else queue.take_turn(job)
+        change.job["queue_rank"] = queue.front_rank(job) if change.queue == "front" else queue.take_rank(job)
     after = _changed(before, change)
     if not write_batch(_row_writes(before, change, after)):
         return None

@@ -33,7 +33,7 @@ class Permit(Base):
     done_at = OptionalUtcField()
     outcome = TextField(null=True)
     priority = IntegerField(default=0)
-    turn = BigIntegerField(default=0)
+    queue_rank = BigIntegerField(default=0, column_name="turn")
     """With `priority`, the place among the waiting permits (`models.ratelimit.permits.Place`)."""
 
     class Meta:
@@ -160,7 +160,7 @@ class Change(Base):
 
     change_id = BigAutoField()
     at = UtcField()
-    who = TextField()
+    initiator = TextField(column_name="who")
     what = TextField()
     subject = TextField()
     before = JSONField(null=True)

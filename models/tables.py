@@ -166,7 +166,7 @@ class Job(Base):
     finished_at = OptionalUtcField()
     erased_at = OptionalUtcField()
     """Mirrors `Document.deleted_at`, which is authoritative, for the sake of a partial index."""
-    turn = BigIntegerField(null=True)
+    queue_rank = BigIntegerField(null=True, column_name="turn")
     """The job's position in the admission queue. None unless it waits there."""
     waits_for = TextField(null=True)
     """The budget that refused the job."""
@@ -393,7 +393,7 @@ class History(Base):
     attempt_id = UUIDField(null=True)
     before = TextField(null=True)
     after = TextField()
-    who = TextField()
+    initiator = TextField(column_name="who")
     why = TextField()
     code = TextField(null=True)
     at = UtcField()
@@ -488,7 +488,7 @@ class TenantQueuePosition(Base):
 
     priority = IntegerField()
     tenant = TextField()
-    turn = BigIntegerField()
+    queue_rank = BigIntegerField(column_name="turn")
 
     class Meta:
         primary_key = CompositeKey("priority", "tenant")

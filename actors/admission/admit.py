@@ -74,7 +74,7 @@ def admit_waiting(context: Context, newcomer: UUID | None = None) -> AdmissionPa
     because the jobs that were blocked before still are.
     """
     admission_pass = AdmissionPass()
-    while _admit_next(context, admission_pass, lambda: _next_in_turn(context, admission_pass)):
+    while _admit_next(context, admission_pass, lambda: _next_in_queue(context, admission_pass)):
         is_done = newcomer is not None and (newcomer in admission_pass.admitted or admission_pass.is_full)
         if is_done or not queue.has_waiting():
             break
@@ -171,7 +171,7 @@ def _admit_next(context: Context, admission_pass: AdmissionPass, find_next: Call
     return True
 
 
-def _next_in_turn(context: Context, admission_pass: AdmissionPass) -> Job | None:
+def _next_in_queue(context: Context, admission_pass: AdmissionPass) -> Job | None:
     """The next job to admit, skipping those that a budget refused before and still has no room for."""
     if context.engine_in_mode() is Engine.LOCAL:
         return queue.next_waiting(admission_pass.blocked, free=True)

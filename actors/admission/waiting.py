@@ -32,7 +32,7 @@ def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, 
         apply(context, snapshot, events.PricingFailed(error=error))
         return
     if not backlog.has_waiting:
-        queue.level_turns(job.priority)
+        queue.level_ranks(job.priority)
     queued = apply(context, snapshot, events.Priced(pricing=pricing))
     if not queued or admit_free(context, queued.snapshot.job):
         return
@@ -60,7 +60,7 @@ def admit_free(context: Context, job: Job) -> bool:
         return False
     with queue.admission_lock():
         snapshot = get_snapshot(job.job_id)
-        if snapshot.job.turn is None:
+        if snapshot.job.queue_rank is None:
             return False
         if plan.is_ready_to_parse:
             return bool(admit.admit_job(context, snapshot, Provenance.MOCK))
@@ -86,7 +86,7 @@ def _keep_waiting(context: Context, job: Job, admission_pass: AdmissionPass, beg
         job = snapshot.job
         # Budget may have been released after the pass refused the job, so a job that was woken since stays due.
         was_woken = job.due_at is not None and began_at < job.due_at <= context.clock()
-        if job.turn is None or job.state not in WAITING or was_woken:
+        if job.queue_rank is None or job.state not in WAITING or was_woken:
             return
         queue.set_estimate(job, min_reservation(context, job))
         if (refusal := admission_pass.oversized_for(job)) is not None:

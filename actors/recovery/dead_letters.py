@@ -22,7 +22,7 @@ from models.jobs import records
 from models.jobs.corrections import Corrects
 from models.leases import LEASE
 
-WHO: Final = "dead letters"
+INITIATOR: Final = "dead letters"
 INTERVAL_S: Final = 60.0
 RESCAN_AFTER: Final = timedelta(minutes=5)
 """While the count is unchanged, the queue is reread only this often: other letters may have replaced the old ones."""
@@ -93,10 +93,15 @@ def _fail(context: Context, submission: Submission, error: Permanent, placeholde
     try:
         with transaction():
             accepted = records.accept_submission(
-                submission, who=WHO, now=now, due_at=now + LEASE, placeholder_id=placeholder_id, corrects=Corrects.NEVER
+                submission,
+                initiator=INITIATOR,
+                now=now,
+                due_at=now + LEASE,
+                placeholder_id=placeholder_id,
+                corrects=Corrects.NEVER,
             )
             if accepted.created:
-                apply(context, accepted.snapshot, Failed(error=error, who=WHO))
+                apply(context, accepted.snapshot, Failed(error=error, initiator=INITIATOR))
             return accepted.created
     except RequestConflict:
         return False

@@ -35,7 +35,7 @@ from models.jobs.snapshot import Snapshot, locked
 from models.storage.merging import NO_PAGES
 from models.tables import Attempt, Job
 
-WHO: Final = "ingest_result"
+INITIATOR: Final = "ingest_result"
 EMPTY: Final = "NO_DATA_FOUND_IN_FILE"
 CANCEL_TIMEOUT_S: Final = 600.0
 """How long the provider has to cancel a stuck job. The document is sent again only after the provider confirms."""
@@ -194,7 +194,7 @@ class NoResult:
                 why=why,
                 cost=cost,
                 error=error,
-                who=WHO,
+                initiator=INITIATOR,
             )
         )
 
@@ -249,14 +249,16 @@ class NoResult:
                 why=str(error),
                 cost=None,
                 error=error,
-                who=WHO,
+                initiator=INITIATOR,
             )
         )
 
     def _give_up(self, error: Permanent) -> None:
         """Fail a job whose result never comes. Its attempt keeps the reservation until the provider ends it."""
         check_at = self.context.retry_at(self.attempt.tries, first_s=60.0)
-        if self._apply(events.GaveUp(attempt_id=self.attempt.attempt_id, error=error, who=WHO, check_at=check_at)):
+        if self._apply(
+            events.GaveUp(attempt_id=self.attempt.attempt_id, error=error, initiator=INITIATOR, check_at=check_at)
+        ):
             cancel_at_provider(self.context, self.attempt, str(self.attempt.provider_job_id))
 
     def _apply(self, event: events.Event) -> bool:

@@ -61,7 +61,7 @@ def _retry_or_fail(context: Context, snapshot: Snapshot, kind: str) -> None:
             log.error("possibly billed job keeps failing", job_id=str(job.job_id), failures=times, error=kind)
         return
     why = f"The job failed {times} times with an internal error ({kind}). Search the worker logs for the job id."
-    apply(context, snapshot, events.Failed(error=Permanent(why, reason="internal_error"), who="parsegate"))
+    apply(context, snapshot, events.Failed(error=Permanent(why, reason="internal_error"), initiator="parsegate"))
 
 
 def _postpone_settlement(context: Context, snapshot: Snapshot) -> None:

@@ -45,7 +45,7 @@ def retry_job(
 def _continue(context: Context, snapshot: Snapshot, why: str) -> Outcome:
     job = snapshot.job
     if (error := attempt_limit_error(context, job)) is not None:
-        return apply(context, snapshot, events.Failed(error=error, who="parsegate"))
+        return apply(context, snapshot, events.Failed(error=error, initiator="parsegate"))
     if job.pages is None:
         return apply(context, snapshot, events.Retried(why=why, reservation=None))
     outcome = reserve_with_headroom(

@@ -259,7 +259,7 @@ def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDoc
     started = events.IngestStarted(
         attempt_id=salvage.attempt.attempt_id,
         provenance=Provenance.CACHED,
-        who="reconciler",
+        initiator="reconciler",
         why=why,
         due_at=context.clock() + LEASE,
         pages=page_limit,

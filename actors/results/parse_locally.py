@@ -38,7 +38,7 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
     event = events.IngestStarted(
         attempt_id=attempt.attempt_id,
         provenance=Provenance.MOCK,
-        who="parse_here",
+        initiator="parse_here",
         why=why,
         due_at=context.after(PARSE_LEASE_S),
         in_local_mode=context.mode_of(snapshot.job) is Mode.MOCK,
@@ -64,7 +64,7 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
             why=str(error),
             cost=events.FREE,
             error=error,
-            who="local parser",
+            initiator="local parser",
         )
         apply(context, snapshot, event)
     else:

@@ -127,7 +127,7 @@ def _awaits(current: Snapshot, before: Job, end: AttemptEnd | None) -> bool:
     job = current.job
     if end is not None:
         return current.is_active(end.attempt.attempt_id) and job.state in {JobState.PARSING, JobState.INGESTING}
-    if current.attempt is not None or job.turn is not None:
+    if current.attempt is not None or job.queue_rank is not None:
         return False
     if job.state not in WAITING and not job.state == before.state == JobState.INGESTING:
         return False

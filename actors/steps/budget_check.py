@@ -46,7 +46,7 @@ def check_budget(context: Context, snapshot: Snapshot) -> None:
         if job.state == JobState.DEFERRED:  # requeued without its document; see `events.Retried`
             context.enqueue("fetch_source", job_id=job.job_id)
         return
-    if job.turn is not None:
+    if job.queue_rank is not None:
         review(context, job)
         return
     try:

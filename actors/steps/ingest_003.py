@@ -52,7 +52,11 @@ def _handle(context: Context, snapshot: Snapshot, event: Event003Message) -> Non
             context,
             snapshot,
             events.GaveUp(
-                attempt_id=attempt.attempt_id, error=error, who="ingest_003", check_at=context.clock(), counts=False
+                attempt_id=attempt.attempt_id,
+                error=error,
+                initiator="ingest_003",
+                check_at=context.clock(),
+                counts=False,
             ),
         )
     elif event.status is Status003.PARSED and event.result_path is not None and range_of(snapshot.job, attempt) is None:

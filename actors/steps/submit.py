@@ -53,16 +53,18 @@ def submit_document(context: Context, submission: Submission) -> None:
     """
     now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
     accepted = records.accept_submission(
-        submission, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
+        submission, initiator=SUBMITTER, now=now, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
     )
     snapshot, job = accepted.snapshot, accepted.job
     if job.reason == DEAD_SUBMISSION and job.replaced_by is None:
         # The job failed only because this message had been dead-lettered.
-        job = create_retry(job, who=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
+        job = create_retry(job, initiator=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
         snapshot = get_snapshot(job.job_id)
     elif _is_source_corrected(context, job):
         now = context.clock()
-        snapshot = records.accept_changed_source(submission, job, who=SUBMITTER, now=now, due_at=now + FETCH_LEASE)
+        snapshot = records.accept_changed_source(
+            submission, job, initiator=SUBMITTER, now=now, due_at=now + FETCH_LEASE
+        )
         job = snapshot.job
     # Use the job's correlation id: a submission may have none, or be repeated with another.
     bind_contextvars(job_id=str(job.job_id), **remember_labels(job))

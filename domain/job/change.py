@@ -56,7 +56,7 @@ class HistoryEntry(NamedTuple):
     attempt_id: UUID | None
     before: JobState | AttemptState | None
     after: JobState | AttemptState
-    who: str
+    initiator: str
     why: str
     code: str | None = None
 
@@ -133,18 +133,18 @@ class Change:
             raise Stale
         return attempt
 
-    def move_job(self, after: JobState, who: str, why: str, due_at: datetime | None) -> None:
+    def move_job(self, after: JobState, initiator: str, why: str, due_at: datetime | None) -> None:
         """Move the job to another state. It has a `due_at` exactly if that state is not final."""
         before = self.state
         is_final = after in FINAL
         if not can_transition(before, after) or (due_at is None) != is_final:
             raise ValueError(f"A job cannot go from {before} to {after} with due_at={due_at}.")
-        self.history.append(HistoryEntry(None, before, after, who, why))
+        self.history.append(HistoryEntry(None, before, after, initiator, why))
         self.job |= {"state": after, "due_at": due_at, "updated_at": self.now, "tries": 0}
         if is_final:
             self.job["finished_at"] = self.now
         if after not in WAITING:
-            self.job |= {"turn": None, "waits_for": None, "leader_job_id": None}
+            self.job |= {"queue_rank": None, "waits_for": None, "leader_job_id": None}
 
     def add_attempt(self, attempt_id: UUID, state: AttemptState, why: str, columns: AttemptColumns) -> None:
         """Add the job's next attempt."""

@@ -35,7 +35,7 @@ class JobColumns(TypedDict, total=False):
     due_at: datetime | None
     updated_at: datetime
     finished_at: datetime | None
-    turn: int | None
+    queue_rank: int | None
     waits_for: str | None
     work_key: str | None
     retired_key: str | None

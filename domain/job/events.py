@@ -72,7 +72,7 @@ FREE: Final = Cost(ZERO, "no charge")
 class Event:
     """Something that happened to a job.
 
-    Every subclass is a frozen, keyword-only dataclass. `who` and `why` go to the job's history.
+    Every subclass is a frozen, keyword-only dataclass. `initiator` and `why` go to the job's history.
     """
 
     def __init_subclass__(cls) -> None:
@@ -273,7 +273,7 @@ class IngestStarted(Event):
 
     attempt_id: UUID
     provenance: Provenance
-    who: str
+    initiator: str
     why: str
     due_at: datetime
     pages: int | None = None
@@ -332,7 +332,7 @@ class AttemptEnded(Event):
     why: str
     cost: Cost | CostPending | None
     error: ParsegateError | None = None
-    who: str = "parsegate"
+    initiator: str = "parsegate"
 
 
 class Retried(Event):
@@ -348,7 +348,7 @@ class GaveUp(Event):
 
     attempt_id: UUID
     error: ParsegateError
-    who: str
+    initiator: str
     check_at: datetime
     counts: bool = True
 
@@ -442,14 +442,14 @@ class SurplusFound(Event):
 class Cancelled(Event):
     """A user cancelled the job or deleted its document."""
 
-    who: str
+    initiator: str
 
 
 class Failed(Event):
     """The job cannot go on."""
 
     error: ParsegateError
-    who: str
+    initiator: str
 
 
 class Crashed(Event):

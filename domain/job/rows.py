@@ -45,7 +45,7 @@ class JobRow(Protocol):
     created_at: datetime
     updated_at: datetime
     finished_at: datetime | None
-    turn: int | None
+    queue_rank: int | None
     waits_for: str | None
     parsed_pages: int | None
     mode: str | None

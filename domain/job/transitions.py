@@ -32,7 +32,7 @@ from domain.wire.events import EventType
 RECHECK_AFTER: Final = timedelta(seconds=60)
 """When the scheduler takes over if the message for a job's next step is lost."""
 CRASH: Final = "unexpected"
-"""The `who` of the history entries that count a job's crashes."""
+"""The `initiator` of the history entries that count a job's crashes."""
 _SOON: Final = timedelta(seconds=1)
 
 
@@ -164,7 +164,12 @@ def _duplicate_found(event: events.DuplicateFound, change: Change) -> None:
     if event.attempt_id is not None:
         change.move_job(JobState.DEFERRED, "start_parse", f"duplicate of job {event.leader_id}", event.due_at)
     _require(change.state in WAITING)
-    change.job |= {"turn": None, "leader_job_id": event.leader_id, "due_at": event.due_at, "message": event.message}
+    change.job |= {
+        "queue_rank": None,
+        "leader_job_id": event.leader_id,
+        "due_at": event.due_at,
+        "message": event.message,
+    }
 
 
 @_rule.register
@@ -178,7 +183,7 @@ def _plan_changed(event: events.PlanChanged, change: Change) -> None:
         _close_unpaid(change, attempt, event.why)
     if change.state not in WAITING:
         change.move_job(JobState.DEFERRED, "reuse", event.why, change.now)
-    change.job |= {"turn": None, "waits_for": None, "leader_job_id": None, "reused_from": None, "message": None}
+    change.job |= {"queue_rank": None, "waits_for": None, "leader_job_id": None, "reused_from": None, "message": None}
     change.job["due_at"] = change.now + RECHECK_AFTER
 
 
@@ -190,7 +195,7 @@ def _marked_local_only(event: events.MarkedLocalOnly, change: Change) -> None:
     job = change.snapshot.job
     _require(not has_local_only_tag(job.tags))
     change.job["tags"] = with_local_only_tag(job.tags)
-    waits_for_provider = job.turn is not None or job.leader_job_id is not None or job.state is JobState.RESERVED
+    waits_for_provider = job.queue_rank is not None or job.leader_job_id is not None or job.state is JobState.RESERVED
     if waits_for_provider:
         change.job["due_at"] = change.now
 
@@ -298,7 +303,7 @@ def _response_lost(event: events.ResponseLost, change: Change) -> None:
 @_rule.register
 def _ingest_started(event: events.IngestStarted, change: Change) -> None:
     attempt = _unsent(change, event.attempt_id)
-    change.move_job(JobState.INGESTING, event.who, event.why, event.due_at)
+    change.move_job(JobState.INGESTING, event.initiator, event.why, event.due_at)
     change.job["message"] = None
     change.set_attempt(event.attempt_id, provenance=event.provenance, estimate=ZERO)
     _post(change, attempt, "release", "parsed locally" if event.provenance is Provenance.MOCK else "already paid for")
@@ -363,7 +368,7 @@ def _attempt_ended(event: events.AttemptEnded, change: Change) -> None:
         if event.cost is not None:
             _settle(change, attempt, event.cost)
     if event.error is not None:
-        _fail(change, event.error, event.who)
+        _fail(change, event.error, event.initiator)
 
 
 @_rule.register
@@ -380,7 +385,7 @@ def _retried(event: events.Retried, change: Change) -> None:
 def _gave_up(event: events.GaveUp, change: Change) -> None:
     attempt = change.attempt(event.attempt_id, AttemptState.SENT)
     change.set_attempt(event.attempt_id, due_at=event.check_at, tries=attempt.tries + event.counts)
-    _fail(change, event.error, event.who)
+    _fail(change, event.error, event.initiator)
 
 
 @_rule.register
@@ -520,9 +525,9 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
 
 @_rule.register
 def _cancelled(event: events.Cancelled, change: Change) -> None:
-    why = f"cancelled by {event.who}"
+    why = f"cancelled by {event.initiator}"
     _stop(change, why)
-    change.move_job(JobState.CANCELLED, event.who, why, None)
+    change.move_job(JobState.CANCELLED, event.initiator, why, None)
     change.job |= {"reason": "cancelled", "message": why}
     change.publishes = EventType.FAILED
     change.wakes_queue = True  # The job had a reservation, or was ahead of others.
@@ -531,7 +536,7 @@ def _cancelled(event: events.Cancelled, change: Change) -> None:
 @_rule.register
 def _failed(event: events.Failed, change: Change) -> None:
     _stop(change, str(event.error))
-    _fail(change, event.error, event.who)
+    _fail(change, event.error, event.initiator)
 
 
 @_rule.register
@@ -549,7 +554,7 @@ def _require(condition: object) -> None:
 
 
 def _require_waiting(change: Change, *, is_queued: bool) -> None:
-    _require(change.state in WAITING and (change.snapshot.job.turn is not None) == is_queued)
+    _require(change.state in WAITING and (change.snapshot.job.queue_rank is not None) == is_queued)
 
 
 def _set_pricing(change: Change, pricing: events.Pricing) -> None:
@@ -605,26 +610,26 @@ def _stop(change: Change, why: str) -> None:
         change.set_attempt(attempt.attempt_id, due_at=change.now, tries=0)
 
 
-def _complete(change: Change, who: str, result: ResultColumns) -> None:
-    change.move_job(JobState.COMPLETED, who, "result stored", None)
+def _complete(change: Change, initiator: str, result: ResultColumns) -> None:
+    change.move_job(JobState.COMPLETED, initiator, "result stored", None)
     change.job["message"] = None
     change.result = {**result, "created_at": change.now}
     change.publishes = EventType.PARSED
 
 
-def _fail(change: Change, error: ParsegateError, who: str, state: JobState = JobState.FAILED) -> None:
+def _fail(change: Change, error: ParsegateError, initiator: str, state: JobState = JobState.FAILED) -> None:
     """End the job without a result, unless it has ended already."""
     if change.state not in FINAL:
-        change.move_job(state, who, str(error), None)
+        change.move_job(state, initiator, str(error), None)
         change.job |= {"reason": error.reason, "message": str(error)}
         change.publishes = EventType.FAILED
 
 
 def _reserve(
-    change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation, who: str, why: str
+    change: Change, attempt_id: UUID, provenance: Provenance, reservation: events.Reservation, initiator: str, why: str
 ) -> None:
     job = change.snapshot.job
-    change.move_job(JobState.RESERVED, who, why, change.now + RECHECK_AFTER)
+    change.move_job(JobState.RESERVED, initiator, why, change.now + RECHECK_AFTER)
     change.job["message"] = None
     if reservation.pages is not None and change.job.get("pages_guessed", job.pages_guessed):
         change.job["pages"] = (job.parsed_pages or 0) + reservation.pages

@@ -94,7 +94,7 @@ def layout_context(req: falcon.asgi.Request, open_drifts: int) -> dict[str, obje
         "open_drifts": open_drifts,
         "may_submit": bearer.has_scope(TokenScope.SUBMIT),
         "is_trial": is_trial(),
-        "who": bearer.name,
+        "token_name": bearer.name,
         "sees_all": bearer.has_scope(TokenScope.ADMIN),
         "is_private": bearer.is_private,
         "form_key": current_session(req).form_key,

@@ -144,7 +144,8 @@ class JobCreator(Service):
         submission = self._submissions.validate(req, fields | {"source_url": url, "document_id": str(uuid4())})
         await self._check_budget(req, call, submission, None)
         return await self._create_and_enqueue(
-            lambda: self._create_once(call, lambda: self._accept_url(submission, extras, call.who)), "fetch_source"
+            lambda: self._create_once(call, lambda: self._accept_url(submission, extras, call.initiator)),
+            "fetch_source",
         )
 
     async def _create_from_upload(
@@ -182,7 +183,7 @@ class JobCreator(Service):
     ) -> None:
         """Run the budget precheck. A retry gets its existing job even if the budget is now exhausted."""
         try:
-            await self._budget.check(submission, upload, call.who)
+            await self._budget.check(submission, upload, call.initiator)
         except Problem:
             if not call.is_retry:
                 raise
@@ -195,7 +196,7 @@ class JobCreator(Service):
     async def _create_with_file(self, call: _Call, submission: Submission, upload: Upload, extras: Extras) -> Job:
         def create_job() -> tuple[Job, bool]:
             with upload.placing(self._store, submission, self._settings.storage_quotas):
-                return self._create_once(call, lambda: self._accept_upload(submission, upload, extras, call.who))
+                return self._create_once(call, lambda: self._accept_upload(submission, upload, extras, call.initiator))
 
         return await self._create_and_enqueue(create_job, "check_budget")
 
@@ -212,27 +213,27 @@ class JobCreator(Service):
         )
         return get_job(job_id), created
 
-    def _accept_url(self, submission: Submission, extras: Extras, who: str) -> UUID:
+    def _accept_url(self, submission: Submission, extras: Extras, initiator: str) -> UUID:
         now = self._clock()
         accepted = accept_submission(
             submission,
-            who=who,
+            initiator=initiator,
             now=now,
             due_at=now + FIRST_CHECK_DELAY,
             user_metadata=extras.metadata,
-            token=who,
+            token=initiator,
             quotas=self._settings.storage_quotas,
         )
         return self._save_extras(accepted, extras)
 
-    def _accept_upload(self, submission: Submission, upload: Upload, extras: Extras, who: str) -> UUID:
+    def _accept_upload(self, submission: Submission, upload: Upload, extras: Extras, initiator: str) -> UUID:
         now = self._clock()
         accepted = accept_upload(
             submission,
             upload,
             self._store,
             self._settings.storage_quotas,
-            who=who,
+            initiator=initiator,
             now=now,
             user_metadata=extras.metadata,
         )
@@ -283,7 +284,7 @@ class _Call:
     """
 
     sha256: str
-    who: str
+    initiator: str
     is_retry: bool
     arrived_at: datetime
     stale_job_id: UUID | None = None

@@ -327,7 +327,7 @@ class ParseCancel(Resource):
             raise Problem(400, "job_has_ended", "Job is already in a terminal state and can't be cancelled")
         try:
             return cancel_job(
-                job.job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange
+                job.job_id, initiator=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange
             )
         except RequestConflict as error:
             raise Problem(400, "job_has_ended", str(error)) from None

@@ -89,7 +89,7 @@ class OcrJobs(Service):
             if work.upload is not None and earlier.state != JobState.COMPLETED:
                 # A retry stores no second file, and keeps the pages that were paid for.
                 retry = create_retry(
-                    earlier, who=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY
+                    earlier, initiator=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY
                 )
                 return Submitted(get_job(retry.job_id), expects_local), True
         job_id, is_new = self._create(call, submission, work.upload, user.name, bearer.name, first_id)
@@ -145,7 +145,7 @@ class OcrJobs(Service):
         submission: Submission,
         upload: Upload | None,
         user_name: UserName | None,
-        who: str,
+        initiator: str,
         stale_id: UUID | None,
     ) -> tuple[UUID, bool]:
         now = self._clock()
@@ -153,10 +153,12 @@ class OcrJobs(Service):
 
         def accept() -> UUID:
             if upload is not None:
-                job = accept_upload(submission, upload, self._store, quotas, who=who, now=now).job
+                job = accept_upload(submission, upload, self._store, quotas, initiator=initiator, now=now).job
             else:
                 due_at = now + FIRST_CHECK_DELAY
-                job = accept_submission(submission, who=who, now=now, due_at=due_at, token=who, quotas=quotas).job
+                job = accept_submission(
+                    submission, initiator=initiator, now=now, due_at=due_at, token=initiator, quotas=quotas
+                ).job
             if user_name is not None:
                 record_user_name(job.document_id, user_name)
             return job.job_id

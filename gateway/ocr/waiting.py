@@ -103,11 +103,11 @@ class JobWaiter(Service):
             log.exception("cannot look up the jobs that requests wait for")
             return set()
 
-    def _reload(self, job_id: UUID, who: str) -> Job:
+    def _reload(self, job_id: UUID, initiator: str) -> Job:
         job = get_job(job_id)
         if not waits_for_budget(job):
             return job
         now = self._clock()
         environment = Environment(now, instance_id(now), self._has_exchange)
-        give_up_if_deferred(job_id, who=who, environment=environment, zone=self._settings.budget_timezone)
+        give_up_if_deferred(job_id, initiator=initiator, environment=environment, zone=self._settings.budget_timezone)
         return get_job(job_id)

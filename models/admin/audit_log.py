@@ -36,14 +36,16 @@ class ChangeKind(StrEnum):
 
 
 def record_change(
-    what: ChangeKind, subject: str, *, who: str, now: datetime, before: Any = None, after: Any = None
+    what: ChangeKind, subject: str, *, initiator: str, now: datetime, before: Any = None, after: Any = None
 ) -> None:
     """Append an entry. Call it in the transaction that makes the change.
 
     `subject` names the budget, token or id. `before` and `after` are JSON values, and never secrets.
     """
     with transaction():
-        Change.insert(at=now, who=who[:200], what=what, subject=subject[:500], before=before, after=after).execute()
+        Change.insert(
+            at=now, initiator=initiator[:200], what=what, subject=subject[:500], before=before, after=after
+        ).execute()
 
 
 def list_changes(limit: int, *, what: ChangeKind | None = None, before: int | None = None) -> Sequence[Change]:

@@ -64,7 +64,7 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
 def overdue_s(now: datetime) -> float:
     """Return how many seconds the oldest due work has waited: about 0 while the scheduler and workers run."""
     # Skip jobs awaiting admission: thousands become due at midnight and are handled in batches.
-    jobs: Any = Job.select(fn.MIN(Job.due_at)).where(Job.turn.is_null())
+    jobs: Any = Job.select(fn.MIN(Job.due_at)).where(Job.queue_rank.is_null())
     first: list[Any] = [jobs.scalar(), *(table.select(fn.MIN(table.due_at)).scalar() for table in (Attempt, Delivery))]
     return float(max([0.0, *((now - due_at).total_seconds() for due_at in first if due_at is not None)]))
 

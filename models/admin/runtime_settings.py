@@ -82,7 +82,9 @@ def read_flags() -> Flags:
 
 def _flags_query() -> Any:
     first_orphan = Change.select(fn.MIN(Change.change_id)).where(Change.what == ChangeKind.ORPHAN_JOB)
-    orphan = Change.select(Change.what, Change.after, Change.at, Change.who).where(Change.change_id == first_orphan)
+    orphan = Change.select(Change.what, Change.after, Change.at, Change.initiator).where(
+        Change.change_id == first_orphan
+    )
     settings = Setting.select(Setting.name, Setting.value, Setting.changed_at, Setting.changed_by)
     return settings.where(Setting.name.in_(["mode", "workers_mode", "account", RESTORED])).union_all(orphan)
 
@@ -117,13 +119,13 @@ def configure_mode(configured: Mode, *, now: datetime) -> None:
             switch.delete_instance()
 
 
-def set_mode(mode: Mode, configured: Mode, *, who: str, now: datetime) -> None:
+def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> None:
     """Switch the mode until the configured mode changes. `configured` counts only if no worker has ever started."""
     with transaction():
         before = effective_mode(configured).mode
         _record_leaving_local_mode(before, mode, now)
-        put_setting("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, who, now)
-        record_change(ChangeKind.MODE, "mode", who=who, now=now, before=before.value, after=mode.value)
+        put_setting("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, initiator, now)
+        record_change(ChangeKind.MODE, "mode", initiator=initiator, now=now, before=before.value, after=mode.value)
 
 
 def _record_leaving_local_mode(before: Mode, after: Mode, now: datetime) -> None:
@@ -206,9 +208,9 @@ def instance_id(now: datetime) -> str:
     return str(row.value)
 
 
-def put_setting(name: str, value: Any, who: str, now: datetime, *, replace: bool = True) -> None:
+def put_setting(name: str, value: Any, initiator: str, now: datetime, *, replace: bool = True) -> None:
     """Store a JSON value. With `replace=False`, an existing value is kept."""
-    insert = Setting.insert(name=name, value=value, changed_at=now, changed_by=who)
+    insert = Setting.insert(name=name, value=value, changed_at=now, changed_by=initiator)
     with transaction():
         if replace:
             insert.on_conflict(

@@ -85,7 +85,7 @@ def create_token(
     expires_at: datetime | None = None,
     user_id: CallerId | None = None,
     is_private: bool = False,
-    who: str = OPERATOR,
+    initiator: str = OPERATOR,
 ) -> str:
     """Create a token and return it. It cannot be retrieved later.
 
@@ -120,7 +120,7 @@ def create_token(
             }
             if is_private:
                 details["private"] = True
-            record_change(ChangeKind.TOKEN_CREATED, name, who=who, now=now, after=details)
+            record_change(ChangeKind.TOKEN_CREATED, name, initiator=initiator, now=now, after=details)
     except IntegrityError:
         raise _name_is_taken(name) from None
     return token
@@ -231,7 +231,9 @@ def is_private_token(name: str | None) -> bool:
         return bool(Token.select().where(Token.name == name, Token.is_private).exists())
 
 
-def update_token(token_id: UUID, scope: TokenScope, expires_at: datetime | None, *, now: datetime, who: str) -> None:
+def update_token(
+    token_id: UUID, scope: TokenScope, expires_at: datetime | None, *, now: datetime, initiator: str
+) -> None:
     """Narrow an active token's scope or change its expiry. Its holder never gains permissions this way.
 
     Raises:
@@ -251,7 +253,7 @@ def update_token(token_id: UUID, scope: TokenScope, expires_at: datetime | None,
             )
         before, after = _terms(row.scope, row.expires_at), _terms(scope, expires_at)
         if before != after:
-            record_change(ChangeKind.TOKEN_CHANGED, row.name, who=who, now=now, before=before, after=after)
+            record_change(ChangeKind.TOKEN_CHANGED, row.name, initiator=initiator, now=now, before=before, after=after)
 
 
 def _terms(scope: str, expires_at: datetime | None) -> dict[str, str | None]:
@@ -263,13 +265,13 @@ def _check_expiry(expires_at: datetime | None, now: datetime) -> None:
         raise RequestRejected(f"The expiry time {expires_at:%Y-%m-%d %H:%M} UTC is in the past. Use a later time.")
 
 
-def revoke_token(name: str, now: datetime, *, who: str = OPERATOR) -> None:
+def revoke_token(name: str, now: datetime, *, initiator: str = OPERATOR) -> None:
     """Revoke a token. Raises NotFound if no active token has this name."""
     with transaction():
         revoked = Token.update(revoked_at=now).where(Token.name == name, Token.revoked_at.is_null()).execute()
         if not revoked:
             raise NotFound(f"No active token is named {name!r}.")
-        record_change(ChangeKind.TOKEN_REVOKED, name, who=who, now=now)
+        record_change(ChangeKind.TOKEN_REVOKED, name, initiator=initiator, now=now)
 
 
 def _digest(token: str) -> str:

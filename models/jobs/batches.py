@@ -49,10 +49,12 @@ class BatchSubmission:
     callback_url: str | None = None
 
 
-def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas: StorageQuotas = NO_QUOTAS) -> Batch:
+def create_batch(
+    submission: BatchSubmission, *, initiator: str, now: datetime, quotas: StorageQuotas = NO_QUOTAS
+) -> Batch:
     """Create a batch and its jobs, or return the batch if the same request was made before.
 
-    The jobs are due at once, and the scheduler enqueues them. `who` is the name of the submitting token.
+    The jobs are due at once, and the scheduler enqueues them. `initiator` is the name of the submitting token.
 
     Raises:
         RequestConflict: the batch id or a document id is already in use. Nothing is created.
@@ -64,7 +66,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
                 batch_id=submission.batch_id,
                 tenant=submission.tenant,
                 request_sha256=submission.request_sha256,
-                ordered_by=who,
+                ordered_by=initiator,
                 callback_url=submission.callback_url,
                 correlation_id=submission.correlation_id,
                 total=len(submission.submissions),
@@ -86,7 +88,7 @@ def create_batch(submission: BatchSubmission, *, who: str, now: datetime, quotas
         # Insert in sorted order, so that two batches with the same documents cannot deadlock.
         for document in sorted(submission.submissions, key=lambda document: document.document_uuid):
             if not accept_submission(
-                document, who=who, now=now, due_at=now, batch_id=submission.batch_id, token=who
+                document, initiator=initiator, now=now, due_at=now, batch_id=submission.batch_id, token=initiator
             ).created:
                 raise RequestConflict(
                     f"Document {document.document_id} was already submitted, and a batch accepts only new documents. "
@@ -203,7 +205,7 @@ def is_estimate_an_upper_bound(batch_id: UUID, totals: BatchTotals) -> bool:
         return not in_ranges.exists() and not any(has_unknown_options(job.options) for job in options)
 
 
-def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exchange: bool) -> None:
+def cancel_batch(batch_id: UUID, *, initiator: str, now: datetime, instance: str, exchange: bool) -> None:
     """Cancel the batch's unfinished jobs one by one. A job that finishes meanwhile keeps its outcome."""
     with reading():
         open_jobs = [
@@ -211,7 +213,7 @@ def cancel_batch(batch_id: UUID, *, who: str, now: datetime, instance: str, exch
         ]
     for job_id in open_jobs:
         try:
-            cancel_job(job_id, who=who, now=now, instance=instance, exchange=exchange)
+            cancel_job(job_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
         except RequestConflict:
             continue
 

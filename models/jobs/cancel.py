@@ -12,13 +12,13 @@ from models.lifecycle import Environment, apply
 from models.tables import Job
 
 
-def cancel_job(job_id: UUID, *, who: str, now: datetime, instance: str, exchange: bool) -> Job:
+def cancel_job(job_id: UUID, *, initiator: str, now: datetime, instance: str, exchange: bool) -> Job:
     """Cancel a job, unless it is cancelled already. Raises `NotFound`, or `RequestConflict` if it has ended otherwise.
 
     An attempt that may have been sent keeps its reservation until a worker has stopped it at the provider and settled
     its cost. For `instance` and `exchange`, see `Environment`.
     """
-    job = apply(job_id, Cancelled(who=who), Environment(now, instance, exchange)).snapshot.job
+    job = apply(job_id, Cancelled(initiator=initiator), Environment(now, instance, exchange)).snapshot.job
     if job.state != JobState.CANCELLED:
         raise RequestConflict(
             f"The job has already ended ({job.state}) and cannot be cancelled.", reason="job_has_ended"

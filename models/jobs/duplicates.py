@@ -253,7 +253,7 @@ def _deferred(work_key: Any, job_id: Any) -> Any:
     return Job.select().where(
         _is_incomplete(Job, work_key),
         Job.state == JobState.DEFERRED,
-        Job.turn.is_null(False),
+        Job.queue_rank.is_null(False),
         Job.job_id != job_id,
     )
 

@@ -1,7 +1,7 @@
 """The admission queue, ordered by priority, then round-robin by tenant, then age.
 
-A waiting job has a position, `turn`. A tenant's jobs get increasing positions, starting no lower than the one last
-admitted (start-time fair queueing), so one tenant's backlog does not delay another tenant's first job.
+A waiting job has a position, `queue_rank`. A tenant's jobs get increasing positions, starting no lower than the one
+last admitted (start-time fair queueing), so one tenant's backlog does not delay another tenant's first job.
 """
 
 from __future__ import annotations
@@ -60,67 +60,70 @@ def admission_lock() -> Iterator[None]:
 def set_estimate(job: Job, estimate: Millicredits) -> None:
     """Update a waiting job's estimate if its price has changed. Call it in a transaction."""
     if estimate != job.estimate:
-        Job.update(estimate=estimate).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
+        Job.update(estimate=estimate).where(Job.job_id == job.job_id, Job.queue_rank.is_null(False)).execute()
         job.estimate = estimate
 
 
-def front_turn(job: Job) -> int:
+def front_rank(job: Job) -> int:
     """The position at the front of a job's priority."""
     with reading():
-        admitted = _TURN.first(job.priority, ALL_TENANTS)
-    return int(admitted.turn) if admitted is not None else 1
+        admitted = _RANK.first(job.priority, ALL_TENANTS)
+    return int(admitted.queue_rank) if admitted is not None else 1
 
 
-def take_turn(job: Job) -> int:
+def take_rank(job: Job) -> int:
     """The position behind the other waiting jobs of a job's tenant."""
     with writing():
-        [(turn,)] = _NEXT_TURN.rows(job.priority, job.tenant, front_turn(job))
-    return int(turn)
+        [(queue_rank,)] = _NEXT_RANK.rows(job.priority, job.tenant, front_rank(job))
+    return int(queue_rank)
 
 
-def level_turns(priority: int) -> None:
+def level_ranks(priority: int) -> None:
     """Give all tenants an equal start when the queue is empty. Jobs that skip the queue do not advance its front."""
     with writing():
-        if (last := _LAST_TURN.rows(priority)[0][0]) is not None:
+        if (last := _LAST_RANK.rows(priority)[0][0]) is not None:
             _REACHED.run(priority, ALL_TENANTS, last)
 
 
-def _take_turn(priority: Any, tenant: Any, least: Any) -> Any:
+def _take_rank(priority: Any, tenant: Any, least: Any) -> Any:
     greater = fn.GREATEST if is_postgres() else fn.MAX
-    query = TenantQueuePosition.insert(priority=priority, tenant=tenant, turn=least).on_conflict(
+    query = TenantQueuePosition.insert(priority=priority, tenant=tenant, queue_rank=least).on_conflict(
         conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant],
-        update={TenantQueuePosition.turn: greater(TenantQueuePosition.turn + 1, least)},
+        update={TenantQueuePosition.queue_rank: greater(TenantQueuePosition.queue_rank + 1, least)},
     )
-    return query.returning(TenantQueuePosition.turn).tuples()
+    return query.returning(TenantQueuePosition.queue_rank).tuples()
 
 
 _PLACE: Final = (TenantQueuePosition.priority, TenantQueuePosition.tenant)
-_NEXT_TURN: Final[Prepared[tuple[int]]] = Prepared(_take_turn, *_PLACE, TenantQueuePosition.turn)
-_TURN: Final[Prepared[TenantQueuePosition]] = Prepared(
+_NEXT_RANK: Final[Prepared[tuple[int]]] = Prepared(_take_rank, *_PLACE, TenantQueuePosition.queue_rank)
+_RANK: Final[Prepared[TenantQueuePosition]] = Prepared(
     lambda priority, tenant: TenantQueuePosition.select().where(
         TenantQueuePosition.priority == priority, TenantQueuePosition.tenant == tenant
     ),
     *_PLACE,
 )
-_LAST_TURN: Final[Prepared[tuple[int | None]]] = Prepared(
+_LAST_RANK: Final[Prepared[tuple[int | None]]] = Prepared(
     lambda priority: (
-        TenantQueuePosition.select(fn.MAX(TenantQueuePosition.turn))
+        TenantQueuePosition.select(fn.MAX(TenantQueuePosition.queue_rank))
         .where(TenantQueuePosition.priority == priority)
         .tuples()
     ),
     TenantQueuePosition.priority,
 )
 _REACHED: Final[Prepared[Any]] = Prepared(
-    lambda priority, tenant, turn: TenantQueuePosition.insert(priority=priority, tenant=tenant, turn=turn).on_conflict(
-        conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant], preserve=[TenantQueuePosition.turn]
+    lambda priority, tenant, queue_rank: TenantQueuePosition.insert(
+        priority=priority, tenant=tenant, queue_rank=queue_rank
+    ).on_conflict(
+        conflict_target=[TenantQueuePosition.priority, TenantQueuePosition.tenant],
+        preserve=[TenantQueuePosition.queue_rank],
     ),
-    *(*_PLACE, TenantQueuePosition.turn),
+    *(*_PLACE, TenantQueuePosition.queue_rank),
 )
 
 
 def record_admitted(job: Job) -> None:
     """Remember how far the turns of a job's priority have come. Call it in the admission step."""
-    _REACHED.run(job.priority, ALL_TENANTS, job.turn or 1)
+    _REACHED.run(job.priority, ALL_TENANTS, job.queue_rank or 1)
 
 
 def next_waiting(blocked: Blocked, *, free: bool = False) -> Job | None:
@@ -229,8 +232,8 @@ def group_by_budget(key: BudgetKey, free: Millicredits) -> None:
     """
     query: Any = Job.select(Job.job_id).join(Document) if key.scope is BudgetScope.USER else Job.select(Job.job_id)
     elsewhere = Job.waits_for.is_null() | (Job.waits_for != str(key))
-    query = query.where(Job.turn.is_null(False), elsewhere, ~_is_outside(key), Job.estimate > free)
-    query = query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id).limit(BATCH_SIZE)
+    query = query.where(Job.queue_rank.is_null(False), elsewhere, ~_is_outside(key), Job.estimate > free)
+    query = query.order_by(Job.priority.desc(), Job.queue_rank, Job.created_at, Job.job_id).limit(BATCH_SIZE)
     if is_postgres():
         query = query.for_update(of=Job, skip_locked=True)
     while True:
@@ -264,8 +267,8 @@ def _is_outside(key: BudgetKey) -> Any:
 
 def waiting_jobs() -> Any:
     """A query for the waiting jobs with their documents, in queue order."""
-    query = Job.select(Job, Document).join(Document).where(Job.turn.is_null(False), Job.state.in_(WAITING))
-    return query.order_by(Job.priority.desc(), Job.turn, Job.created_at, Job.job_id)
+    query = Job.select(Job, Document).join(Document).where(Job.queue_rank.is_null(False), Job.state.in_(WAITING))
+    return query.order_by(Job.priority.desc(), Job.queue_rank, Job.created_at, Job.job_id)
 
 
 def _waiting() -> Any:
@@ -276,8 +279,8 @@ _NEXT: Final[Prepared[Job]] = Prepared(_waiting)
 _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
     lambda: (
         Job.select(Job.job_id, Job.priority)
-        .where(Job.turn.is_null(False), Job.waits_for.is_null())
-        .order_by(Job.priority.desc(), Job.turn)
+        .where(Job.queue_rank.is_null(False), Job.waits_for.is_null())
+        .order_by(Job.priority.desc(), Job.queue_rank)
         .limit(1)
     )
 )
@@ -285,7 +288,12 @@ _FIRST_UNREFUSED: Final[Prepared[Any]] = Prepared(
 
 def _first_waiting() -> Any:
     # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
-    return Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
+    return (
+        Job.select(Job.job_id)
+        .where(Job.queue_rank.is_null(False))
+        .order_by(Job.priority.desc(), Job.queue_rank)
+        .limit(1)
+    )
 
 
 def _is_unsent() -> Any:
@@ -343,7 +351,7 @@ def first_in_line(tenant: str) -> Job | None:
 
 def _first_of_tenant(tenant: Any) -> Any:
     query = waiting_jobs().where(Job.tenant == tenant, Job.waits_for.is_null())
-    return query.order_by(Job.priority.desc(), Job.turn).limit(1)
+    return query.order_by(Job.priority.desc(), Job.queue_rank).limit(1)
 
 
 def _unsent_of_tenant(tenant: Any, priority: Any) -> Any:
@@ -360,7 +368,7 @@ _UNSENT_OF_TENANT: Final[Prepared[Any]] = Prepared(_unsent_of_tenant, Job.tenant
 def clear_waits_for(job: Job) -> None:
     """Record that a job now waits only for sending capacity. Call it under the admission lock."""
     if job.waits_for is not None:
-        Job.update(waits_for=None).where(Job.job_id == job.job_id, Job.turn.is_null(False)).execute()
+        Job.update(waits_for=None).where(Job.job_id == job.job_id, Job.queue_rank.is_null(False)).execute()
 
 
 def has_waiting_for_capacity() -> bool:
@@ -381,7 +389,7 @@ def has_waiting_for_budget(keys: Sequence[BudgetKey]) -> bool:
 @cache
 def _first_refused_by(budgets: int) -> Prepared[Job]:
     # Without ORDER BY, PostgreSQL scans finished jobs until it finds a waiting one.
-    first = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.waits_for).limit(1)
+    first = Job.select(Job.job_id).where(Job.queue_rank.is_null(False)).order_by(Job.waits_for).limit(1)
     return Prepared(lambda *names: first.where(Job.waits_for.in_(names)), *[Job.waits_for] * budgets)
 
 
@@ -389,15 +397,15 @@ def queue_position(job: Job) -> int:
     """The number of jobs ahead of a waiting job."""
     ahead = (Job.priority > job.priority) | (
         (Job.priority == job.priority)
-        & ((Job.turn < job.turn) | ((Job.turn == job.turn) & (Job.created_at < job.created_at)))
+        & ((Job.queue_rank < job.queue_rank) | ((Job.queue_rank == job.queue_rank) & (Job.created_at < job.created_at)))
     )
     with reading():
-        return Job.select().where(Job.turn.is_null(False), ahead).count()
+        return Job.select().where(Job.queue_rank.is_null(False), ahead).count()
 
 
 def wake_deferred(now: datetime) -> int:
     """Make every deferred job due after a limit was raised. Works in batches to keep row locks short."""
-    waits, woken, last = (Job.turn.is_null(False), Job.state == JobState.DEFERRED), 0, UUID(int=0)
+    waits, woken, last = (Job.queue_rank.is_null(False), Job.state == JobState.DEFERRED), 0, UUID(int=0)
     while True:
         with transaction():
             chunk: Any = Job.select(Job.job_id).where(*waits, Job.job_id > last).order_by(Job.job_id).limit(BATCH_SIZE)
@@ -420,7 +428,12 @@ def wake_next(now: datetime) -> None:
 
 
 def _first_not_locked() -> Any:
-    query: Any = Job.select(Job.job_id).where(Job.turn.is_null(False)).order_by(Job.priority.desc(), Job.turn).limit(1)
+    query: Any = (
+        Job.select(Job.job_id)
+        .where(Job.queue_rank.is_null(False))
+        .order_by(Job.priority.desc(), Job.queue_rank)
+        .limit(1)
+    )
     return (query.for_update(skip_locked=True) if is_postgres() else query).tuples()
 
 

@@ -38,7 +38,7 @@ def estimate_start(job: Job, limits: Limits, now: datetime) -> QueueEstimate:
         )
         for permit in permits.limit(1):
             return QueueEstimate(0, max(permit.at, now))
-        if job.turn is None:
+        if job.queue_rank is None:
             return QueueEstimate()
         jobs_ahead = queue_position(job)
         account = load_account(limits, read_rows())

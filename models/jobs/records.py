@@ -51,7 +51,7 @@ class Accepted:
 def accept_submission(
     submission: Submission,
     *,
-    who: str,
+    initiator: str,
     now: datetime,
     due_at: datetime,
     content: StoredFile | None = None,
@@ -93,7 +93,7 @@ def accept_submission(
         "raw_bytes": content.size if content else None,
         "created_at": now,
     }
-    create = partial(create_first_job, new_document, job_columns, who=who, now=now, due_at=due_at)
+    create = partial(create_first_job, new_document, job_columns, initiator=initiator, now=now, due_at=due_at)
     # Without a quota to check, a new document is a single statement and needs no transaction.
     has_quota = quotas.of(submission.tenant) is not None
     if not has_quota and (job := create()) is not None:
@@ -111,7 +111,7 @@ def accept_submission(
             counted_bytes = last.document.counted_bytes
             if content is not None:
                 document_columns["pending_bytes"] = content.size
-            job = _correct(last, document_columns, job_columns, who=who, now=now, due_at=due_at)
+            job = _correct(last, document_columns, job_columns, initiator=initiator, now=now, due_at=due_at)
         if content is None and not counted_bytes:
             check_not_full(quotas, submission.tenant)
         elif content is not None and content.size > counted_bytes:
@@ -119,7 +119,9 @@ def accept_submission(
         return Accepted(Snapshot(job), created=True)
 
 
-def accept_changed_source(submission: Submission, ended: Job, *, who: str, now: datetime, due_at: datetime) -> Snapshot:
+def accept_changed_source(
+    submission: Submission, ended: Job, *, initiator: str, now: datetime, due_at: datetime
+) -> Snapshot:
     """Correct a document with its own submission, whose source has other content than the `ended` job saw.
 
     Returns the document's latest job, which is not a new one if another request was first.
@@ -132,7 +134,7 @@ def accept_changed_source(submission: Submission, ended: Job, *, who: str, now: 
         if last.job_id != ended.job_id or why_not_correctable(last, submission) is not None:
             return get_snapshot(last.job_id)
         job_columns = _job_columns(submission, last.document_id) | {"token": last.token}
-        return Snapshot(_correct(last, {}, job_columns, who=who, now=now, due_at=due_at))
+        return Snapshot(_correct(last, {}, job_columns, initiator=initiator, now=now, due_at=due_at))
 
 
 def with_known_id(submission: Submission) -> Submission:
@@ -222,14 +224,16 @@ def _correct(
     document_columns: Mapping[str, Any],
     job_columns: Mapping[str, Any],
     *,
-    who: str,
+    initiator: str,
     now: datetime,
     due_at: datetime,
 ) -> Job:
     columns = {**job_columns, "redoes": last.job_id, "created_at": time_after(last, now)}
     if has_local_only_tag(last.tags):
         columns["tags"] = with_local_only_tag(columns["tags"])
-    job = create_job(last.document, columns, who=who, why=f"correction of job {last.job_id}", now=now, due_at=due_at)
+    job = create_job(
+        last.document, columns, initiator=initiator, why=f"correction of job {last.job_id}", now=now, due_at=due_at
+    )
     replace_submission(job.document, document_columns, job_id=job.job_id)
     return job
 
@@ -338,4 +342,4 @@ def history(job_id: UUID, after: int = 0) -> Sequence[History]:
 def count_crashes(job_id: UUID) -> int:
     """How many unexpected exceptions a job has had."""
     with reading():
-        return int(History.select().where(History.job_id == job_id, History.who == CRASH).count())
+        return int(History.select().where(History.job_id == job_id, History.initiator == CRASH).count())

@@ -75,7 +75,7 @@ def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False) -> Sequence[
         return list(query.order_by(Job.created_at, Job.job_id).limit(limit))
 
 
-def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID | None:
+def create_redo(job: Job, *, initiator: str, now: datetime, due_at: datetime) -> UUID | None:
     """Create a job that re-parses the document with the provider, on the same token's budget.
 
     Return None if the document is deleted or local-only, or a later job is running, has completed or may be billed.
@@ -90,7 +90,9 @@ def create_redo(job: Job, *, who: str, now: datetime, due_at: datetime) -> UUID 
         if last.job_id != job.job_id and (last.state not in WITHOUT_RESULT or active_attempt(last.job_id)):
             return None
         pages = redoable_pages(last if remaining_pages(last) and last.paid_pages else job)
-        redo = _resubmit(job, Mode.REAL, pages, last=last, who=who, token=job.token, why=why, now=now, due_at=due_at)
+        redo = _resubmit(
+            job, Mode.REAL, pages, last=last, initiator=initiator, token=job.token, why=why, now=now, due_at=due_at
+        )
         return redo.job_id
 
 
@@ -104,7 +106,7 @@ def redoable_pages(job: Job) -> PageSet:
 def create_retry(
     job: Job,
     *,
-    who: str,
+    initiator: str,
     token: str | None,
     now: datetime,
     due_at: datetime,
@@ -149,7 +151,7 @@ def create_retry(
             expect_new_file(last.document)
             pages = PageSet()
         retry = _resubmit(
-            last, mode, pages, last=last, who=who, token=token, why=why, now=now, due_at=due_at, tier=tier
+            last, mode, pages, last=last, initiator=initiator, token=token, why=why, now=now, due_at=due_at, tier=tier
         )
         add_webhooks(retry, webhooks_of(last.job_id), now)
         return get_job(retry.job_id)
@@ -201,7 +203,7 @@ def _resubmit(
     pages: PageSet,
     *,
     last: Job,
-    who: str,
+    initiator: str,
     token: str | None,
     why: str,
     now: datetime,
@@ -218,7 +220,7 @@ def _resubmit(
         columns["inherited_pages"] = str(PageSet.selected_by(job.options) - pages)
         columns |= {"unrouted_reason": job.unrouted_reason, "routing_note": job.routing_note}
     columns["created_at"] = time_after(last, now)
-    return create_job(job.document, columns, who=who, why=why, now=now, due_at=due_at)
+    return create_job(job.document, columns, initiator=initiator, why=why, now=now, due_at=due_at)
 
 
 def job_with_result(job: Job) -> Job:

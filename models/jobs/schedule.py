@@ -18,9 +18,9 @@ from models.db.rows import primary_key_of
 from models.tables import Attempt, Delivery, Document, Drift, Erasure, FollowUp, Job
 
 _TABLES: Final = (Job, Attempt, Delivery, Drift, Erasure, FollowUp)
-_IS_WAITING: Final[Any] = Job.turn.is_null(False)
+_IS_WAITING: Final[Any] = Job.queue_rank.is_null(False)
 """The job waits for admission."""
-_IS_NOT_WAITING: Final[Any] = Job.turn.is_null()
+_IS_NOT_WAITING: Final[Any] = Job.queue_rank.is_null()
 _IS_POLLED: Final[Any] = Job.state.in_([JobState.IN_DOUBT, JobState.PARSING]) & _IS_NOT_WAITING
 """The job's next step is to poll the provider."""
 

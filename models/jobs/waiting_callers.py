@@ -23,7 +23,7 @@ NO_BUDGET: Final = "budget_exhausted"
 
 def ended_or_deferred(job_ids: Collection[UUID]) -> list[UUID]:
     """Those of the jobs that have ended or wait for budget, in one query."""
-    is_over_budget = (Job.state == JobState.DEFERRED) & Job.turn.is_null(False) & Job.waits_for.is_null(False)
+    is_over_budget = (Job.state == JobState.DEFERRED) & Job.queue_rank.is_null(False) & Job.waits_for.is_null(False)
     query: Any = Job.select(Job.job_id).where(
         Job.job_id.in_(list(job_ids)), Job.finished_at.is_null(False) | is_over_budget
     )
@@ -33,10 +33,10 @@ def ended_or_deferred(job_ids: Collection[UUID]) -> list[UUID]:
 
 def waits_for_budget(job: Job) -> bool:
     """False for a job that is `deferred` only because it waits for a duplicate's pages."""
-    return job.state == JobState.DEFERRED and job.turn is not None and job.waits_for is not None
+    return job.state == JobState.DEFERRED and job.queue_rank is not None and job.waits_for is not None
 
 
-def give_up_if_deferred(job_id: UUID, *, who: str, environment: Environment, zone: ZoneInfo) -> None:
+def give_up_if_deferred(job_id: UUID, *, initiator: str, environment: Environment, zone: ZoneInfo) -> None:
     """Fail a job that still waits for budget, so that it spends nothing after its caller got an error.
 
     It keeps the pages that it has paid for. A job that lacks only what running jobs hold as headroom goes on waiting.
@@ -47,7 +47,7 @@ def give_up_if_deferred(job_id: UUID, *, who: str, environment: Environment, zon
                 f"There is not enough budget left for this document ({snapshot.job.waits_for}). It will not be parsed "
                 "later on its own. Send it again once there is budget."
             )
-            apply(job_id, Failed(error=RequestRejected(message, reason=NO_BUDGET), who=who), environment)
+            apply(job_id, Failed(error=RequestRejected(message, reason=NO_BUDGET), initiator=initiator), environment)
 
 
 def _fits_without_headroom(job: Job, now: datetime, zone: ZoneInfo) -> bool:

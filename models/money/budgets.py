@@ -103,7 +103,7 @@ def configure_daily_budget(
             if row is not None and row.changed_by != CHANGED_BY_SETTING:
                 message = "changed setting replaces the daily budget set at runtime"
                 log.warning(message, set_by=row.changed_by, at=str(row.changed_at), setting=configured)
-            set_budget(GLOBAL_DAY, amount, who=CHANGED_BY_SETTING, now=now, zone=zone, usd=usd)
+            set_budget(GLOBAL_DAY, amount, initiator=CHANGED_BY_SETTING, now=now, zone=zone, usd=usd)
             Budget.update(configured=configured).where(Budget.budget == str(GLOBAL_DAY)).execute()
 
 
@@ -111,7 +111,7 @@ def set_budget(
     key: BudgetKey,
     amount: Millicredits | None,
     *,
-    who: str,
+    initiator: str,
     now: datetime,
     zone: ZoneInfo,
     usd: Decimal | None = None,
@@ -133,23 +133,28 @@ def set_budget(
         existing = Budget.get_or_none(Budget.budget == str(key))
         before = None if existing is None or existing.inherited else _audit_value(existing.amount, existing.usd)
         record_change(
-            ChangeKind.BUDGET_LIMIT, str(key), who=who, now=now, before=before, after=_audit_value(amount, usd_text)
+            ChangeKind.BUDGET_LIMIT,
+            str(key),
+            initiator=initiator,
+            now=now,
+            before=before,
+            after=_audit_value(amount, usd_text),
         )
         if existing is None:
-            Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=who).execute()
+            Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=initiator).execute()
             open_window(str(key), window.name)
             if key.scope is not BudgetScope.EACH_USER:
                 backfill_window(key, window, now)
         else:
             Budget.update(usd=usd_text).where(Budget.budget == str(key)).execute()
-            _update_budget(key, window, now, who, amount=amount)
+            _update_budget(key, window, now, initiator, amount=amount)
             if existing.inherited:
-                _set_inherited(existing, window, now, who, inherited=False)
+                _set_inherited(existing, window, now, initiator, inherited=False)
         if key.scope in _SCOPES_OF_USERS:
-            each_user.apply_default(key.period, window, who=who, now=now)
+            each_user.apply_default(key.period, window, initiator=initiator, now=now)
 
 
-def remove_own_limit(key: BudgetKey, *, who: str, now: datetime, zone: ZoneInfo) -> None:
+def remove_own_limit(key: BudgetKey, *, initiator: str, now: datetime, zone: ZoneInfo) -> None:
     """Remove a user's own limit, so that ``each-user`` applies, now or once it is set. The user's spending is kept."""
     assert key.scope is BudgetScope.USER
     window = window_at(key.period, now, zone)
@@ -160,12 +165,12 @@ def remove_own_limit(key: BudgetKey, *, who: str, now: datetime, zone: ZoneInfo)
             return
         before = _audit_value(existing.amount, existing.usd)
         after = {"follows": str(each_user_budget(key.period))}
-        record_change(ChangeKind.BUDGET_LIMIT, str(key), who=who, now=now, before=before, after=after)
-        _set_inherited(existing, window, now, who, inherited=True)
-        each_user.apply_default(key.period, window, who=who, now=now)
+        record_change(ChangeKind.BUDGET_LIMIT, str(key), initiator=initiator, now=now, before=before, after=after)
+        _set_inherited(existing, window, now, initiator, inherited=True)
+        each_user.apply_default(key.period, window, initiator=initiator, now=now)
 
 
-def _set_inherited(row: Budget, window: Window, now: datetime, who: str, *, inherited: bool) -> None:
+def _set_inherited(row: Budget, window: Window, now: datetime, initiator: str, *, inherited: bool) -> None:
     """Start or stop inheriting. The increase of ``each-user`` comes and goes with its limit, and an own one stays."""
     key = parse_budget_key(row.budget)
     default = Budget.get_or_none(Budget.budget == str(each_user_budget(key.period)))
@@ -173,7 +178,7 @@ def _set_inherited(row: Budget, window: Window, now: datetime, who: str, *, inhe
     if each_user.has_own_increase(row, default, now):
         increase = each_user.increase_of(row)
     Budget.update(inherited=inherited, extra_usd=increase["extra_usd"]).where(Budget.budget == row.budget).execute()
-    _update_budget(key, window, now, who, extra=increase["extra"], extra_until=increase["extra_until"])
+    _update_budget(key, window, now, initiator, extra=increase["extra"], extra_until=increase["extra_until"])
 
 
 def _audit_value(amount: int | None, usd: str | None) -> dict[str, Any]:
@@ -185,7 +190,7 @@ def grant_extra(
     extra: Millicredits,
     until: datetime,
     *,
-    who: str,
+    initiator: str,
     now: datetime,
     zone: ZoneInfo,
     usd: Decimal | None = None,
@@ -210,9 +215,9 @@ def grant_extra(
         before = _get_row(key)
         store_inherited(str(key))
         after = {"credits": float(to_credits(extra)), "until": format_utc(until)}
-        record_change(ChangeKind.BUDGET_INCREASE, str(key), who=who, now=now, after=after)
+        record_change(ChangeKind.BUDGET_INCREASE, str(key), initiator=initiator, now=now, after=after)
         Budget.update(extra_usd=None if usd is None else f"{usd:f}").where(Budget.budget == str(key)).execute()
-        _update_budget(key, window, now, who, extra=extra, extra_until=until)
+        _update_budget(key, window, now, initiator, extra=extra, extra_until=until)
         if key.scope is BudgetScope.EACH_USER:
             each_user.apply_increase(before, window, now)
 
@@ -283,10 +288,10 @@ def is_known_subject(key: BudgetKey) -> bool:
         return any(query.exists() for query in queries)
 
 
-def _update_budget(key: BudgetKey, window: Window, now: datetime, who: str, **changes: Any) -> None:
+def _update_budget(key: BudgetKey, window: Window, now: datetime, initiator: str, **changes: Any) -> None:
     with transaction():
         # Lock the budget before its window, in the same order as `open_window`.
-        Budget.update(**changes, changed_at=now, changed_by=who).where(Budget.budget == str(key)).execute()
+        Budget.update(**changes, changed_at=now, changed_by=initiator).where(Budget.budget == str(key)).execute()
         open_window(str(key), window.name)
         # Later windows exist if the clock has jumped back. Past windows keep their limit.
         BudgetWindow.update(**changes, exhausted_at=None).where(

@@ -121,4 +121,4 @@ def explain(drift: Drift, explanation: str, *, now: datetime, by: str | None = N
             Drift.drift_id == drift.drift_id
         ).execute()
         if by is not None:
-            record_change(ChangeKind.DRIFT_EXPLAINED, str(drift.drift_id), who=by, now=now, after=explanation)
+            record_change(ChangeKind.DRIFT_EXPLAINED, str(drift.drift_id), initiator=by, now=now, after=explanation)

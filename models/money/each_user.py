@@ -25,7 +25,7 @@ _NAMES_PER_STATEMENT: Final = 500
 _WINDOW_COLUMNS: Final = ("amount", "extra", "extra_until")
 
 
-def apply_default(period: Period, window: Window, *, who: str, now: datetime) -> None:
+def apply_default(period: Period, window: Window, *, initiator: str, now: datetime) -> None:
     """Give every user without a limit of their own the limit of ``each-user``, or none if it has none."""
     stored = {row.budget: row for row in Budget.select().where(_has_period(period))}
     outdated: dict[tuple[int | None, str | None], list[str]] = defaultdict(list)
@@ -37,7 +37,7 @@ def apply_default(period: Period, window: Window, *, who: str, now: datetime) ->
         if (row.amount, row.usd) != limit:
             outdated[limit].append(name)
     for (amount, usd), names in outdated.items():
-        _update(names, window, {"amount": amount, "usd": usd, "changed_by": who, "changed_at": now})
+        _update(names, window, {"amount": amount, "usd": usd, "changed_by": initiator, "changed_at": now})
     _add_missing_users(period, window, stored, now)
 
 

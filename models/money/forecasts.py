@@ -43,4 +43,4 @@ def forecast_budgets(balances: Sequence[Balance], now: datetime, zone: ZoneInfo)
 def count_waiting(reach: Reach) -> int:
     """Count the jobs waiting for admission."""
     with reading():
-        return int(within(Job.select(), reach).where(Job.turn.is_null(False)).count())
+        return int(within(Job.select(), reach).where(Job.queue_rank.is_null(False)).count())

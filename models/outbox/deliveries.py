@@ -176,7 +176,7 @@ def get_delivery(delivery_id: UUID, reach: Reach) -> Delivery:
         return found
 
 
-def resend(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> bool:
+def resend(delivery_id: UUID, *, initiator: str, now: datetime, due_at: datetime) -> bool:
     """Reopen a finished delivery, with the same event and event id.
 
     Args:
@@ -199,7 +199,7 @@ def resend(delivery_id: UUID, *, who: str, now: datetime, due_at: datetime) -> b
             .execute()
         )
         if updated:
-            record_change(ChangeKind.DELIVERY_RESENT, str(delivery_id), who=who, now=now)
+            record_change(ChangeKind.DELIVERY_RESENT, str(delivery_id), initiator=initiator, now=now)
     return bool(updated)
 
 

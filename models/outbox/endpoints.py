@@ -69,7 +69,7 @@ def list_endpoints(reach: Reach, limit: int) -> Sequence[Endpoint]:
         return list(query.order_by(Endpoint.disabled_at.is_null(), Endpoint.failing_since).limit(limit))
 
 
-def enable(target_id: UUID, reach: Reach, *, who: str, now: datetime) -> Endpoint:
+def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> Endpoint:
     """Enable an endpoint in reach and return its deleted failure record.
 
     Raises:
@@ -80,7 +80,7 @@ def enable(target_id: UUID, reach: Reach, *, who: str, now: datetime) -> Endpoin
         if found is None or not reach.covers(found.tenant, None):
             raise NotFound(f"No failing or disabled endpoint has the id {target_id}.")
         Endpoint.delete().where(Endpoint.endpoint_id == target_id).execute()
-        record_change(ChangeKind.ENDPOINT_ENABLED, redact_query(found.url), who=who, now=now)
+        record_change(ChangeKind.ENDPOINT_ENABLED, redact_query(found.url), initiator=initiator, now=now)
         return found
 
 

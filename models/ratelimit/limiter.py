@@ -262,7 +262,7 @@ class RateLimiter:
             if own is None:
                 place = permits.next_place(group, job_id, now)
             else:
-                place = permits.Place(own.priority, own.turn, own.permit_id)
+                place = permits.Place(own.priority, own.queue_rank, own.permit_id)
             calls = StoredCalls(group, now, before=place)
             if rows[group].broken_at is None and now - min(calls.start_times, default=now) > self._slow[group]:
                 self._announce(breakers.trip(rows, group, self._slow[group], now), rows)
@@ -271,7 +271,7 @@ class RateLimiter:
             used_at = now if opening.at <= now else None
             columns: dict[str, Any] = {"at": opening.at, "why": opening.why, "used_at": used_at}
             if own is None:
-                columns |= {"priority": place.priority, "turn": place.turn}
+                columns |= {"priority": place.priority, "queue_rank": place.queue_rank}
                 permit_id = create(Permit, group=group, holder=holder, job_id=job_id, **columns).permit_id
             else:
                 UPDATE_PERMIT.run(columns, permit_id := own.permit_id)

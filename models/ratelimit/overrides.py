@@ -94,7 +94,7 @@ def effective_rates(override: str | None, configured: tuple[Rate, ...]) -> tuple
 
 
 def prepare_overrides(
-    values: Mapping[str, object], who: str
+    values: Mapping[str, object], initiator: str
 ) -> Callable[[Mapping[str, RateLimitState], datetime], None]:
     """Validate overrides and return the function that stores them, for `RateLimiter.reconfigure`.
 
@@ -109,10 +109,10 @@ def prepare_overrides(
         for name, override in checked:
             row = rows.get(NAMES[name])
             before = None if row is None else row.override
-            record_change(ChangeKind.RATE_LIMIT, name, who=who, now=now, before=before, after=override)
+            record_change(ChangeKind.RATE_LIMIT, name, initiator=initiator, now=now, before=before, after=override)
             cleared: dict[str, Any] = {field.name: None for field in fields(Learned)}
             cleared |= {"retests": 0, "paused_until": None}
-            RateLimitState.update(override=override, changed_at=now, changed_by=who, **cleared).where(
+            RateLimitState.update(override=override, changed_at=now, changed_by=initiator, **cleared).where(
                 RateLimitState.name == NAMES[name]
             ).execute()
 

@@ -33,23 +33,23 @@ LOST: Final = "lost"
 IS_WAITING: Final[Any] = Permit.done_at.is_null() & Permit.used_at.is_null()
 IS_IN_PROGRESS: Final[Any] = Permit.done_at.is_null() & Permit.used_at.is_null(False)
 UPDATE_PERMIT: Final = PreparedUpdate(Permit, lambda permit_id: Permit.permit_id == permit_id, Permit.permit_id)
-_HAS_TURN: Final = Permit.turn > SQL("0")
+_HAS_RANK: Final = Permit.queue_rank > SQL("0")
 """Literally the condition of the index `slot_by_turn`, or SQLite would not use it."""
-WAITING_ORDER: Final = (Permit.priority.desc(), Permit.turn, Permit.permit_id)
+WAITING_ORDER: Final = (Permit.priority.desc(), Permit.queue_rank, Permit.permit_id)
 
 
 class Place(NamedTuple):
     """A permit's place among the waiting ones. A permit that is not stored yet comes last among its equals."""
 
     priority: int = 0
-    turn: int = 0
+    queue_rank: int = 0
     permit_id: int | None = None
 
     def select_ahead(self, query: Any) -> Any:
         """Limit a query to the permits that come before this place."""
-        is_earlier = Permit.turn <= self.turn
+        is_earlier = Permit.queue_rank <= self.queue_rank
         if self.permit_id is not None:
-            is_earlier = Tuple(Permit.turn, Permit.permit_id) < Tuple(self.turn, self.permit_id)
+            is_earlier = Tuple(Permit.queue_rank, Permit.permit_id) < Tuple(self.queue_rank, self.permit_id)
         return query.where((Permit.priority > self.priority) | ((Permit.priority == self.priority) & is_earlier))
 
 
@@ -63,37 +63,37 @@ def next_place(group: EndpointGroup, job_id: UUID | None, now: datetime) -> Plac
     if owner is None:
         return Place()
     tenant, priority = owner
-    [(front,)] = _FRONT_TURN.rows(group, priority, now - GRACE)
+    [(front,)] = _FRONT_RANK.rows(group, priority, now - GRACE)
     if front is None:
-        [(last,)] = _LAST_TURN.rows(group, priority)
+        [(last,)] = _LAST_RANK.rows(group, priority)
         return Place(priority, (last or 0) + 1)
-    [(own_last,)] = _LAST_TURN_OF_TENANT.rows(group, priority, front, tenant)
+    [(own_last,)] = _LAST_RANK_OF_TENANT.rows(group, priority, front, tenant)
     return Place(priority, front if own_last is None else own_last + 1)
 
 
-def _select_front_turn(group: Any, priority: Any, since: Any) -> Any:
+def _select_front_rank(group: Any, priority: Any, since: Any) -> Any:
     # Not MIN over `slot_by_turn`, which would first read the permits of all calls that have ended.
-    query = Permit.select(fn.MIN(fn.NULLIF(Permit.turn, SQL("0")))).where(Permit.group == group, IS_WAITING)
+    query = Permit.select(fn.MIN(fn.NULLIF(Permit.queue_rank, SQL("0")))).where(Permit.group == group, IS_WAITING)
     return query.where(Permit.priority == priority, Permit.at > since).tuples()
 
 
-def _select_last_turn(group: Any, priority: Any) -> Any:
-    query = Permit.select(fn.MAX(Permit.turn))
-    return query.where(Permit.group == group, Permit.priority == priority, _HAS_TURN).tuples()
+def _select_last_rank(group: Any, priority: Any) -> Any:
+    query = Permit.select(fn.MAX(Permit.queue_rank))
+    return query.where(Permit.group == group, Permit.priority == priority, _HAS_RANK).tuples()
 
 
-def _select_last_turn_of_tenant(group: Any, priority: Any, front: Any, tenant: Any) -> Any:
-    query = _select_last_turn(group, priority).join(Job, on=(Job.job_id == Permit.job_id))
-    return query.where(Permit.turn >= front, Job.tenant == tenant)
+def _select_last_rank_of_tenant(group: Any, priority: Any, front: Any, tenant: Any) -> Any:
+    query = _select_last_rank(group, priority).join(Job, on=(Job.job_id == Permit.job_id))
+    return query.where(Permit.queue_rank >= front, Job.tenant == tenant)
 
 
 _OWNER: Final[Prepared[tuple[str, int]]] = Prepared(
     lambda job_id: Job.select(Job.tenant, Job.priority).where(Job.job_id == job_id).tuples(), Job.job_id
 )
-_FRONT_TURN: Final[Prepared[tuple[int | None]]] = Prepared(_select_front_turn, Permit.group, Permit.priority, Permit.at)
-_LAST_TURN: Final[Prepared[tuple[int | None]]] = Prepared(_select_last_turn, Permit.group, Permit.priority)
-_LAST_TURN_OF_TENANT: Final[Prepared[tuple[int | None]]] = Prepared(
-    _select_last_turn_of_tenant, Permit.group, Permit.priority, Permit.turn, Job.tenant
+_FRONT_RANK: Final[Prepared[tuple[int | None]]] = Prepared(_select_front_rank, Permit.group, Permit.priority, Permit.at)
+_LAST_RANK: Final[Prepared[tuple[int | None]]] = Prepared(_select_last_rank, Permit.group, Permit.priority)
+_LAST_RANK_OF_TENANT: Final[Prepared[tuple[int | None]]] = Prepared(
+    _select_last_rank_of_tenant, Permit.group, Permit.priority, Permit.queue_rank, Job.tenant
 )
 
 
@@ -154,7 +154,7 @@ class StoredCalls:
         if rank == 1:
             return self._count_and_latest[1]
         # Not `get`, which ignores the offset.
-        last_first = (Permit.priority, Permit.turn.desc(), Permit.permit_id.desc())
+        last_first = (Permit.priority, Permit.queue_rank.desc(), Permit.permit_id.desc())
         [permit] = self._select_ahead(Permit.at).order_by(*last_first).offset(rank - 1).limit(1)
         at: datetime = permit.at
         return at

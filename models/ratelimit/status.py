@@ -81,7 +81,7 @@ def list_waiting_jobs(limit: int, reach: Reach = EVERYTHING) -> list[WaitingJob]
     )
     permits = permits.where(IS_WAITING).order_by(Permit.at, Permit.permit_id)
     jobs = waiting_jobs()
-    has_reason = Job.message.is_null(False) & Job.turn.is_null() & Job.state.in_(_BEFORE_SENT)
+    has_reason = Job.message.is_null(False) & Job.queue_rank.is_null() & Job.state.in_(_BEFORE_SENT)
     with_permit = Permit.select(Permit.job_id).where(IS_WAITING, Permit.job_id.is_null(False))
     others = Job.select().where(has_reason, Job.job_id.not_in(with_permit)).order_by(Job.due_at)
     permits, jobs, others = (within(query, reach) for query in (permits, jobs, others))

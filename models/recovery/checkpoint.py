@@ -42,7 +42,7 @@ def mark_restored(now: datetime) -> Restored:
         restored = Restored(min(copied_at, now), now)
         put_setting(RESTORED, {"copied_at": format_utc(restored.copied_at)}, OPERATOR, now)
         record_change(
-            ChangeKind.RESTORED, "database", who=OPERATOR, now=now, after={"copied_at": format_utc(copied_at)}
+            ChangeKind.RESTORED, "database", initiator=OPERATOR, now=now, after={"copied_at": format_utc(copied_at)}
         )
     return restored
 
@@ -54,7 +54,7 @@ def unmark_restored(now: datetime) -> bool:
         if row is None:
             return False
         Setting.delete().where(Setting.name == RESTORED).execute()
-        record_change(ChangeKind.RESTORED, "database", who=OPERATOR, now=now, before=row.value)
+        record_change(ChangeKind.RESTORED, "database", initiator=OPERATOR, now=now, before=row.value)
     return True
 
 

@@ -35,7 +35,7 @@ def record_orphan(provider_job_id: str, orphan: Orphan, now: datetime) -> bool:
     if Change.select().where(Change.what == ChangeKind.ORPHAN_JOB, Change.subject == provider_job_id).exists():
         return False
     stored = {key: str(value) for key, value in zip(_ID_KEYS + _TEXT_KEYS, orphan, strict=True) if value is not None}
-    record_change(ChangeKind.ORPHAN_JOB, provider_job_id, who="reconciler", now=now, after=stored)
+    record_change(ChangeKind.ORPHAN_JOB, provider_job_id, initiator="reconciler", now=now, after=stored)
     return True
 
 

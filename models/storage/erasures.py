@@ -75,14 +75,14 @@ class ProviderResource:
         return f"{self.base_url}/{path}/{self.resource_id}"
 
 
-def open_erasure(document_id: UUID, *, who: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
+def open_erasure(document_id: UUID, *, initiator: str, why: str, now: datetime, instance: str, exchange: bool) -> None:
     """Delete a document: cancel its unfinished jobs and hide it. Idempotent."""
     with transaction():
         if (document := lock_document(document_id)).deleted_at is None:
             for job in _lock_unfinished_jobs(document_id):
-                cancel_job(job.job_id, who=who, now=now, instance=instance, exchange=exchange)
-            record_change(ChangeKind.DOCUMENT_DELETED, str(document.given_id), who=who, now=now, after=why)
-            _delete(document_id, who=who, why=why, now=now)
+                cancel_job(job.job_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
+            record_change(ChangeKind.DOCUMENT_DELETED, str(document.given_id), initiator=initiator, now=now, after=why)
+            _delete(document_id, initiator=initiator, why=why, now=now)
 
 
 def _lock_unfinished_jobs(document_id: UUID) -> Sequence[Job]:
@@ -102,14 +102,14 @@ def open_expired_erasure(document_id: UUID, until: datetime, *, why: str, now: d
             .exists()
         ):
             return False
-        _delete(document_id, who="retention", why=why, now=now)
+        _delete(document_id, initiator="retention", why=why, now=now)
         return True
 
 
-def _delete(document_id: UUID, *, who: str, why: str, now: datetime) -> None:
+def _delete(document_id: UUID, *, initiator: str, why: str, now: datetime) -> None:
     _blank(document_id, now)
     # Not due yet: the caller enqueues the erasure or runs it, and concurrent runs would misreport files as absent.
-    Erasure.create(document=document_id, asked_at=now, asked_by=who, why=why, due_at=now + FIRST_RETRY)
+    Erasure.create(document=document_id, asked_at=now, asked_by=initiator, why=why, due_at=now + FIRST_RETRY)
 
 
 def _blank(document_id: UUID, now: datetime) -> None:

@@ -64,7 +64,7 @@ def _record(settings: Settings, body: bytes, exchange: str) -> bool:
     submission = Submission.model_validate(message.kwargs).with_default_routing(settings.routing)
     now = server_now()
     try:
-        accept_submission(submission, who=SUBMITTER, now=now, due_at=now)
+        accept_submission(submission, initiator=SUBMITTER, now=now, due_at=now)
     except (RequestConflict, RequestRejected) as error:
         log.warning("waiting submission rejected", document_id=str(submission.document_id), error=str(error))
         return False

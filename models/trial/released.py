@@ -98,5 +98,5 @@ def disarm_trial_jobs(evidence: Evidence, settings: Settings) -> None:
         end_sharing(is_marked, now)
         for job_id in job_ids:
             cancel_job(
-                job_id, who="upgrade", now=now, instance=instance_id(now), exchange=settings.amqp_url is not None
+                job_id, initiator="upgrade", now=now, instance=instance_id(now), exchange=settings.amqp_url is not None
             )

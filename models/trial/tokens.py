@@ -45,7 +45,7 @@ def replace_tokens(tokens: Tokens, zone: ZoneInfo) -> None:
             if key.subject not in known:
                 amount = None if budget.amount is None else Millicredits(budget.amount)
                 usd = None if budget.usd is None else Decimal(budget.usd)
-                set_budget(key, amount, who=budget.changed_by, now=server_now(), zone=zone, usd=usd)
+                set_budget(key, amount, initiator=budget.changed_by, now=server_now(), zone=zone, usd=usd)
         Token.delete().execute()
         for row in tokens.rows:
             Token.insert(row).execute()

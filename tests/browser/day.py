@@ -153,7 +153,7 @@ def budgets(now: datetime) -> None:
 
     def limit(key: BudgetKey, credits_amount: int | None) -> None:
         amount = None if credits_amount is None else Millicredits(credits_amount * 1000)
-        set_budget(key, amount, who="operator", now=now, zone=BERLIN)
+        set_budget(key, amount, initiator="operator", now=now, zone=BERLIN)
 
     limit(GLOBAL_DAY, 8000)
     limit(BudgetKey(BudgetScope.GLOBAL, Period.MONTH), 150_000)
@@ -164,7 +164,7 @@ def budgets(now: datetime) -> None:
         BudgetKey(BudgetScope.TENANT, Period.DAY, "northlight"),
         Millicredits(200_000),
         now + timedelta(hours=5),
-        who="operator",
+        initiator="operator",
         now=now,
         zone=BERLIN,
     )

@@ -44,7 +44,7 @@ def capture(request):
 def test_every_page_can_be_seen(visit, dead_queues, capture):
     seed_failures(dead_queues)
     seed_activity()
-    set_mode(Mode.REAL, Mode.MOCK, who="operator", now=NOON)
+    set_mode(Mode.REAL, Mode.MOCK, initiator="operator", now=NOON)
     dashboard = f"{visit.gateway.url}/dashboard"
     log_in = visit.page()
     log_in.goto(dashboard)

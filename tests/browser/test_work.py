@@ -113,7 +113,7 @@ def test_job_can_be_cancelled_and_retried(visit: Visit) -> None:
 @BOTH_WAYS
 def test_the_mode_and_a_limit_are_changed(visit: Visit) -> None:
     visit.expected.append("status of 422")
-    set_mode(Mode.REAL, Mode.MOCK, who="t", now=NOON)
+    set_mode(Mode.REAL, Mode.MOCK, initiator="t", now=NOON)
     page = visit.log_in()
     user = visit.driver(page)
     user.press(page.get_by_role("link", name="Service"))
@@ -186,7 +186,7 @@ def test_rejected_webhooks_are_shown_as_text(visit: Visit) -> None:
 def test_read_only_token_sees_only_its_tenant_and_no_actions(visit: Visit) -> None:
     visit.expected.append("status of 403")
     own, foreign = create_job(NOON, tenant="northlight"), create_job(NOON, tenant="harbour-claims")
-    cancel_job(own.job_id, who="t", now=NOON, instance="t", exchange=False)
+    cancel_job(own.job_id, initiator="t", now=NOON, instance="t", exchange=False)
     page = visit.log_in(TokenScope.READ, "northlight")
     page.get_by_role("link", name="Jobs", exact=True).click()
     expect(page.locator(f"#job-{own.job_id}")).to_be_visible()

@@ -136,7 +136,7 @@ class Ledger(RuleBasedStateMachine):
     )
     def reserve(self, tenant: str, user: UUID, token: str | None, amount: Millicredits) -> None:
         submission = make_submission(tenant=tenant, user_id=user)
-        job = records.accept_submission(submission, who="t", now=self.now, due_at=self.now, token=token).job
+        job = records.accept_submission(submission, initiator="t", now=self.now, due_at=self.now, token=token).job
         keys = applicable_budgets(tenant, user, token)
         concerned = [str(key) for key in keys if str(key) in self.limits]
         refusal, attempt_id = _reserve(job, amount, keys, self.now)
@@ -226,7 +226,7 @@ class Ledger(RuleBasedStateMachine):
         key = applicable_budgets(tenant, user, token)[which]
         is_new = str(key) not in self.limits
         usd = to_usd(limit, self.price) if in_dollars and limit is not None else None
-        budgets.set_budget(key, limit, who="t", now=self.now, zone=ZONE, usd=usd)
+        budgets.set_budget(key, limit, initiator="t", now=self.now, zone=ZONE, usd=usd)
         self.change(str(key), amount=limit)
         self.limits[str(key)] = replace(self.limits[str(key)], usd=usd)
         if is_new:
@@ -264,7 +264,7 @@ class Ledger(RuleBasedStateMachine):
     @rule(extra=amounts, hours=st.integers(1, 40))
     def grant(self, extra: Millicredits, hours: int) -> None:
         until = self.now + timedelta(hours=hours)
-        budgets.grant_extra(GLOBAL_DAY, extra, until, who="t", now=self.now, zone=ZONE)
+        budgets.grant_extra(GLOBAL_DAY, extra, until, initiator="t", now=self.now, zone=ZONE)
         self.change(str(GLOBAL_DAY), extra=extra, until=until)
 
     @rule(hours=st.sampled_from([1, 3, 9, 24, 24 * 8, -2, -24]))

@@ -256,7 +256,7 @@ class Windows(RuleBasedStateMachine):
 def make_holders() -> None:
     """Attempts that are about to be sent, each of a job of its own."""
     for holder in HOLDERS:
-        job = records.accept_submission(make_submission(), who="test", now=START, due_at=START).job
+        job = records.accept_submission(make_submission(), initiator="test", now=START, due_at=START).job
         Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
         Attempt.create(
             attempt_id=holder,

@@ -34,7 +34,7 @@ from tests.simulation.results import SeenResult, read_results
 from tests.simulation.weeks import IN_LOCAL_MODE, TICK, deletion_delay, lasts_weeks, repeated_submissions
 
 TIERS: Final = ("fast", "cost_effective", "agentic")
-WHO: Final = "somebody"
+INITIATOR: Final = "somebody"
 _ALL_JOBS: Final[Prepared[Job]] = Prepared(lambda: Job.select().order_by(Job.created_at, Job.job_id))
 
 
@@ -132,7 +132,7 @@ class People:
         source.write_text(text)
         self.texts[document_id] = text
         self.submissions[document_id] = fields
-        self._say(f"{WHO} will submit {document_id}: {text} {fields}")
+        self._say(f"{INITIATOR} will submit {document_id}: {text} {fields}")
         priority = self._random.choice([0, 0, 5])
         submission = {"document_id": str(document_id), "source": source.as_uri(), "priority": priority, **fields}
         self._messages[document_id] = submission
@@ -186,8 +186,8 @@ class People:
         self._set_mode(self._random.choice(list(Mode)))
 
     def _set_mode(self, mode: Mode) -> None:
-        self._say(f"{WHO} switches to {mode}")
-        set_mode(mode, self._profile.mode, who=WHO, now=self._fibers.now)
+        self._say(f"{INITIATOR} switches to {mode}")
+        set_mode(mode, self._profile.mode, initiator=INITIATOR, now=self._fibers.now)
 
     def _with_one(self, does: str, action: Callable[[Job], None]) -> None:
         with reading():
@@ -195,27 +195,29 @@ class People:
         if not jobs:
             return
         job = self._random.choice(jobs)
-        self._say(f"{WHO} {does} {job.job_id}, which is {job.state}")
+        self._say(f"{INITIATOR} {does} {job.job_id}, which is {job.state}")
         try:
             action(job)
         except RequestConflict as error:
             self._say(f"no: {error}")
 
     def _cancel(self, job: Job) -> None:
-        cancel_job(job.job_id, who=WHO, now=self._fibers.now, instance=self._instance, exchange=self._exchange)
+        cancel_job(
+            job.job_id, initiator=INITIATOR, now=self._fibers.now, instance=self._instance, exchange=self._exchange
+        )
         self.cancelled.add(job.job_id)
 
     def _protect(self, job: Job) -> None:
         now = self._fibers.now
         submission = Submission.model_validate(self._messages[job.document_id] | {"tags": [LOCAL_ONLY_TAG]})
-        accept_submission(submission, who=WHO, now=now, due_at=now, corrects=Corrects.NEVER)
+        accept_submission(submission, initiator=INITIATOR, now=now, due_at=now, corrects=Corrects.NEVER)
         with reading():
             begun = Attempt.select().join(Job).where(Job.document == job.document_id, Attempt.base_url.is_null(False))
             self.local_only.setdefault(job.document_id, {str(attempt.attempt_id) for attempt in begun})
 
     def _retry(self, job: Job) -> None:
         now = self._fibers.now
-        again = create_retry(job, who=WHO, token=None, now=now, due_at=now + timedelta(seconds=60))
+        again = create_retry(job, initiator=INITIATOR, token=None, now=now, due_at=now + timedelta(seconds=60))
         actor = "fetch_source" if again.document.raw_sha256 is None else "check_budget"
         self._network.put(Message.for_actor(actor, now, job_id=again.job_id))
 
@@ -223,7 +225,9 @@ class People:
         now = self._fibers.now
         self._say(f"document {document_id} is deleted")
         self.look_at_result(document_id)
-        open_erasure(document_id, who=WHO, why="asked", now=now, instance=self._instance, exchange=self._exchange)
+        open_erasure(
+            document_id, initiator=INITIATOR, why="asked", now=now, instance=self._instance, exchange=self._exchange
+        )
         erasure = get_erasure(document_id)
         assert erasure is not None
         remove_stored(self._store, erasure.document, now)

@@ -28,13 +28,13 @@ def happen(job_id, event, now):
     return apply(job_id, event, Environment(now, "test"))
 
 
-def step(job_id, before, after, *, who="test", why="test", now, due_at, **columns):
+def step(job_id, before, after, *, initiator="test", why="test", now, due_at, **columns):
     """Change only a job's state. False if it is not in the state `before`."""
 
     def build(change):
         if change.state != before:
             raise Stale
-        change.move_job(after, who, why, due_at)
+        change.move_job(after, initiator, why, due_at)
         change.job |= columns
 
     return bool(happen(job_id, Arranged(build=build), now))
@@ -106,9 +106,9 @@ def correct(attempt, billed, *, now, why="test"):
     )
 
 
-def fail(job, error, *, who="test", now):
+def fail(job, error, *, initiator="test", now):
     """Fail a job. False if it has ended."""
-    return bool(happen(job.job_id, events.Failed(error=error, who=who), now))
+    return bool(happen(job.job_id, events.Failed(error=error, initiator=initiator), now))
 
 
 def enqueue(job, *, pages, pages_guessed, estimate, work_key, due_at):

@@ -218,12 +218,12 @@ def walk(job: Job, *states: JobState) -> None:
     """Take a job through states that are not final."""
     for state in states:
         before = JobState(get_job(job.job_id).state)
-        assert step(job.job_id, before, state, who="test", why="test", now=host_now(), due_at=host_now())
+        assert step(job.job_id, before, state, initiator="test", why="test", now=host_now(), due_at=host_now())
 
 
 def end(job: Job, before: JobState, after: JobState, **changes: Any) -> None:
     """Take a job to a final state."""
-    assert step(job.job_id, before, after, who="test", why="test", now=host_now(), due_at=None, **changes)
+    assert step(job.job_id, before, after, initiator="test", why="test", now=host_now(), due_at=None, **changes)
 
 
 def stop_endpoint(group: EndpointGroup) -> None:

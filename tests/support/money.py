@@ -23,7 +23,7 @@ ZONE = ZoneInfo("UTC")
 
 def create_job(now: datetime, *, token: str | None = None, **fields: object) -> Job:
     """Create a job, submitted with the named token or by message."""
-    return records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now, token=token).job
+    return records.accept_submission(make_submission(**fields), initiator="test", now=now, due_at=now, token=token).job
 
 
 def add_attempt(job: Job, estimate: int, now: datetime, *, billed: int | None = None) -> Attempt:
@@ -43,10 +43,12 @@ def add_attempt(job: Job, estimate: int, now: datetime, *, billed: int | None = 
     return attempt
 
 
-def defer(job: Job, due_at: datetime, turn: int = 1) -> None:
+def defer(job: Job, due_at: datetime, queue_rank: int = 1) -> None:
     """Defer a job until a budget has room."""
     with transaction():
-        Job.update(state=JobState.DEFERRED, due_at=due_at, turn=turn).where(Job.job_id == job.job_id).execute()
+        Job.update(state=JobState.DEFERRED, due_at=due_at, queue_rank=queue_rank).where(
+            Job.job_id == job.job_id
+        ).execute()
 
 
 def pdf(pages: int) -> bytes:
@@ -62,7 +64,7 @@ def pdf(pages: int) -> bytes:
 def limit(key: BudgetKey, credits_amount: int | None) -> None:
     """Set a budget; None is unlimited."""
     amount = None if credits_amount is None else Millicredits(credits_amount * 1000)
-    set_budget(key, amount, who="test", now=host_now(), zone=ZONE)
+    set_budget(key, amount, initiator="test", now=host_now(), zone=ZONE)
 
 
 def reserve_credits(

@@ -19,7 +19,7 @@ def daily_budget(site, credits):
     """Set the global daily budget; None is unlimited."""
     amount = None if credits is None else Millicredits(credits * 1000)
     key, zone = applicable_budgets("default", NO_USER, None)[0], site.world.services.settings.budget_timezone
-    set_budget(key, amount, who="test", now=site.world.now(), zone=zone)
+    set_budget(key, amount, initiator="test", now=site.world.now(), zone=zone)
     wake_deferred(site.world.now())
 
 

@@ -91,7 +91,7 @@ class Belongings:
 def set_daily_limit(user, millicredits):
     world = user.office.world
     key = parse_budget_key(f"user@{user.tenant}:{user.name}/day")
-    set_budget(key, millicredits, who="operator", now=world.now(), zone=world.services.settings.budget_timezone)
+    set_budget(key, millicredits, initiator="operator", now=world.now(), zone=world.services.settings.budget_timezone)
 
 
 def finish_work(user, word):

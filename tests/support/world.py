@@ -89,7 +89,7 @@ class World:
 
     def cancel(self, job: Job) -> Job:
         """Cancel a job and return its new row."""
-        cancel_job(job.job_id, who="me", now=self.now(), instance="test-instance", exchange=True)
+        cancel_job(job.job_id, initiator="me", now=self.now(), instance="test-instance", exchange=True)
         return records.get_job(job.job_id)
 
     def handle_event(self, event: EventMessage) -> None:

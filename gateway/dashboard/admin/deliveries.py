@@ -86,7 +86,7 @@ class DeliveriesPage(Page):
             raise Problem(
                 403, "foreign_user", "This token is bound to a user and cannot change its tenant's receivers."
             )
-        enable(endpoint_id, viewer.reach, who=viewer.bearer.name, now=self._clock())
+        enable(endpoint_id, viewer.reach, initiator=viewer.bearer.name, now=self._clock())
 
     async def _list(
         self, req: falcon.asgi.Request, resp: falcon.asgi.Response, form_error: RequestConflict | None = None

@@ -145,7 +145,7 @@ class NewTokenPage(Page):
             if budget is not None:
                 amount = budget.millicredits(settings.prices_at(now).usd_per_credit)
                 usd = budget.value if budget.unit is Unit.USD else None
-                set_budget(_budget_key(name, Period.DAY), amount, who=bearer.name, now=now, zone=zone, usd=usd)
+                set_budget(_budget_key(name, Period.DAY), amount, initiator=bearer.name, now=now, zone=zone, usd=usd)
             return name, create_token(
                 name,
                 scope,
@@ -154,7 +154,7 @@ class NewTokenPage(Page):
                 expires_at=expires_at,
                 user_id=user,
                 is_private=is_private,
-                who=bearer.name,
+                initiator=bearer.name,
             )
 
 
@@ -183,7 +183,7 @@ class TokenPage(Page):
         _check_still_admin(bearer, formatter.now)
         if fields.get("do") == "revoke":
             if token.revoked_at is None:
-                revoke_token(token.name, formatter.now, who=bearer.name)
+                revoke_token(token.name, formatter.now, initiator=bearer.name)
             return "token_revoked"
         checks = FieldChecks()
         with checks.field("scope"):
@@ -197,7 +197,7 @@ class TokenPage(Page):
                 check_granted_expiry(bearer, expires_at)
                 check_granted_user(bearer, token.user_id)
         checks.finish()
-        update_token(token_id, scope, expires_at, now=formatter.now, who=bearer.name)
+        update_token(token_id, scope, expires_at, now=formatter.now, initiator=bearer.name)
         return "token_saved"
 
 

@@ -32,13 +32,13 @@ class TimelineEntry:
 
     Args:
         kind: ``message``, ``step``, ``call``, ``money``, ``event`` or ``webhook``.
-        who: the actor or token that caused it, if recorded.
+        initiator: the actor or token that caused it, if recorded.
     """
 
     at: datetime
     kind: str
     description: str
-    who: str | None = None
+    initiator: str | None = None
 
 
 CALL_LABELS: Final = {
@@ -94,7 +94,7 @@ def _history_entries(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[Time
         change = " → ".join(words(state, kind) for state in (step.before, step.after) if state is not None)
         if step.attempt_id is not None:
             change = f"Attempt {numbers.get(step.attempt_id, '?')}, {change}"
-        yield TimelineEntry(step.at, "step", f"{change}: {step.why}", step.who)
+        yield TimelineEntry(step.at, "step", f"{change}: {step.why}", step.initiator)
 
 
 def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:

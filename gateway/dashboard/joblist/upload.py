@@ -57,9 +57,9 @@ class FileSubmitter(Service):
         await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
         return ActionResult(name, accepted.job.job_id)
 
-    def _accept(self, submission: Submission, upload: Upload, who: str) -> Accepted:
+    def _accept(self, submission: Submission, upload: Upload, initiator: str) -> Accepted:
         store, quotas = self._store, self._settings.storage_quotas
-        return accept_upload(submission, upload, store, quotas, who=who, now=self._clock())
+        return accept_upload(submission, upload, store, quotas, initiator=initiator, now=self._clock())
 
 
 def _fields_of(upload: Upload, *, is_alone: bool) -> dict[str, Any]:

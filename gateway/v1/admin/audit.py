@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 import falcon.asgi
+from pydantic import Field
 
 from gateway.http.parameters import ChoiceParameter, IntParameter
 from gateway.http.responses import (
@@ -30,7 +31,7 @@ class AuditEntryResponse(ResponseModel):
 
     change_id: int
     at: Time
-    who: str
+    who: str = Field(validation_alias="initiator")
     what: ChangeKind
     subject: str
     before: Any

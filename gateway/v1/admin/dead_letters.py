@@ -167,7 +167,7 @@ class DeadLetterService(Service):
 
     def _record_change(self, what: ChangeKind, response: DeadLetterResponse, bearer: Bearer) -> None:
         before = response.model_dump(include={"actor", "reason", "document_id", "job_id"})
-        record_change(what, response.id, who=bearer.name, now=self._clock(), before=before)
+        record_change(what, response.id, initiator=bearer.name, now=self._clock(), before=before)
 
     def _serialize(self, summary: LetterSummary) -> DeadLetterResponse:
         replay = estimate_replay(summary)

@@ -148,7 +148,7 @@ class Redelivery(Resource):
             raise RequestConflict(
                 "The event cannot be redelivered because its document was deleted.", reason="body_gone"
             )
-        if not resend(delivery_id, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY):
+        if not resend(delivery_id, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY):
             raise RequestConflict(
                 "The event is being delivered, or was redelivered less than a minute ago. Try again in a minute.",
                 reason="sent_just_now",
@@ -191,7 +191,9 @@ class EndpointEnable(Resource):
         resp.media = await run_in(self._pool, self._enable, endpoint_id, bearer_of(req))
 
     def _enable(self, endpoint_id: UUID, bearer: Bearer) -> EndpointResponse:
-        return EndpointResponse.model_validate(enable(endpoint_id, bearer.reach, who=bearer.name, now=self._clock()))
+        return EndpointResponse.model_validate(
+            enable(endpoint_id, bearer.reach, initiator=bearer.name, now=self._clock())
+        )
 
 
 def _list_page(filters: DeliveryFilter, limit: int) -> DeliveriesResponse:

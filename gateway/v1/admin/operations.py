@@ -184,10 +184,10 @@ class ModeResource(Resource):
         check_mode(mode, self._settings)
         resp.media = await run_in(self._pool, self.switch, mode, bearer_of(req).name)
 
-    def switch(self, mode: Mode, who: str) -> ModeResponse:
+    def switch(self, mode: Mode, initiator: str) -> ModeResponse:
         """Set the mode. This also resets the breakers and exhausted credits, assuming the outage is fixed."""
         now = self._clock()
-        set_mode(mode, self._dependencies.configured_mode, who=who, now=now)
+        set_mode(mode, self._dependencies.configured_mode, initiator=initiator, now=now)
         if mode is not Mode.MOCK:
             self._limiter(now).close_breakers()
             if clear_exhausted():

@@ -161,7 +161,7 @@ class Tokens(Resource):
                 expires_at=expires_at,
                 user_id=terms.user_id,
                 is_private=terms.private,
-                who=bearer.name,
+                initiator=bearer.name,
             )
             created = TokenResponse.from_token(get_token_by_name(terms.name), now)
         return CreatedTokenResponse(**dict(created), token=secret)
@@ -169,7 +169,7 @@ class Tokens(Resource):
     def _set_daily_budget(self, name: str, usd: Decimal, bearer: Bearer, now: datetime) -> None:
         key = BudgetKey(BudgetScope.TOKEN, Period.DAY, name)
         amount = from_usd(usd, self._settings.prices_at(now).usd_per_credit)
-        set_budget(key, amount, who=bearer.name, now=now, zone=self._settings.budget_timezone, usd=usd)
+        set_budget(key, amount, initiator=bearer.name, now=now, zone=self._settings.budget_timezone, usd=usd)
 
 
 class TokenItem(Resource):
@@ -192,7 +192,7 @@ class TokenItem(Resource):
         now = self._clock()
         name = get_token(token_id).name
         with suppress(NotFound):  # already revoked
-            revoke_token(name, now, who=bearer.name)
+            revoke_token(name, now, initiator=bearer.name)
         return TokenResponse.from_token(get_token(token_id), now)
 
 

@@ -74,7 +74,9 @@ class JobCancel(Resource):
         """Cancel a job. Blocks on the database."""
         changeable_job(job_id, bearer)
         now = self._clock()
-        return cancel_job(job_id, who=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange)
+        return cancel_job(
+            job_id, initiator=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange
+        )
 
 
 class JobRetry(Resource):
@@ -127,7 +129,7 @@ class JobRetry(Resource):
         refuse_ignored(fields, terms | dict.fromkeys(("source", "source_url"), last.document.source), ONLY_THE_TIER)
         due_at = now + FIRST_CHECK_DELAY
         return create_retry(
-            job, who=bearer.name, token=bearer.name, now=now, due_at=due_at, tier=tier, only_once=only_once
+            job, initiator=bearer.name, token=bearer.name, now=now, due_at=due_at, tier=tier, only_once=only_once
         )
 
 

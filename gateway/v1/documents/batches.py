@@ -166,7 +166,9 @@ class Batches(Resource):
         submission = _parse_batch(req, body, self._validator)
         now = self._clock()
         with idempotent_transaction(derived_id(req), f"batch {submission.batch_id}", now):
-            batch = create_batch(submission, who=bearer_of(req).name, now=now, quotas=self._settings.storage_quotas)
+            batch = create_batch(
+                submission, initiator=bearer_of(req).name, now=now, quotas=self._settings.storage_quotas
+            )
         jobs = {job.document_id: job for job in list_batch_jobs(batch.batch_id)}
         items = [_item(jobs[document.document_uuid], document) for document in submission.submissions]
         return BatchSubmissionResponse(**dict(self._view.serialize(batch)), items=items)
@@ -222,7 +224,7 @@ class BatchCancel(Resource):
                 403, "foreign_user", "This token is bound to a user, and the batch contains another user's documents."
             )
         now = self._clock()
-        cancel_batch(batch_id, who=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange)
+        cancel_batch(batch_id, initiator=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange)
         return self._view.serialize(visible_batch(batch_id, bearer))
 
 

@@ -91,7 +91,7 @@ class Eraser(Service):
         check_user(job.document.user_id, bearer)
         open_erasure(
             job.document_id,
-            who=bearer.name,
+            initiator=bearer.name,
             why="requested",
             now=now,
             instance=instance_id(now),

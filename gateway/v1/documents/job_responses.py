@@ -190,7 +190,7 @@ class HistoryEntryResponse(ResponseModel):
     attempt_id: Id | None
     before: str | None
     after: str
-    who: str
+    who: str = Field(validation_alias="initiator")
     why: str
 
     @classmethod

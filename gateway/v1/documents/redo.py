@@ -140,7 +140,9 @@ class Redo(Resource):
         response = self._quote(found)
         if request.dry_run:
             return response, []
-        opened = [(job, create_redo(job, who=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)) for job in found]
+        opened = [
+            (job, create_redo(job, initiator=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY)) for job in found
+        ]
         jobs = [(job, job_id) for job, job_id in opened if job_id is not None]
         response.jobs = [
             RetryResponse(

@@ -160,7 +160,7 @@ class Documents(Resource):
         self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None
     ) -> tuple[Accepted, SubmissionResponse]:
         submission = with_known_id(submission)
-        who = bearer_of(req).name
+        initiator = bearer_of(req).name
         key_id = derived_id(req)
         now = self._clock()
         quotas = self._settings.storage_quotas
@@ -174,10 +174,18 @@ class Documents(Resource):
             if upload is None:
                 due_at = now + FIRST_CHECK_DELAY
                 accepted = accept_submission(
-                    submission, who=who, now=now, due_at=due_at, token=who, quotas=quotas, corrects=corrects
+                    submission,
+                    initiator=initiator,
+                    now=now,
+                    due_at=due_at,
+                    token=initiator,
+                    quotas=quotas,
+                    corrects=corrects,
                 )
             else:
-                accepted = accept_upload(submission, upload, self._store, quotas, who=who, now=now, corrects=corrects)
+                accepted = accept_upload(
+                    submission, upload, self._store, quotas, initiator=initiator, now=now, corrects=corrects
+                )
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
         return accepted, SubmissionResponse(job_id=job_id, document_id=submission.document_id, state=state)
 
@@ -234,12 +242,12 @@ def accept_upload(
     store: Store,
     quotas: StorageQuotas,
     *,
-    who: str,
+    initiator: str,
     now: datetime,
     user_metadata: Mapping[str, str] | None = None,
     corrects: Corrects = Corrects.ALWAYS,
 ) -> Accepted:
-    """Accept a submission and move its staged file into place, or do neither. `who` is the token's name.
+    """Accept a submission and move its staged file into place, or do neither. `initiator` is the token's name.
 
     The move happens between the insert, which only one submission per `document_id` survives, and the commit. An
     earlier submission therefore keeps its file, and no job exists without one. A caller with a transaction of its own
@@ -253,12 +261,12 @@ def accept_upload(
     with upload.placing(store, submission, quotas), transaction():
         accepted = accept_submission(
             submission,
-            who=who,
+            initiator=initiator,
             now=now,
             due_at=now + FIRST_CHECK_DELAY,
             content=upload.content,
             user_metadata=user_metadata,
-            token=who,
+            token=initiator,
             quotas=quotas,
             corrects=corrects,
         )

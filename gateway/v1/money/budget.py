@@ -113,13 +113,13 @@ class BudgetResource(Resource):
             return private_budgets(budgets, bearer.reach, self._settings, now)
         return BudgetsResponse.from_budgets(budgets, window_at(GLOBAL_DAY.period, now, self._settings.budget_timezone))
 
-    def _change(self, body: object, who: str) -> tuple[BudgetKey, UUID | None]:
+    def _change(self, body: object, initiator: str) -> tuple[BudgetKey, UUID | None]:
         """Apply a change. Return the budget's key and, if raising it resumed deferred jobs, the first of those jobs."""
         now = self._clock()
         change = parse_budget_change(body, self._settings.prices_at(now).usd_per_credit, now)
         with transaction():
             before = self._find_balance(change.key, now)
-            self._apply(change, who, now)
+            self._apply(change, initiator, now)
             after = self._find_balance(change.key, now)
         if not _was_raised(change.key, before, after) and not self._may_override_default(change.key, now):
             return change.key, None
@@ -139,18 +139,25 @@ class BudgetResource(Resource):
         is_in_every_tenant = key.scope is BudgetScope.USER and not key.tenant
         return is_in_every_tenant and self._find_balance(each_user_budget(key.period), now) is not None
 
-    def _apply(self, change: BudgetChange, who: str, now: datetime) -> None:
+    def _apply(self, change: BudgetChange, initiator: str, now: datetime) -> None:
         if change.is_default:
-            remove_own_limit(change.key, who=who, now=now, zone=self._settings.budget_timezone)
+            remove_own_limit(change.key, initiator=initiator, now=now, zone=self._settings.budget_timezone)
         elif not change.is_extra:
-            set_budget(change.key, change.amount, who=who, now=now, zone=self._settings.budget_timezone, usd=change.usd)
+            set_budget(
+                change.key,
+                change.amount,
+                initiator=initiator,
+                now=now,
+                zone=self._settings.budget_timezone,
+                usd=change.usd,
+            )
         else:
             until = change.until or now + _EXPIRE_IMMEDIATELY
             grant_extra(
                 change.key,
                 change.amount or ZERO,
                 until,
-                who=who,
+                initiator=initiator,
                 now=now,
                 zone=self._settings.budget_timezone,
                 usd=change.usd,

@@ -103,7 +103,7 @@ def _describe_wide_reach(scope: TokenScope, tenant: str) -> str:
 
 def _set_daily_budget(name: str, usd: Decimal, settings: Settings, now: datetime) -> None:
     key, amount = BudgetKey(BudgetScope.TOKEN, Period.DAY, name), from_usd(usd, settings.prices_at(now).usd_per_credit)
-    set_budget(key, amount, who=OPERATOR, now=now, zone=settings.budget_timezone, usd=usd)
+    set_budget(key, amount, initiator=OPERATOR, now=now, zone=settings.budget_timezone, usd=usd)
 
 
 def _parse_expiry(text: str, now: datetime) -> datetime:

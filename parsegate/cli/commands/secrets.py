@@ -181,7 +181,7 @@ def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, f
             reencrypted = reseal([bytes.fromhex(key) for key in keys]) if finish else 0
             in_flight = count_sent() if finish else 0
             details = {"finished": finish, "keys": 1 if finish else len(keys) + 1}
-            record_change(ChangeKind.KEY_ROTATED, "secret key", who=OPERATOR, now=server_now(), after=details)
+            record_change(ChangeKind.KEY_ROTATED, "secret key", initiator=OPERATOR, now=server_now(), after=details)
     except TooSoon:
         raise
     except ParsegateError as error:

@@ -123,6 +123,7 @@ class Survey:
         blank = {page.page_number for page in classified.classes if page.reason is PageReason.BLANK}
         shuffled = sorted(classified.pages, key=lambda page: (page.page_number in blank, lot(page)))
         drawn = [
-            SampledPage((page.page_number in blank, turn, lot(page)), file, page) for turn, page in enumerate(shuffled)
+            SampledPage((page.page_number in blank, index, lot(page)), file, page)
+            for index, page in enumerate(shuffled)
         ]
         self._sample = heapq.nsmallest(self.size, self._sample + drawn, key=lambda page: page.rank)

@@ -34,7 +34,7 @@ def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
     now = server_now()
     with transaction():
         job = accept_submission(
-            make_submission(tenant="busy", filename="note.txt"), who="test", now=now, due_at=now, content=raw
+            make_submission(tenant="busy", filename="note.txt"), initiator="test", now=now, due_at=now, content=raw
         ).job
         Document.update(raw_path=raw_path).where(Document.document_id == job.document_id).execute()
         arrange.enqueue(job, pages=1, pages_guessed=False, estimate=Millicredits(1000), work_key=None, due_at=now)
@@ -46,16 +46,18 @@ def insert_backlog(count: int, raw: StoredFile, raw_path: str) -> None:
             | {
                 "job_id": uuid4(),
                 "document": one,
-                "turn": place,
+                "queue_rank": place,
                 "created_at": now + timedelta(microseconds=place),
                 "due_at": now + timedelta(seconds=place / 20),
             }
-            for place, one in enumerate(ids, first["turn"] + 1)
+            for place, one in enumerate(ids, first["queue_rank"] + 1)
         ]
         for part in range(0, len(jobs), 500):
             Document.insert_many(documents[part : part + 500]).execute()
             Job.insert_many(jobs[part : part + 500]).execute()
-        TenantQueuePosition.update(turn=jobs[-1]["turn"]).where(TenantQueuePosition.tenant == "busy").execute()
+        TenantQueuePosition.update(queue_rank=jobs[-1]["queue_rank"]).where(
+            TenantQueuePosition.tenant == "busy"
+        ).execute()
 
 
 def row_of(table: Any, key: UUID) -> dict[str, Any]:
@@ -97,7 +99,8 @@ def test_ten_thousand_of_one_tenant_do_not_starve_another(
                 time.sleep(POLL_S)
             took_s = (server_now() - submitted_at).total_seconds()
             in_broker = system.amqp.channel().queue_declare("budget-check", passive=True).method.message_count
-            print(f"completed after {took_s:.1f} s, {Job.select().where(Job.turn.is_null(False)).count()} still wait")
+            waiting = Job.select().where(Job.queue_rank.is_null(False)).count()
+            print(f"completed after {took_s:.1f} s, {waiting} still wait")
             assert in_broker <= 10, "those that wait do so in the database"
             assert queued_at is not None
             check_admission_order(first, single, newcomers, queued_at)

@@ -329,6 +329,6 @@ def leave_unfinished(site, tags_by_name):
             Submission(document_id=name, source=site.pdf(name).as_uri(), tags=tags)
             for name, tags in tags_by_name.items()
         ]
-        return [accept_submission(one, who="test", now=now, due_at=now).job.job_id for one in submissions]
+        return [accept_submission(one, initiator="test", now=now, due_at=now).job.job_id for one in submissions]
     finally:
         close_connection()

@@ -27,7 +27,9 @@ def _state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 @pytest.mark.usefixtures("_state")
 def test_a_message_is_about_a_job_or_an_event_of_one() -> None:
-    one, other = (records.accept_submission(make_submission(), who="test", now=NOON, due_at=NOON).job for _ in range(2))
+    one, other = (
+        records.accept_submission(make_submission(), initiator="test", now=NOON, due_at=NOON).job for _ in range(2)
+    )
     assert one.correlation_id != other.correlation_id
     for job in (one, other):
         (delivery,) = add_deliveries(EventSubject(job.tenant, job.job_id), "document.parsed", {"events": "{}"}, NOON)

@@ -46,7 +46,7 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
 
 
 def a_job(due_at: datetime, state: JobState, **attempt: object) -> Job:
-    job = records.accept_submission(make_submission(), who="test", now=due_at, due_at=due_at).job
+    job = records.accept_submission(make_submission(), initiator="test", now=due_at, due_at=due_at).job
     Job.update(state=state).where(Job.job_id == job.job_id).execute()
     Attempt.create(
         attempt_id=uuid4(),
@@ -85,15 +85,18 @@ def test_jobs_awaiting_admission_are_checked_with_one_message(world: World) -> N
     """A large backlog must not delay the message for another tenant's new document."""
     before = world.now() - timedelta(seconds=1)
     found = [
-        records.accept_submission(make_submission(), who="test", now=before, due_at=before).job for _ in range(300)
+        records.accept_submission(make_submission(), initiator="test", now=before, due_at=before).job
+        for _ in range(300)
     ]
-    Job.update(turn=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/day").execute()
+    Job.update(queue_rank=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/day").execute()
     assert sweep(world.services, waiting=False) == 0
     assert sweep(world.services) == 0
     (message,) = world.queue
     assert (message.actor_name, message.kwargs) == ("check_waiting", {})
     assert next_due() is None
-    set_budget(GLOBAL_DAY, Millicredits(0), who="test", now=world.now(), zone=world.services.settings.budget_timezone)
+    set_budget(
+        GLOBAL_DAY, Millicredits(0), initiator="test", now=world.now(), zone=world.services.settings.budget_timezone
+    )
     world.drain()
     later = Job.select().where(Job.due_at > world.now() + timedelta(seconds=1))
     assert later.count() == WAITING_BATCH + 1, "the first one was held back by the round itself"
@@ -107,10 +110,10 @@ def test_jobs_awaiting_admission_are_checked_with_one_message(world: World) -> N
 def test_job_admitted_in_the_meantime_is_not_admitted_again(world: World) -> None:
     """A batch takes seconds, so another worker may already have advanced the job."""
     before = world.now() - timedelta(seconds=1)
-    job = records.accept_submission(make_submission(mode="mock"), who="test", now=before, due_at=before).job
+    job = records.accept_submission(make_submission(mode="mock"), initiator="test", now=before, due_at=before).job
     known = records.get_job(job.job_id)
     for state in (JobState.RESERVED, JobState.PARSING, JobState.INGESTING):
-        Job.update(state=state, turn=None).where(Job.job_id == job.job_id).execute()
+        Job.update(state=state, queue_rank=None).where(Job.job_id == job.job_id).execute()
         for seen in (known, records.get_job(job.job_id)):
             assert not admit_free(world.services, seen)
         assert records.get_job(job.job_id).state == state
@@ -119,8 +122,8 @@ def test_job_admitted_in_the_meantime_is_not_admitted_again(world: World) -> Non
 def test_waiting_jobs_get_one_message_per_lease(world: World) -> None:
     """Nothing piles up in the broker while the workers are away."""
     before = world.now() - timedelta(seconds=1)
-    records.accept_submission(make_submission(), who="test", now=before, due_at=before)
-    Job.update(turn=1, estimate=3000).execute()
+    records.accept_submission(make_submission(), initiator="test", now=before, due_at=before)
+    Job.update(queue_rank=1, estimate=3000).execute()
     for _ in range(20):
         sweep(world.services)
     assert len(world.queue) == 1
@@ -164,8 +167,8 @@ def test_clock_set_back_does_not_delay_jobs(world: World) -> None:
 def test_deferred_jobs_are_rechecked_once_a_minute(world: World) -> None:
     """The process that raised the limit died before waking them."""
     far = world.now() + timedelta(days=20)
-    records.accept_submission(make_submission(), who="test", now=world.now(), due_at=far)
-    Job.update(turn=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/month").execute()
+    records.accept_submission(make_submission(), initiator="test", now=world.now(), due_at=far)
+    Job.update(queue_rank=1, estimate=3000, state=JobState.DEFERRED, waits_for="global/month").execute()
     message, _ = first_message(world)
     assert message.actor_name == "check_waiting"
 

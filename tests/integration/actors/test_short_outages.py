@@ -66,7 +66,7 @@ def test_no_budget_is_locked_while_a_result_is_put_in_place(
         move_all(store, targets)
 
     with state_of("postgresql", tmp_path) as url, world_of(simulator, tmp_path) as world:
-        set_budget(GLOBAL_DAY, Millicredits(10**9), who="test", now=world.now(), zone=ZoneInfo("UTC"))
+        set_budget(GLOBAL_DAY, Millicredits(10**9), initiator="test", now=world.now(), zone=ZoneInfo("UTC"))
         job = world.submit_sample()
         monkeypatch.setattr(Store, "move_all", looking)
         assert world.run_until(job).cost

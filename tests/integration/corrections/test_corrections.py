@@ -149,7 +149,7 @@ def test_the_quota_counts_a_corrected_file_in_place_of_the_old_one(site):
 
     def correct(size):
         content = records.StoredFile("0" * 64, size)
-        records.accept_submission(submission, who="test", now=now, due_at=now, content=content, quotas=quotas)
+        records.accept_submission(submission, initiator="test", now=now, due_at=now, content=content, quotas=quotas)
 
     with pytest.raises(StorageQuotaExceeded):
         correct(len(BROKEN) + 6)

@@ -107,7 +107,7 @@ def test_finished_work_keeps_its_dollars_when_the_plan_changes(serve, old, new, 
         configure_budget(settings_on(old), NOON)
     else:
         configure_daily_budget(from_usd(Decimal(5), RATES[old]), "5", now=NOON, zone=ZONE, usd=Decimal(5))
-    set_budget(parse_budget_key("global/month"), 9_000_000, who="test", now=NOON, zone=ZONE)
+    set_budget(parse_budget_key("global/month"), 9_000_000, initiator="test", now=NOON, zone=ZONE)
     earlier = finish(1000, NOON + MINUTE)
     free_pages(NOON + MINUTE, reused=25, routed=50)
     configure_budget(settings_on(new), NOON + 2 * MINUTE)

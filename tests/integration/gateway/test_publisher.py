@@ -540,7 +540,7 @@ def test_embedded_send_commits_due_time_before_enqueueing(tmp_path: Path, was_s:
     now = host_now()
     due_when_enqueued: list[datetime | None] = []
     with state_of("sqlite", tmp_path), worker_threads() as pool:
-        job = accept_submission(make_submission(), who="test", now=now, due_at=now + timedelta(seconds=was_s)).job
+        job = accept_submission(make_submission(), initiator="test", now=now, due_at=now + timedelta(seconds=was_s)).job
 
         async def test() -> None:
             publisher = EmbeddedPublisher(

@@ -44,7 +44,7 @@ def simulator() -> Iterator[RunningSimulator]:
 def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimulator) -> Iterator[World]:
     zone = noon_zone()
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path, PARSEGATE_BUDGET_TIMEZONE=zone) as built:
-        budgets.set_budget(GLOBAL_DAY, Millicredits(10_000), who="test", now=built.now(), zone=zone_of(built))
+        budgets.set_budget(GLOBAL_DAY, Millicredits(10_000), initiator="test", now=built.now(), zone=zone_of(built))
         yield built
         assert ledger_check.find_ledger_inconsistencies() == []
 
@@ -54,7 +54,7 @@ def zone_of(world: World) -> Any:
 
 
 def cancelled(world: World, job: Job) -> Job:
-    return cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
+    return cancel_job(job.job_id, initiator="me", now=world.now(), instance="test-instance", exchange=True)
 
 
 def reserved_amount(world: World) -> int:
@@ -100,7 +100,7 @@ def test_cancelling_unsent_job_releases_reservation(world: World, state: JobStat
         world.handle(world.queue.popleft())
     job = cancelled(world, job)
     assert (job.state, job.reason, "me" in job.message.split()) == (JobState.CANCELLED, "cancelled", True)
-    assert (job.due_at, job.turn) == (None, None)
+    assert (job.due_at, job.queue_rank) == (None, None)
     assert [row.event_type for row in Delivery.select().where(Delivery.job == job.job_id)] == ["document.failed"]
     advance(world, 3)
     assert (reserved_amount(world), spent(world), world.stats()["jobs_created"]) == (0, 0, 0)
@@ -109,7 +109,7 @@ def test_cancelling_unsent_job_releases_reservation(world: World, state: JobStat
 
 
 def test_deferred_job_can_be_cancelled(world: World) -> None:
-    budgets.set_budget(GLOBAL_DAY, Millicredits(3000), who="test", now=world.now(), zone=zone_of(world))
+    budgets.set_budget(GLOBAL_DAY, Millicredits(3000), initiator="test", now=world.now(), zone=zone_of(world))
     world.submit_sample()
     waiting = world.folder / "two.txt"
     waiting.write_text("Two.")
@@ -182,11 +182,11 @@ def test_cancel_during_create_call_returns_immediately(
 def test_cancel_is_idempotent_and_rejects_finished_jobs(world: World) -> None:
     job = world.submit_sample()
     first = cancelled(world, job)
-    again = cancel_job(job.job_id, who="another", now=world.now(), instance="test-instance", exchange=True)
+    again = cancel_job(job.job_id, initiator="another", now=world.now(), instance="test-instance", exchange=True)
     assert (again.state, again.message) == (first.state, first.message)
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1
     with pytest.raises(NotFound):
-        cancel_job(UUID(int=7), who="me", now=world.now(), instance="test-instance", exchange=True)
+        cancel_job(UUID(int=7), initiator="me", now=world.now(), instance="test-instance", exchange=True)
     world.mode = Mode.MOCK
     path = world.folder / "done.txt"
     path.write_text("Done.")
@@ -201,8 +201,8 @@ def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
     with transaction():
         Job.update(user_metadata={"a": "b"}).where(Job.job_id == job.job_id).execute()
     job = records.get_job(job.job_id)
-    again = create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
-    twice = create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+    again = create_retry(job, initiator="me", token=None, now=world.now(), due_at=world.now())
+    twice = create_retry(job, initiator="me", token=None, now=world.now(), due_at=world.now())
     assert again.job_id == twice.job_id != job.job_id
     own = (
         *("document_id", "tenant", "tier", "options", "tags", "priority"),
@@ -212,20 +212,20 @@ def test_a_retry_is_a_new_job_and_asking_twice_makes_one(world: World) -> None:
     assert (again.redoes, again.mode, again.tags, again.priority) == (job.job_id, "mock", ["a"], 3)
     assert world.run_until(again).state == JobState.COMPLETED
     assert find_replacement(job) == again
-    assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()) == again
+    assert create_retry(job, initiator="me", token=None, now=world.now(), due_at=world.now()) == again
     with raises_reason(RequestConflict, "nothing_to_retry"):
-        create_retry(records.get_job(again.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(records.get_job(again.job_id), initiator="me", token=None, now=world.now(), due_at=world.now())
 
 
 def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> None:
     first = cancelled(world, world.submit_sample())
-    second = create_retry(first, who="me", token=None, now=world.now(), due_at=world.now())
+    second = create_retry(first, initiator="me", token=None, now=world.now(), due_at=world.now())
     second = cancelled(world, second)
-    third = create_retry(second, who="me", token=None, now=world.now(), due_at=world.now())
-    assert create_retry(first, who="me", token=None, now=world.now(), due_at=world.now()) == third
+    third = create_retry(second, initiator="me", token=None, now=world.now(), due_at=world.now())
+    assert create_retry(first, initiator="me", token=None, now=world.now(), due_at=world.now()) == third
     cancelled(world, third)
     world.mode = Mode.MOCK
-    last = world.run_until(create_retry(first, who="me", token=None, now=world.now(), due_at=world.now()))
+    last = world.run_until(create_retry(first, initiator="me", token=None, now=world.now(), due_at=world.now()))
     assert (last.state, last.redoes) == (JobState.COMPLETED, third.job_id)
     assert {find_replacement(job) for job in (first, second, third)} == {last}
 
@@ -233,16 +233,16 @@ def test_a_document_has_one_job_at_a_time_whichever_is_retried(world: World) -> 
 def test_retry_is_rejected_while_attempt_may_still_be_billed(world: World) -> None:
     job = cancelled(world, world.run_until(world.submit_sample(), JobState.PARSING))
     with raises_reason(RequestConflict, "attempt_open"):
-        create_retry(job, who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(job, initiator="me", token=None, now=world.now(), due_at=world.now())
     advance(world, 30)
-    assert create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
+    assert create_retry(job, initiator="me", token=None, now=world.now(), due_at=world.now()).state == JobState.RECEIVED
     with raises_reason(RequestConflict, "nothing_to_retry"):
-        create_retry(world.submit_sample(), who="me", token=None, now=world.now(), due_at=world.now())
+        create_retry(world.submit_sample(), initiator="me", token=None, now=world.now(), due_at=world.now())
 
 
 def test_a_clock_that_went_back_makes_no_second_job(world: World) -> None:
     """As after a failover to a database whose time is behind."""
     job, earlier = cancelled(world, world.submit_sample()), world.now() - timedelta(hours=1)
-    again, twice = (create_retry(job, who="me", token=None, now=earlier, due_at=earlier) for _ in range(2))
+    again, twice = (create_retry(job, initiator="me", token=None, now=earlier, due_at=earlier) for _ in range(2))
     assert again.job_id == twice.job_id != job.job_id
     assert records.latest_job(job.document_id) == again

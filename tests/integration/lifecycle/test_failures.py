@@ -111,7 +111,11 @@ def test_stuck_job_is_not_resent_while_over_budget(world: World) -> None:
 def set_limit(world: World, amount: int) -> None:
     """The day's, in millicredits, from now on."""
     set_budget(
-        GLOBAL_DAY, Millicredits(amount), who="test", now=world.now(), zone=world.services.settings.budget_timezone
+        GLOBAL_DAY,
+        Millicredits(amount),
+        initiator="test",
+        now=world.now(),
+        zone=world.services.settings.budget_timezone,
     )
     wake_deferred(world.now())
 
@@ -250,7 +254,7 @@ def test_cancelled_job_sent_to_another_base_url_is_eventually_settled(world: Wor
     original, elsewhere = world.services, serve(SimulatorSettings(), "127.0.0.1", 0)
     with closing(LlamaParseProvider(LlamaParseClient(elsewhere.base_url, KEY))) as other:
         world.services = replace(original, provider=other)
-        cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
+        cancel_job(job.job_id, initiator="me", now=world.now(), instance="test-instance", exchange=True)
         pass_time(world, 30)
     elsewhere.stop()
     world.services = original
@@ -315,7 +319,7 @@ def test_a_worker_that_was_frozen_leaves_the_next_attempt_alone(world: World) ->
             following, AttemptState.OPEN, AttemptState.SUBMITTING, why="paid call", now=now, submitted_at=now
         )
         before, after = JobState.RESERVED, JobState.SUBMITTING
-        assert arrange.step(job.job_id, before, after, who="another", why="paid call", now=now, due_at=now)
+        assert arrange.step(job.job_id, before, after, initiator="another", why="paid call", now=now, due_at=now)
 
     world.services = replace(world.services, clock=freezing)
     world.handle(world.queue.popleft())

@@ -180,7 +180,7 @@ def test_retry_reuses_result_of_cancelled_job(world: World, monkeypatch: pytest.
     """The provider completed and billed the job before it was cancelled, but the result was never ingested."""
     job = world.run_until(world.submit_file(copy_sample(world)), JobState.PARSING)
     world.wait_for_provider_completion()
-    cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+    cancel_job(job.job_id, initiator="me", now=world.now(), instance="test", exchange=False)
     while attempts.active_attempt(job.job_id) is not None:
         world.ahead += timedelta(seconds=1)
         sweep(world.services)
@@ -194,7 +194,7 @@ def test_retry_reuses_result_of_cancelled_job(world: World, monkeypatch: pytest.
 
     monkeypatch.setattr(LlamaParseClient, "get_job", fail_once)
     now = world.now()
-    again = world.run_until(create_retry(records.get_job(job.job_id), who="me", token=None, now=now, due_at=now))
+    again = world.run_until(create_retry(records.get_job(job.job_id), initiator="me", token=None, now=now, due_at=now))
     assert (again.state, again.provenance, again.cost) == (JobState.COMPLETED, Provenance.CACHED, 0)
     assert ONE_PAGE.snippet in markdown_of(world, again)
     assert world.stats()["jobs_created"] == 1

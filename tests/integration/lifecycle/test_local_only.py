@@ -144,7 +144,7 @@ def test_a_repeated_message_with_the_tag_protects_a_result_from_redo(site, sent)
     site.world.mode = Mode.REAL
     assert (redo(site)["documents"], Job.select().count()) == (0, 1)
     # A redo that was listed before the tag came.
-    assert create_redo(job, who="test", now=site.world.now(), due_at=site.world.now()) is None
+    assert create_redo(job, initiator="test", now=site.world.now(), due_at=site.world.now()) is None
 
 
 @pytest.mark.parametrize("fields", [{"content": pdf(3)}, {"tier": "agentic"}, {"user_id": "another"}])

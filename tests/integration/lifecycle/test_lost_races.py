@@ -42,19 +42,19 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 
 def erase(job: Job) -> None:
-    erasures.open_erasure(job.document_id, who="me", why="asked for", now=NOW, instance="t", exchange=False)
+    erasures.open_erasure(job.document_id, initiator="me", why="asked for", now=NOW, instance="t", exchange=False)
 
 
 def retry(job: Job) -> Job:
-    return create_retry(records.get_job(job.job_id), who="me", token=None, now=NOW, due_at=NOW)
+    return create_retry(records.get_job(job.job_id), initiator="me", token=None, now=NOW, due_at=NOW)
 
 
 def test_a_job_that_ends_as_its_batch_is_cancelled_stays_as_it_ended() -> None:
     submission = batches.BatchSubmission(uuid4(), "t", [make_submission(tenant="t") for _ in range(3)], "same", uuid4())
-    batches.create_batch(submission, who="me", now=NOW)
+    batches.create_batch(submission, initiator="me", now=NOW)
     first, *others = batches.list_batch_jobs(submission.batch_id)
     overtaken(
-        lambda: batches.cancel_batch(submission.batch_id, who="me", now=NOW, instance="t", exchange=False),
+        lambda: batches.cancel_batch(submission.batch_id, initiator="me", now=NOW, instance="t", exchange=False),
         lambda: end(first, JobState.RECEIVED, JobState.REJECTED),
     )
     assert records.get_job(first.job_id).state == JobState.REJECTED
@@ -64,7 +64,7 @@ def test_a_job_that_ends_as_its_batch_is_cancelled_stays_as_it_ended() -> None:
 def test_manually_set_limit_survives_repricing() -> None:
     def set_limit(credits_amount: int, usd: str) -> None:
         amount = Millicredits(credits_amount * 1000)
-        budgets.set_budget(GLOBAL_DAY, amount, who="me", now=NOW, zone=ZONE, usd=Decimal(usd))
+        budgets.set_budget(GLOBAL_DAY, amount, initiator="me", now=NOW, zone=ZONE, usd=Decimal(usd))
 
     set_limit(800, "1")
     overtaken(
@@ -153,10 +153,10 @@ def test_finishing_and_reopening_an_erasure_do_not_wait_on_each_other() -> None:
 
 def test_a_job_takes_two_steps_while_its_deletion_waits_for_it() -> None:
     """At a row's second change PostgreSQL checks its foreign keys, and wants a lock on the document for that."""
-    job = records.accept_submission(make_submission(), who="me", now=NOW, due_at=NOW).job
+    job = records.accept_submission(make_submission(), initiator="me", now=NOW, due_at=NOW).job
 
     def step(before: JobState, after: JobState) -> None:
-        assert arrange.step(job.job_id, before, after, who="me", why="on", now=NOW, due_at=NOW)
+        assert arrange.step(job.job_id, before, after, initiator="me", why="on", now=NOW, due_at=NOW)
 
     overtaken(
         lambda: erase(job),

@@ -129,7 +129,7 @@ def test_an_oversized_job_that_was_admitted_meanwhile_is_not_failed(world: World
     job, zone = submit_sample(world), world.services.settings.budget_timezone
 
     def limit(amount: int) -> None:
-        budgets.set_budget(GLOBAL_DAY, Millicredits(amount), who="somebody", now=world.now(), zone=zone)
+        budgets.set_budget(GLOBAL_DAY, Millicredits(amount), initiator="somebody", now=world.now(), zone=zone)
 
     def raise_it() -> None:
         limit(100_000)
@@ -148,7 +148,7 @@ def test_a_refused_job_that_was_admitted_meanwhile_is_not_deferred(world: World,
     assert price is not None
 
     def limit(amount: int) -> None:
-        budgets.set_budget(GLOBAL_DAY, Millicredits(amount), who="somebody", now=world.now(), zone=zone)
+        budgets.set_budget(GLOBAL_DAY, Millicredits(amount), initiator="somebody", now=world.now(), zone=zone)
 
     def raise_it() -> None:
         limit(10 * price)

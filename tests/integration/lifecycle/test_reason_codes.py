@@ -82,5 +82,7 @@ def test_a_permit_keeps_a_later_message(rate_limited):
 def test_a_permit_keeps_the_message_of_a_later_transition(rate_limited):
     job, grant = rate_limited
     due = {"now": job.due_at, "due_at": job.due_at}
-    assert arrange.step(job.job_id, JobState.RESERVED, JobState.DEFERRED, who="t", why="t", message="no budget", **due)
+    assert arrange.step(
+        job.job_id, JobState.RESERVED, JobState.DEFERRED, initiator="t", why="t", message="no budget", **due
+    )
     assert grant() == "no budget"

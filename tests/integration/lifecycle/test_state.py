@@ -42,7 +42,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def received(**fields: object) -> Job:
-    return records.accept_submission(make_submission(**fields), who="test", now=NOW, due_at=NOW).job
+    return records.accept_submission(make_submission(**fields), initiator="test", now=NOW, due_at=NOW).job
 
 
 def in_threads(count: int, work: Callable[[int], Any]) -> list[Any]:
@@ -121,7 +121,7 @@ def test_unreachable_database_error_omits_password() -> None:
 
 def test_repeated_submission_creates_one_job(state: str) -> None:
     submission = make_submission()
-    accepted = in_threads(8, lambda _: records.accept_submission(submission, who="test", now=NOW, due_at=NOW))
+    accepted = in_threads(8, lambda _: records.accept_submission(submission, initiator="test", now=NOW, due_at=NOW))
     assert len({each.job.job_id for each in accepted}) == 1
     assert sum(each.created for each in accepted) == 1
     job = records.get_job(accepted[0].job.job_id)
@@ -130,24 +130,26 @@ def test_repeated_submission_creates_one_job(state: str) -> None:
 
 def test_different_submission_with_same_id_is_rejected(state: str) -> None:
     submission = make_submission()
-    records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+    records.accept_submission(submission, initiator="test", now=NOW, due_at=NOW)
     with pytest.raises(RequestConflict, match=str(submission.document_id)):
-        records.accept_submission(submission.model_copy(update={"tier": "agentic"}), who="test", now=NOW, due_at=NOW)
+        records.accept_submission(
+            submission.model_copy(update={"tier": "agentic"}), initiator="test", now=NOW, due_at=NOW
+        )
 
 
 def test_correlation_id_does_not_affect_submission_identity(state: str) -> None:
     submission = make_submission()
-    first = records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+    first = records.accept_submission(submission, initiator="test", now=NOW, due_at=NOW)
     again = submission.model_copy(update={"correlation_id": uuid4()})
-    assert records.accept_submission(again, who="test", now=NOW, due_at=NOW).job.job_id == first.job.job_id
+    assert records.accept_submission(again, initiator="test", now=NOW, due_at=NOW).job.job_id == first.job.job_id
 
 
 def test_deleted_document_cannot_be_resubmitted(state: str) -> None:
     submission = make_submission()
-    records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+    records.accept_submission(submission, initiator="test", now=NOW, due_at=NOW)
     Document.update(deleted_at=NOW).where(Document.document_id == submission.document_id).execute()
     with pytest.raises(RequestConflict, match="deleted"):
-        records.accept_submission(submission, who="test", now=NOW, due_at=NOW)
+        records.accept_submission(submission, initiator="test", now=NOW, due_at=NOW)
 
 
 # Transitions
@@ -158,13 +160,13 @@ def test_only_one_worker_wins_a_transition(state: str) -> None:
 
     def reserve(number: int) -> bool:
         return arrange.step(
-            job.job_id, JobState.RECEIVED, JobState.RESERVED, who=f"w{number}", why="race", now=NOW, due_at=NOW
+            job.job_id, JobState.RECEIVED, JobState.RESERVED, initiator=f"w{number}", why="race", now=NOW, due_at=NOW
         )
 
     assert sorted(in_threads(8, reserve)) == [False] * 7 + [True]
     steps = records.history(job.job_id)
     assert [(step.before, step.after) for step in steps] == [(None, "received"), ("received", "reserved")]
-    assert steps[-1].who.startswith("w")
+    assert steps[-1].initiator.startswith("w")
 
 
 @pytest.mark.parametrize(
@@ -188,7 +190,7 @@ def test_database_constraints_reject_invalid_job_rows(state: str, changes: dict[
 def test_a_failed_step_leaves_nothing_behind(state: str) -> None:
     job = received()
     with pytest.raises(RuntimeError, match="crash"), transaction():
-        arrange.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, who="t", why="t", now=NOW, due_at=NOW)
+        arrange.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, initiator="t", why="t", now=NOW, due_at=NOW)
         raise RuntimeError("crash")
     assert records.get_job(job.job_id).state == JobState.RECEIVED
     assert len(records.history(job.job_id)) == 1
@@ -198,18 +200,18 @@ def test_due_at_is_set_exactly_while_job_is_unfinished(state: str) -> None:
     job = received()
     for after, due_at in ((JobState.RESERVED, None), (JobState.CANCELLED, NOW)):
         with pytest.raises(ValueError, match="due_at"):
-            arrange.step(job.job_id, JobState.RECEIVED, after, who="t", why="t", now=NOW, due_at=due_at)
+            arrange.step(job.job_id, JobState.RECEIVED, after, initiator="t", why="t", now=NOW, due_at=due_at)
     assert records.get_job(job.job_id).state == JobState.RECEIVED
 
 
 def test_a_failed_job_keeps_its_reason(state: str) -> None:
     job = received()
-    assert arrange.fail(job, DocumentRefused("The PDF is broken.", reason="PDF_IS_BROKEN"), who="test", now=NOW)
+    assert arrange.fail(job, DocumentRefused("The PDF is broken.", reason="PDF_IS_BROKEN"), initiator="test", now=NOW)
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.reason, ended.message) == ("failed", "PDF_IS_BROKEN", "The PDF is broken.")
     assert (ended.due_at, ended.finished_at) == (None, NOW)
     assert not wake(job.job_id, NOW)
-    assert not arrange.fail(ended, DocumentRefused("A worker says so who comes late."), who="test", now=NOW)
+    assert not arrange.fail(ended, DocumentRefused("A worker says so who comes late."), initiator="test", now=NOW)
     assert records.get_job(job.job_id).reason == "PDF_IS_BROKEN"
 
 
@@ -280,7 +282,7 @@ def test_due_job_is_claimed_by_only_one_scheduler(state: str) -> None:
 
 def test_only_unfinished_jobs_are_due(state: str) -> None:
     ended, waiting = received(), received()
-    arrange.fail(ended, DocumentRefused("x"), who="t", now=NOW)
+    arrange.fail(ended, DocumentRefused("x"), initiator="t", now=NOW)
     assert [job_id for job_id, _, _ in claim_due(NOW, NOW, 10).jobs] == [waiting.job_id]
     records.postpone(waiting, NOW + timedelta(seconds=5), message="waits")
     assert len(claim_due(NOW, NOW, 10)) == 0
@@ -302,7 +304,7 @@ def test_the_sweep_uses_the_partial_index(state: str) -> None:
 
 def test_mode_override_lasts_until_setting_changes(state: str) -> None:
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL
-    runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="ann", now=NOW)
+    runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="ann", now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
     assert "ann" in runtime_settings.effective_mode(Mode.REAL).source
     assert runtime_settings.effective_mode(Mode.HYBRID).mode is Mode.HYBRID
@@ -312,7 +314,7 @@ def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
     """A gateway without an API key defaults to mock, but its switch to mock must still stop workers in real mode."""
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.REAL
-    runtime_settings.set_mode(Mode.MOCK, Mode.MOCK, who="ann", now=NOW)
+    runtime_settings.set_mode(Mode.MOCK, Mode.MOCK, initiator="ann", now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
@@ -324,7 +326,7 @@ def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
 
 
 def test_mode_override_set_before_first_worker_starts_is_kept(state: str) -> None:
-    runtime_settings.set_mode(Mode.MOCK, Mode.HYBRID, who="ann", now=NOW)
+    runtime_settings.set_mode(Mode.MOCK, Mode.HYBRID, initiator="ann", now=NOW)
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     now = runtime_settings.effective_mode(Mode.REAL)
     assert (now.mode, "ann" in now.source) == (Mode.MOCK, True)
@@ -334,7 +336,7 @@ def test_mode_override_takes_effect_within_cache_time(state: str) -> None:
     passed = [0.0]
     mode = runtime_settings.Cached(lambda: runtime_settings.effective_mode(Mode.REAL).mode, lambda: passed[0])
     assert mode() is Mode.REAL
-    runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="ann", now=NOW)
+    runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="ann", now=NOW)
     passed[0] += runtime_settings.CACHE_S
     assert mode() is Mode.MOCK
 

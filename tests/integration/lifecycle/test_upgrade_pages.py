@@ -82,7 +82,7 @@ class Upgraded:
         """Run a job to completion, retrying it if it was cancelled, and return the pages in its result."""
         world = self.world
         if job.state == JobState.CANCELLED:
-            job = create_retry(job, who="test", token=None, now=world.now(), due_at=world.now())
+            job = create_retry(job, initiator="test", token=None, now=world.now(), due_at=world.now())
         job = world.run_until(job)
         assert job.state == JobState.COMPLETED, (job.tenant, job.message)
         markdown = read_markdown(world.services.store, job).decode()

@@ -30,7 +30,7 @@ PRICING = events.Pricing(
 @pytest.fixture(params=KINDS, autouse=True)
 def state(request, tmp_path):
     with state_of(request.param, tmp_path):
-        set_budget(GLOBAL_DAY, 10_000, who="test", now=NOW, zone=ZONE)
+        set_budget(GLOBAL_DAY, 10_000, initiator="test", now=NOW, zone=ZONE)
         yield
 
 
@@ -74,7 +74,7 @@ def test_returned_snapshot_matches_the_database():
             poll_at=NOW + timedelta(minutes=1),
         ),
         events.SurplusFound(attempt_id=attempt_id, provider_job_id="pjb-2", base_url="url", project_id=None),
-        events.Cancelled(who="ann"),
+        events.Cancelled(initiator="ann"),
     ):
         outcome = apply(snapshot, event)
         snapshot = outcome.snapshot
@@ -126,7 +126,7 @@ def test_with_abort_a_refusal_fails_the_whole_transaction():
 def test_a_cancellation_that_races_with_the_billable_call_keeps_the_reservation():
     snapshot = apply(new_job(), admission()).snapshot
     outcome = overtaken(
-        lambda: apply(snapshot, events.Cancelled(who="ann")),
+        lambda: apply(snapshot, events.Cancelled(initiator="ann")),
         lambda: apply(snapshot, submitting(snapshot)),
     )
     assert (outcome.snapshot.job.state, outcome.snapshot.attempt.state) == ("cancelled", "submitting")

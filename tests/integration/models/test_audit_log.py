@@ -85,7 +85,7 @@ def test_only_admins_can_read_the_audit_log(gateway: Gateway) -> None:
 def test_webhook_secrets_survive_key_rotation(gateway: Gateway) -> None:
     old, new = bytes.fromhex(SECRET_KEY), bytes.fromhex("ab" * 32)
     now = host_now()
-    job = records.accept_submission(make_submission(document_id=str(uuid4())), who="t", now=now, due_at=now).job
+    job = records.accept_submission(make_submission(document_id=str(uuid4())), initiator="t", now=now, due_at=now).job
     add_webhooks(job, [Webhook("https://example.org", [], "json", seal([old], {"secret": "s"}))], now)
     assert reseal([new, old]) == 1
     assert unseal([new], JobWebhook.get().sealed) == {"secret": "s"}

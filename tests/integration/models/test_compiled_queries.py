@@ -40,7 +40,9 @@ QUERIES: dict[str, Callable[[Any], Any]] = {
 @pytest.fixture(params=KINDS)
 def job_id(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[UUID]:
     with state_of(request.param, tmp_path):
-        yield records.accept_submission(make_submission(tags=("a", "b")), who="test", now=NOW, due_at=NOW).job.job_id
+        yield records.accept_submission(
+            make_submission(tags=("a", "b")), initiator="test", now=NOW, due_at=NOW
+        ).job.job_id
 
 
 def row_contents(row: Any) -> Any:
@@ -61,6 +63,6 @@ def test_prepared_query_returns_the_same_rows_as_peewee(job_id: UUID, name: str)
 def test_prepared_query_can_run_while_another_is_iterated(job_id: UUID) -> None:
     with reading():
         for _ in range(3):
-            History.create(job_id=job_id, after="received", who="test", why="", at=NOW)
+            History.create(job_id=job_id, after="received", initiator="test", why="", at=NOW)
         seen = [records.get_job(row.job_id) for row in History.select().iterator()]
     assert [job.job_id for job in seen] == [job_id] * 4

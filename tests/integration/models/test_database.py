@@ -74,7 +74,7 @@ def test_idle_transaction_is_terminated_and_rolled_back(postgres: str, goes_on: 
     (timeout,) = database.execute_sql("SHOW idle_in_transaction_session_timeout").fetchone()
     assert timeout == "11s"
     with pytest.raises(StoreUnavailable), transaction():
-        runtime_settings.set_mode(Mode.MOCK, Mode.REAL, who="a person", now=datetime.now(UTC))
+        runtime_settings.set_mode(Mode.MOCK, Mode.REAL, initiator="a person", now=datetime.now(UTC))
         (session,) = database.execute_sql("SELECT pg_backend_pid()").fetchone()
         database.execute_sql("SET LOCAL idle_in_transaction_session_timeout = '50ms'")
         with psycopg.connect(postgres, autocommit=True) as others:
@@ -277,13 +277,13 @@ def test_another_process_closing_sqlite_does_not_remove_the_wal(tmp_path: Path) 
     """
     with state_of("sqlite", tmp_path):
         later = threading.Thread(target=_connect_and_leave)
-        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, who="first", now=datetime.now(UTC))
+        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, initiator="first", now=datetime.now(UTC))
         later.start()
         later.join()
         file = Path(str(database.obj.database))
         assert _read_elsewhere(file) == "first"
         assert file.with_name(f"{file.name}-wal").exists()
-        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, who="second", now=datetime.now(UTC))
+        runtime_settings.set_mode(Mode.HYBRID, Mode.MOCK, initiator="second", now=datetime.now(UTC))
         assert _read_elsewhere(file) == "second"
 
 

@@ -58,7 +58,7 @@ def create_delivery(world: World, receiver: Receiver, tenant: str = "t") -> Deli
     path = world.folder / f"{uuid4()}.pdf"
     path.write_bytes(sample_path(SAMPLES[0]).read_bytes())
     job = world.submit_file(path, callback_url=receiver.url, tenant=tenant)
-    cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
+    cancel_job(job.job_id, initiator="me", now=world.now(), instance="test-instance", exchange=True)
     found: Delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == receiver.url)
     return found
 
@@ -155,7 +155,7 @@ def test_successful_redelivery_enables_the_endpoint(world: World, receiver: Rece
     assert reload(delivery).given_up_at is not None
     first = receiver.received[0]
     receiver.statuses.clear()
-    assert deliveries.resend(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
+    assert deliveries.resend(delivery.delivery_id, initiator="me", now=world.now(), due_at=world.now())
     pass_hours(world, 1)
     last = receiver.received[-1]
     assert (last.headers["webhook-id"], last.body) == (first.headers["webhook-id"], first.body)
@@ -168,7 +168,7 @@ def test_redelivery_to_a_disabled_endpoint_is_tried_once(world: World, receiver:
     delivery = create_delivery(world, receiver)
     pass_hours(world, 84)
     posted = len(receiver.received)
-    deliveries.resend(delivery.delivery_id, who="me", now=world.now(), due_at=world.now())
+    deliveries.resend(delivery.delivery_id, initiator="me", now=world.now(), due_at=world.now())
     pass_hours(world, 30)
     assert len(receiver.received) == posted + 1
     assert reload(delivery).given_up_at is not None
@@ -181,8 +181,8 @@ def test_enabled_endpoint_receives_events_again(world: World, receiver: Receiver
     row = row_of(receiver)
     assert row is not None
     with pytest.raises(NotFound):
-        endpoints.enable(row.endpoint_id, Reach("u"), who="me", now=world.now())
-    assert endpoints.enable(row.endpoint_id, Reach("t"), who="me", now=world.now()).url == receiver.url
+        endpoints.enable(row.endpoint_id, Reach("u"), initiator="me", now=world.now())
+    assert endpoints.enable(row.endpoint_id, Reach("t"), initiator="me", now=world.now()).url == receiver.url
     receiver.statuses.clear()
     later = create_delivery(world, receiver)
     pass_hours(world, 1)

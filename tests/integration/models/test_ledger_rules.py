@@ -37,7 +37,7 @@ BUDGET_KEYS = [parse_budget_key(name) for name in ("global/day", "global/month",
 @pytest.fixture(params=KINDS)
 def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
     with state_of(request.param, tmp_path):
-        set_budget(GLOBAL_DAY, Millicredits(100_000), who="test", now=NOW, zone=ZONE)
+        set_budget(GLOBAL_DAY, Millicredits(100_000), initiator="test", now=NOW, zone=ZONE)
         yield request.param
 
 
@@ -47,7 +47,7 @@ def is_one_fault(faults, *values):
 
 
 def an_attempt(estimate: int = 3000) -> Attempt:
-    job = records.accept_submission(make_submission(), who="test", now=NOW, due_at=NOW).job
+    job = records.accept_submission(make_submission(), initiator="test", now=NOW, due_at=NOW).job
     attempt = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(estimate), now=NOW)
     assert attempt is not None
     return attempt
@@ -184,8 +184,8 @@ def _id(word: str) -> str:
 def test_concurrent_reservations_never_exceed_the_budget(state: str) -> None:
     """16 threads reserve and settle 1,000 attempts against three budgets, one of which has room for 100."""
     for key in BUDGET_KEYS[1:]:
-        set_budget(key, Millicredits(2_000), who="test", now=NOW, zone=ZONE)
-    set_budget(GLOBAL_DAY, Millicredits(100), who="test", now=NOW, zone=ZONE)
+        set_budget(key, Millicredits(2_000), initiator="test", now=NOW, zone=ZONE)
+    set_budget(GLOBAL_DAY, Millicredits(100), initiator="test", now=NOW, zone=ZONE)
     ids = [an_attempt(1).attempt_id for _ in range(1000)]
 
     def take(attempt_id: UUID) -> bool:
@@ -278,7 +278,7 @@ def test_reserving_without_a_configured_budget_fails(state: str) -> None:
 
 
 def set_tenants_budget() -> None:
-    set_budget(BUDGET_KEYS[2], Millicredits(50_000), who="test", now=NOW, zone=ZONE)
+    set_budget(BUDGET_KEYS[2], Millicredits(50_000), initiator="test", now=NOW, zone=ZONE)
 
 
 def assert_tenants_balance(*, reserved: int, spent: int) -> None:

@@ -34,7 +34,7 @@ def url_of(size: int) -> str:
 
 
 def received(**fields: str) -> Job:
-    return records.accept_submission(make_submission(**fields), who="test", now=host_now(), due_at=host_now()).job
+    return records.accept_submission(make_submission(**fields), initiator="test", now=host_now(), due_at=host_now()).job
 
 
 @pytest.mark.usefixtures("kind")

@@ -21,7 +21,7 @@ def test_a_search_finds_new_and_old_jobs_of_its_tenant(kind, tmp_path, monkeypat
             tenant = "other" if "foreign" in name else "acme"
             now = START + timedelta(seconds=number)
             accept_submission(
-                make_submission(source=f"file:///{name}.pdf", tenant=tenant), who="t", now=now, due_at=now
+                make_submission(source=f"file:///{name}.pdf", tenant=tenant), initiator="t", now=now, due_at=now
             )
         found = list_jobs(JobFilter(Reach("acme"), text="INVOICE"), 10)
     assert [job.document.filename for job in found] == ["invoice-3.pdf", "invoice-2.pdf", "Invoice-1.pdf"]

@@ -88,7 +88,7 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         world_of(simulator, tmp_path, PARSEGATE_BUDGET_TIMEZONE=zone) as world,
     ):
         now, zone_info = world.now(), ZoneInfo(zone)
-        set_budget(EXHAUSTED, ZERO, who="test", now=now, zone=zone_info)
+        set_budget(EXHAUSTED, ZERO, initiator="test", now=now, zone=zone_info)
         parse_one(world)
         grow(url, FINISHED, WAITING)
         database.execute_sql(INSERT_TIMELINES)

@@ -35,7 +35,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 def submit(*, waits: bool = True, **fields: Any) -> UUID:
     now = server_now()
-    job = records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job
+    job = records.accept_submission(make_submission(**fields), initiator="test", now=now, due_at=now).job
     if waits:
         arrange.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(3000), work_key=None, due_at=server_now()
@@ -73,7 +73,7 @@ def test_expected_start_is_the_permit_time_and_is_cleared_once_started(gateway: 
     limiter = RateLimiter(configured_limits(SETTINGS), server_now)
     assert isinstance(limiter.acquire(EndpointGroup.CREATE, uuid4()), Granted)
     job_id = submit()
-    Job.update(state=JobState.RESERVED, turn=None).where(Job.job_id == job_id).execute()
+    Job.update(state=JobState.RESERVED, queue_rank=None).where(Job.job_id == job_id).execute()
     promised = limiter.acquire(EndpointGroup.CREATE, uuid4(), job_id)
     assert isinstance(promised, Scheduled)
     place, seconds = position_and_wait(gateway, job_id)

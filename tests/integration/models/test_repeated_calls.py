@@ -28,7 +28,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[None]:
 
 
 def make() -> UUID:
-    return records.accept_submission(make_submission(), who="test", now=NOW, due_at=NOW).job.job_id
+    return records.accept_submission(make_submission(), initiator="test", now=NOW, due_at=NOW).job.job_id
 
 
 def called(repeats: int, *, arrived: float = 0.0, now: float = 0.0, call: str = CALL) -> tuple[UUID, bool]:

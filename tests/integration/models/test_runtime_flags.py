@@ -21,7 +21,7 @@ def state(request, tmp_path):
 
 def test_flags_hold_the_mode_and_the_quota_state():
     assert (read_flags().mode(Mode.REAL).mode, read_flags().exhausted) == (Mode.REAL, None)
-    set_mode(Mode.MOCK, Mode.REAL, who="ann", now=NOW)
+    set_mode(Mode.MOCK, Mode.REAL, initiator="ann", now=NOW)
     mark_exhausted(NOW + timedelta(hours=1), "402", now=NOW)
     flags = read_flags()
     assert (flags.mode(Mode.REAL).mode, flags.exhausted) == (Mode.MOCK, Exhausted(NOW + timedelta(hours=1), "402"))
@@ -33,6 +33,6 @@ def test_orphans_are_ruled_out_only_after_a_scan_that_found_none(orphans):
     mark_restored(NOW)
     assert (read_flags().is_frozen, read_flags().may_have_orphans) == (True, True)
     for number in range(orphans):
-        record_change(ChangeKind.ORPHAN_JOB, f"pjb-{number}", who="reconciler", now=NOW, after={})
+        record_change(ChangeKind.ORPHAN_JOB, f"pjb-{number}", initiator="reconciler", now=NOW, after={})
     finish_scan(NOW, all_cancelled=True)
     assert (read_flags().is_frozen, read_flags().may_have_orphans) == (False, bool(orphans))

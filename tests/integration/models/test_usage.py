@@ -36,7 +36,7 @@ def state(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def a_job(token: str | None = None, **fields: object) -> Job:
-    job = records.accept_submission(make_submission(**fields), who="test", now=NOON, due_at=NOON, token=token).job
+    job = records.accept_submission(make_submission(**fields), initiator="test", now=NOON, due_at=NOON, token=token).job
     Job.update(parsed_pages=2).where(Job.job_id == job.job_id).execute()
     return job
 

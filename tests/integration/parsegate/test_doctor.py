@@ -71,7 +71,7 @@ def test_overdue_jobs_are_reported(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
         assert run_check("documents", url).ok
         long_ago = datetime.now(UTC) - timedelta(minutes=10)
-        accept_submission(make_submission(), who="test", now=long_ago, due_at=long_ago)
+        accept_submission(make_submission(), initiator="test", now=long_ago, due_at=long_ago)
         documents = run_check("documents", url)
     assert not documents.ok
     assert "10 minutes" in documents.message

@@ -163,7 +163,7 @@ def user_budget(site, user_id, credits):
     keys = applicable_budgets("default", user_id, None)
     key = next(key for key in keys if key.scope.value == "user" and key.period.value == "day")
     zone = site.world.services.settings.budget_timezone
-    set_budget(key, Millicredits(credits * 1000), who="test", now=site.world.now(), zone=zone)
+    set_budget(key, Millicredits(credits * 1000), initiator="test", now=site.world.now(), zone=zone)
 
 
 def test_a_selection_takes_its_pages_from_a_cancelled_jobs_paid_result(site, asked):

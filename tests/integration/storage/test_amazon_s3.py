@@ -44,14 +44,16 @@ def world(simulator, amazon, tmp_path):
 
 
 def delete(world, job):
-    erasures.open_erasure(job.document_id, who="me", why="requested", now=world.now(), instance="test", exchange=False)
+    erasures.open_erasure(
+        job.document_id, initiator="me", why="requested", now=world.now(), instance="test", exchange=False
+    )
     world.drain()
     erase_document(world.services, job.document_id)
     return {removal.place: removal.outcome for removal in erasures.list_removals(job.document_id)}
 
 
 def retry(world, job):
-    return world.run_until(create_retry(job, who="me", token=None, now=world.now(), due_at=world.now()))
+    return world.run_until(create_retry(job, initiator="me", token=None, now=world.now(), due_at=world.now()))
 
 
 @pytest.mark.parametrize("status", [200, 206, 416])

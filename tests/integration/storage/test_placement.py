@@ -58,7 +58,7 @@ def expire_claims():
 
 
 def delete(world, job):
-    erasures.open_erasure(job.document_id, who="me", why="test", now=world.now(), instance="test", exchange=True)
+    erasures.open_erasure(job.document_id, initiator="me", why="test", now=world.now(), instance="test", exchange=True)
     erase_document(world.services, job.document_id)
 
 
@@ -183,7 +183,7 @@ def test_outage_while_a_paid_result_is_salvaged_does_not_pay_again(world, s3, mo
     world.ahead += timedelta(minutes=10)
     sweep(world.services)
     world.drain()
-    retry = create_retry(cancelled, who="me", token=None, now=world.now(), due_at=world.now())
+    retry = create_retry(cancelled, initiator="me", token=None, now=world.now(), due_at=world.now())
     around_upload(world, monkeypatch, ".md", before=s3.proxy.cut)
     with suppress(StoreUnavailable):
         world.run_until(retry, JobState.INGESTING)

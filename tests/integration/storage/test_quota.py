@@ -170,8 +170,12 @@ def test_tenants_have_their_own_quotas_and_see_only_their_own_usage(gateway, sta
 def test_source_that_does_not_fit_fails_its_job_and_can_be_retried(world):
     first, second = submit_text(world, 600), submit_text(world, 600)
     assert (second.state, second.reason, bytes_on_disk(world)) == ("failed", REASON, 600)
-    erasures.open_erasure(first.document_id, who="me", why="test", now=world.now(), instance="test", exchange=False)
-    retry = create_retry(records.get_job(second.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+    erasures.open_erasure(
+        first.document_id, initiator="me", why="test", now=world.now(), instance="test", exchange=False
+    )
+    retry = create_retry(
+        records.get_job(second.job_id), initiator="me", token=None, now=world.now(), due_at=world.now()
+    )
     assert world.run_until(retry).state == "completed"
 
 
@@ -190,7 +194,7 @@ def test_usage_follows_the_files_when_results_are_replaced_or_copied(world):
     local = world.run_until(world.submit_sample(tenant="large"))
     assert used_bytes("large") == bytes_on_disk(world)
     world.mode = Mode.REAL
-    redo_id = create_redo(local, who="me", now=world.now(), due_at=world.now())
+    redo_id = create_redo(local, initiator="me", now=world.now(), due_at=world.now())
     redo = world.run_until(records.get_job(redo_id))
     copy = world.run_until(world.submit_sample(tenant="large"))
     assert (redo.provenance, copy.provenance) == ("real", "cached")
@@ -198,7 +202,9 @@ def test_usage_follows_the_files_when_results_are_replaced_or_copied(world):
     replace_files(world.services, redo, ParsedDocument((ParsedPage(1, "Fetched again. " * 500, "", True, None),)))
     assert used_bytes("large") == bytes_on_disk(world)
     for job in (redo, copy):
-        erasures.open_erasure(job.document_id, who="me", why="test", now=world.now(), instance="test", exchange=False)
+        erasures.open_erasure(
+            job.document_id, initiator="me", why="test", now=world.now(), instance="test", exchange=False
+        )
     assert used_bytes("large") == 0
 
 

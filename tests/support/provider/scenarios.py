@@ -52,7 +52,7 @@ def advance(world: World, rounds: int = 1, **step: float) -> None:
 
 def delete(world: World, job: Job) -> None:
     """Delete a job's document, and run until its erasure has finished."""
-    erasures.open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=True)
+    erasures.open_erasure(job.document_id, initiator="me", why="asked", now=world.now(), instance="test", exchange=True)
     world.queue.append(Message.for_actor("erase_document", world.now(), document_id=job.document_id))
     for _ in range(10):
         advance(world, minutes=10)

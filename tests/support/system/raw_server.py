@@ -205,10 +205,10 @@ def answering(*answers: bytes) -> Script:
     """A script that answers each request of a connection in turn, the last answer for all further ones."""
 
     def script(conversation: Conversation) -> None:
-        turn = 0
+        queue_rank = 0
         while True:
             conversation.read()
-            conversation.send(answers[min(turn, len(answers) - 1)])
-            turn += 1
+            conversation.send(answers[min(queue_rank, len(answers) - 1)])
+            queue_rank += 1
 
     return script

@@ -21,7 +21,7 @@ def test_waiter_list_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bulkhead, "MAX_WAITING", 1)
     permits, first, second = Bulkhead(1), uuid4(), uuid4()
     assert permits.try_acquire(uuid4(), "a")
-    for who in (first, second, first):
-        assert not permits.try_acquire(who, "a")
+    for initiator in (first, second, first):
+        assert not permits.try_acquire(initiator, "a")
     assert permits.retry_after_s() >= RETRY_S
     assert (permits.release("a"), permits.try_acquire(first, "a"), permits.release("a")) == (first, True, None)

@@ -106,7 +106,7 @@ def test_no_other_module_writes_job_or_attempt_state():
     [
         "Job.update(state='failed').execute()",
         "Attempt.update({Attempt.billed: 0}).execute()",
-        "def f():\n columns = {'turn': None}\n Job.update(**columns).execute()",
+        "def f():\n columns = {'queue_rank': None}\n Job.update(**columns).execute()",
         "_ROW = PreparedUpdate(Job, where)\ndef f():\n _ROW.run({'state': 'failed'}, 1)",
         "attempts.set_attempt(attempt, provenance='mock')",
         "attempts.set_attempt(attempt, borrowed=True)",

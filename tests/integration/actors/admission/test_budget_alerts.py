@@ -94,7 +94,7 @@ def test_reservations_count_toward_thresholds(world: World) -> None:
 def test_a_lowered_limit_reaches_thresholds_too(world: World) -> None:
     world.run_until(submit(world, 4))
     zone = world.services.settings.budget_timezone
-    set_budget(GLOBAL_DAY, Millicredits(15_000), who="test", now=world.now(), zone=zone)
+    set_budget(GLOBAL_DAY, Millicredits(15_000), initiator="test", now=world.now(), zone=zone)
     report_thresholds(world.services)
     assert sorted(event["percent"] for event in published()) == [50, 80]
 
@@ -102,8 +102,8 @@ def test_a_lowered_limit_reaches_thresholds_too(world: World) -> None:
 def test_each_budget_has_its_own_thresholds(world: World) -> None:
     zone = world.services.settings.budget_timezone
     key = parse_budget_key("tenant:acme/month")
-    set_budget(key, Millicredits(6_000), who="test", now=world.now(), zone=zone)
-    set_budget(parse_budget_key("tenant:zero/day"), Millicredits(0), who="test", now=world.now(), zone=zone)
+    set_budget(key, Millicredits(6_000), initiator="test", now=world.now(), zone=zone)
+    set_budget(parse_budget_key("tenant:zero/day"), Millicredits(0), initiator="test", now=world.now(), zone=zone)
     world.run_until(submit(world, 1, tenant="acme"))
     report_thresholds(world.services)
     assert [(event["budget"], event["percent"]) for event in published()] == [("tenant:acme/month", 50)]
@@ -137,7 +137,7 @@ def test_exhaustion_is_reported_once_until_the_limit_changes(world: World) -> No
     (event,) = published("budget.exhausted")
     assert (event["budget"], event["limit_credits"], event["free_credits"]) == ("global/day", 30, 3)
     zone = world.services.settings.budget_timezone
-    set_budget(GLOBAL_DAY, Millicredits(31_000), who="test", now=world.now(), zone=zone)
+    set_budget(GLOBAL_DAY, Millicredits(31_000), initiator="test", now=world.now(), zone=zone)
     world.run_until(submit(world, 3), JobState.DEFERRED)
     assert len(published("budget.exhausted")) == 2
 

@@ -122,7 +122,7 @@ def test_raising_the_budget_releases_deferred_jobs_immediately(make: WorldFactor
     first, second = submit(world, "a"), submit(world, "b")
     assert second.state == JobState.DEFERRED
     world.run_until(first)
-    budgets.set_budget(GLOBAL_DAY, Millicredits(6000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(GLOBAL_DAY, Millicredits(6000), initiator="t", now=world.now(), zone=ZONE)
     assert queue.wake_deferred(world.now()) == 1
     sweep(world.services)
     assert world.run_until(second).state == JobState.COMPLETED
@@ -149,7 +149,7 @@ def test_a_temporary_increase_ends(make: WorldFactory) -> None:
     world = make(3)
     submit(world, "a")
     until = world.now() + timedelta(minutes=30)
-    budgets.grant_extra(GLOBAL_DAY, Millicredits(3000), until, who="t", now=world.now(), zone=ZONE)
+    budgets.grant_extra(GLOBAL_DAY, Millicredits(3000), until, initiator="t", now=world.now(), zone=ZONE)
     assert submit(world, "b").state != JobState.DEFERRED
     world.ahead += timedelta(minutes=31)
     assert submit(world, "c").state == JobState.DEFERRED
@@ -201,7 +201,7 @@ def test_a_zero_budget_sends_nothing(make: WorldFactory) -> None:
 def test_budgets_stack_and_one_tenant_does_not_hold_up_another(make: WorldFactory) -> None:
     world = make(100)
     acme = BudgetKey(BudgetScope.TENANT, Period.DAY, "acme")
-    budgets.set_budget(acme, Millicredits(3000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(acme, Millicredits(3000), initiator="t", now=world.now(), zone=ZONE)
     first, second = submit(world, "a", tenant="acme"), submit(world, "b", tenant="acme")
     other = submit(world, "c", tenant="globex")
     assert (second.state, second.waits_for) == (JobState.DEFERRED, "tenant:acme/day")
@@ -239,7 +239,7 @@ def test_job_above_a_lowered_limit_does_not_hide_exhaustion(make: WorldFactory) 
     world = make(16)
     world.run_until(submit(world, "a", pages=2))
     beyond = submit(world, "b", pages=4)
-    budgets.set_budget(GLOBAL_DAY, Millicredits(10_000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(GLOBAL_DAY, Millicredits(10_000), initiator="t", now=world.now(), zone=ZONE)
     late = submit(world, "c", pages=2)
     assert [job.state for job in (beyond, late)] == [JobState.DEFERRED, JobState.DEFERRED]
     assert [event["type"] for event in events(late)] == ["document.deferred"]
@@ -265,7 +265,7 @@ def test_cancelling_a_reserved_job_wakes_deferred_jobs(make: WorldFactory) -> No
     world.queue.clear()
     large = submit(world, "b", pages=2)
     assert large.state == JobState.DEFERRED
-    cancel_job(holding.job_id, who="t", now=world.now(), instance="t", exchange=False)
+    cancel_job(holding.job_id, initiator="t", now=world.now(), instance="t", exchange=False)
     world.run_until(large, JobState.RESERVED, JobState.PARSING, rounds=5)
 
 
@@ -275,7 +275,7 @@ def test_deferred_jobs_add_no_work_to_other_admissions(make: WorldFactory, monke
     tenants = [f"t{number}" for number in range(4)]
     for tenant in tenants:
         key = BudgetKey(BudgetScope.TENANT, Period.DAY, tenant)
-        budgets.set_budget(key, Millicredits(CREDITS), who="t", now=world.now(), zone=ZONE)
+        budgets.set_budget(key, Millicredits(CREDITS), initiator="t", now=world.now(), zone=ZONE)
         world.run_until(submit(world, f"{tenant} spent", tenant=tenant))
     waiting = [submit(world, f"{tenant} {name}", tenant=tenant) for tenant in tenants for name in "ab"]
     assert {job.state for job in waiting} == {JobState.DEFERRED}
@@ -302,7 +302,7 @@ def test_deferred_jobs_add_no_work_to_other_admissions(make: WorldFactory, monke
     assert {job.job_id: records.get_job(job.job_id).updated_at for job in waiting} == before
     for number, tenant in enumerate(tenants):
         key = BudgetKey(BudgetScope.TENANT, Period.DAY, tenant)
-        budgets.set_budget(key, Millicredits(2 * CREDITS), who="t", now=world.now(), zone=ZONE)
+        budgets.set_budget(key, Millicredits(2 * CREDITS), initiator="t", now=world.now(), zone=ZONE)
         admit_waiting(world.services)
         states = [records.get_job(job.job_id).state for job in waiting[2 * number : 2 * number + 2]]
         assert states == [JobState.RESERVED, JobState.DEFERRED]
@@ -328,7 +328,7 @@ def test_next_job_is_found_behind_a_backlog(make: WorldFactory, monkeypatch: pyt
     monkeypatch.setattr(queue, "MAX_HEADS", most)
     monkeypatch.setattr(queue, "BATCH_SIZE", 3)
     acme = BudgetKey(BudgetScope.TENANT, Period.DAY, "acme")
-    budgets.set_budget(acme, Millicredits(CREDITS), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(acme, Millicredits(CREDITS), initiator="t", now=world.now(), zone=ZONE)
     backlog = enqueued(world, 8, tenant="acme")
     (other,) = enqueued(world, 1, tenant="globex")
     admit_waiting(world.services)
@@ -441,7 +441,7 @@ def test_nothing_is_sent_without_a_reservation(make: WorldFactory) -> None:
     job = world.submit_file(write_pdf(world, "a"))
     world.queue.clear()
     now = world.now()
-    arrange.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, who="t", why="t", now=now, due_at=now, pages=1)
+    arrange.step(job.job_id, JobState.RECEIVED, JobState.RESERVED, initiator="t", why="t", now=now, due_at=now, pages=1)
     old = arrange.open_attempt(job, provenance=Provenance.REAL, estimate=Millicredits(CREDITS), now=now)
     assert old is not None
     assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
@@ -591,7 +591,7 @@ def test_a_zero_that_is_explained_later_is_corrected(make: WorldFactory) -> None
     world.faults(usage_zero=1)
     job = world.run_until(submit(world, "a"))
     month = BudgetKey(BudgetScope.GLOBAL, Period.MONTH)
-    budgets.set_budget(month, Millicredits(90_000), who="test", now=world.now(), zone=ZONE)
+    budgets.set_budget(month, Millicredits(90_000), initiator="test", now=world.now(), zone=ZONE)
     for key in (GLOBAL_DAY, month):
         assert budgets.get_balance(key, world.now(), ZONE).spent == CREDITS
     stats = httpx.get(f"{world.simulator.base_url}/_sim/stats").json()
@@ -656,7 +656,7 @@ def test_dollar_limit_is_converted_at_the_current_credit_price(make: WorldFactor
     world = make(6, PARSEGATE_USD_PER_CREDIT=f"0.00125; {day}: 0.0025")
     month = BudgetKey(BudgetScope.GLOBAL, Period.MONTH)
     usd = Decimal("0.25")
-    budgets.set_budget(month, Millicredits(200_000), who="test", now=world.now(), zone=ZONE, usd=usd)
+    budgets.set_budget(month, Millicredits(200_000), initiator="test", now=world.now(), zone=ZONE, usd=usd)
     world.run_until(submit(world, "a"))
     world.run_until(submit(world, "b"))
     world.ahead += timedelta(days=1)
@@ -674,7 +674,7 @@ def test_a_limit_that_was_changed_while_running_outlives_a_restart_and_a_new_pri
     day = NOON.date() + timedelta(days=1)
     world = make(6, PARSEGATE_USD_PER_CREDIT=f"0.00125; {day}: 0.0025")
     settings = world.services.settings
-    budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS), who="me", now=world.now(), zone=ZONE)
+    budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS), initiator="me", now=world.now(), zone=ZONE)
     world.ahead += timedelta(days=1)
     configure_budget(settings, world.now())
     reprice_budgets(world.services)
@@ -691,7 +691,7 @@ def test_process_without_a_budget_setting_leaves_the_budget_unchanged(make: Worl
     assert not unconfigured.budget_is_set
     configure_budget(unconfigured, world.now())
     assert budgets.get_balance(GLOBAL_DAY, *day).amount == 6000
-    budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS), who="me", now=world.now(), zone=ZONE)
+    budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS), initiator="me", now=world.now(), zone=ZONE)
     for settings in (unconfigured, configured):
         configure_budget(settings, world.now())
         assert budgets.get_balance(GLOBAL_DAY, *day).amount == CREDITS
@@ -701,7 +701,7 @@ def test_price_drop_wakes_deferred_jobs(make: WorldFactory) -> None:
     day = NOON.date() + timedelta(days=1)
     world = make(3, PARSEGATE_USD_PER_CREDIT=f"0.00125; {day}: 0.000625")
     month, now = BudgetKey(BudgetScope.GLOBAL, Period.MONTH), world.now()
-    budgets.set_budget(month, Millicredits(CREDITS), who="t", now=now, zone=ZONE, usd=Decimal("0.00375"))
+    budgets.set_budget(month, Millicredits(CREDITS), initiator="t", now=now, zone=ZONE, usd=Decimal("0.00375"))
     world.ahead += timedelta(hours=11, minutes=59)
     world.run_until(submit(world, "a"))
     waiting = world.run_until(submit(world, "b"), JobState.DEFERRED)
@@ -749,7 +749,7 @@ def test_job_that_can_never_fit_falls_back_to_the_local_parser(make: WorldFactor
             work_key=None,
             due_at=world.now(),
         )
-        budgets.set_budget(GLOBAL_DAY, Millicredits(3000), who="test", now=world.now(), zone=ZONE)
+        budgets.set_budget(GLOBAL_DAY, Millicredits(3000), initiator="test", now=world.now(), zone=ZONE)
     done = world.run_until(expensive)
     assert (done.state, done.provenance) == (JobState.COMPLETED, Provenance.MOCK)
     assert world.stats()["jobs_created"] == 0
@@ -759,10 +759,10 @@ def test_lowered_limit_keeps_deferred_jobs_and_admits_smaller_ones(make: WorldFa
     world = make(10)
     world.run_until(world.submit_file(write_pdf(world, "first")))
     expensive = world.run_until(world.submit_file(write_pdf(world, "dear"), tier="agentic"), JobState.DEFERRED)
-    budgets.set_budget(GLOBAL_DAY, Millicredits(6000), who="test", now=world.now(), zone=ZONE)
+    budgets.set_budget(GLOBAL_DAY, Millicredits(6000), initiator="test", now=world.now(), zone=ZONE)
     assert world.run_until(world.submit_file(write_pdf(world, "cheap"))).state == JobState.COMPLETED
     assert records.get_job(expensive.job_id).state == JobState.DEFERRED
-    budgets.set_budget(GLOBAL_DAY, Millicredits(20_000), who="test", now=world.now(), zone=ZONE)
+    budgets.set_budget(GLOBAL_DAY, Millicredits(20_000), initiator="test", now=world.now(), zone=ZONE)
     assert queue.wake_deferred(world.now()) == 1
     sweep(world.services)
     assert world.run_until(expensive).state == JobState.COMPLETED
@@ -775,15 +775,15 @@ def test_all_new_jobs_above_a_lowered_limit_are_rejected_at_once(make: WorldFact
     world.run_until(submit(world, "spent"))
     waiting = world.run_until(submit(world, "waiting"), JobState.DEFERRED)
     found = [
-        records.accept_submission(make_submission(), who="test", now=world.now(), due_at=world.now()).job
+        records.accept_submission(make_submission(), initiator="test", now=world.now(), due_at=world.now()).job
         for _ in range(5)
     ]
     for job in found:
         arrange.enqueue(
             job, pages=1, pages_guessed=False, estimate=Millicredits(CREDITS), work_key=None, due_at=world.now()
         )
-    budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS - 1), who="test", now=world.now(), zone=ZONE)
-    Job.update(due_at=world.now()).where(Job.turn.is_null(False)).execute()
+    budgets.set_budget(GLOBAL_DAY, Millicredits(CREDITS - 1), initiator="test", now=world.now(), zone=ZONE)
+    Job.update(due_at=world.now()).where(Job.queue_rank.is_null(False)).execute()
     check_waiting(world.services)
     assert {records.get_job(job.job_id).reason for job in found} == {"over_a_whole_window"}
     assert records.get_job(waiting.job_id).state == JobState.DEFERRED
@@ -793,7 +793,7 @@ def test_cheaper_credits_do_not_enlarge_an_open_window(make: WorldFactory) -> No
     """The dollar limit is already spent, so a lower credit price frees nothing."""
     world = make(100)
     month, usd = BudgetKey(BudgetScope.GLOBAL, Period.MONTH), Decimal("0.00375")
-    budgets.set_budget(month, Millicredits(CREDITS), who="test", now=world.now(), zone=ZONE, usd=usd)
+    budgets.set_budget(month, Millicredits(CREDITS), initiator="test", now=world.now(), zone=ZONE, usd=usd)
     world.run_until(submit(world, "a"))
     price = Decimal("0.000625")
     assert dollar_limits.reprice(price, now=world.now(), zone=ZONE)

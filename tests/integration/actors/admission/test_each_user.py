@@ -73,11 +73,11 @@ def remaining(user="ada"):
 
 def increase(key, credits, hours=1):
     now = host_now()
-    grant_extra(key, Millicredits(credits * 1000), now + timedelta(hours=hours), who="test", now=now, zone=ZONE)
+    grant_extra(key, Millicredits(credits * 1000), now + timedelta(hours=hours), initiator="test", now=now, zone=ZONE)
 
 
 def remove(key):
-    remove_own_limit(key, who="test", now=host_now(), zone=ZONE)
+    remove_own_limit(key, initiator="test", now=host_now(), zone=ZONE)
 
 
 @pytest.mark.parametrize("user", USERS)

@@ -97,7 +97,7 @@ def test_retry_is_charged_to_the_retrying_token(gateway: Gateway, first: str | N
 
 def test_redo_is_charged_to_the_original_token(gateway: Gateway) -> None:
     job = create_job(host_now(), token="uploads")
-    again = create_redo(job, who="me", now=host_now(), due_at=host_now())
+    again = create_redo(job, initiator="me", now=host_now(), due_at=host_now())
     assert again is not None
     assert records.get_job(again).token == "uploads"
 
@@ -175,7 +175,7 @@ def waiting(world: World, token: str | None, pages: int = 1, **kwargs: object) -
 
 
 def test_job_over_its_token_budget_waits_without_delaying_others(world: World) -> None:
-    budgets.set_budget(UPLOADS, Millicredits(7000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(UPLOADS, Millicredits(7000), initiator="t", now=world.now(), zone=ZONE)
     mine = [waiting(world, "uploads") for _ in range(4)]
     expensive = waiting(world, "uploads", pages=9)
     others = [waiting(world, name) for name in ("other", None)]
@@ -197,7 +197,7 @@ USER = UUID(int=5)
 def test_exhausted_budget_delays_only_its_own_jobs(world: World, name: str) -> None:
     """To the last credit, and then with one left."""
     key = parse_budget_key(f"{name}/day")
-    budgets.set_budget(key, Millicredits(6000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(key, Millicredits(6000), initiator="t", now=world.now(), zone=ZONE)
 
     def of(*whose: str) -> UUID:
         tenant, user_id = "acme" if "tenant" in whose else "other", USER if "user" in whose else uuid4()
@@ -208,7 +208,7 @@ def test_exhausted_budget_delays_only_its_own_jobs(world: World, name: str) -> N
     admit_waiting(world.services)
     assert [records.get_job(job_id).state for job_id in mine] == ["reserved", "reserved", "deferred", "received"]
     assert {records.get_job(job_id).state for job_id in others} == {"reserved"}
-    budgets.set_budget(key, Millicredits(7000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(key, Millicredits(7000), initiator="t", now=world.now(), zone=ZONE)
     late = of(*{"tenant", "user", "token"} - {key.scope})
     admit_waiting(world.services)
     assert [records.get_job(job_id).state for job_id in (*mine[2:], late)] == ["deferred", "received", "reserved"]
@@ -218,14 +218,14 @@ def test_raised_limit_wakes_all_deferred_jobs(world: World, monkeypatch: pytest.
     """Jobs are woken in batches so that other transactions can reach the rows."""
     monkeypatch.setattr(queue, "BATCH_SIZE", 2)
     later = world.now() + timedelta(days=1)
-    for turn in range(5):
-        defer(create_job(world.now()), later, turn=turn + 1)
+    for queue_rank in range(5):
+        defer(create_job(world.now()), later, queue_rank=queue_rank + 1)
     assert queue.wake_deferred(world.now()) == 5
     assert not Job.select().where(Job.due_at >= later).exists()
 
 
 def test_job_above_the_whole_token_budget_does_not_delay_others(world: World) -> None:
-    budgets.set_budget(UPLOADS, Millicredits(7000), who="t", now=world.now(), zone=ZONE)
+    budgets.set_budget(UPLOADS, Millicredits(7000), initiator="t", now=world.now(), zone=ZONE)
     found = [
         waiting(world, token, pages)
         for token, pages in (("uploads", 9), ("uploads", 9), ("other", 9), (None, 9), ("uploads", 1))

@@ -51,7 +51,7 @@ def submit(world: World, text: str, **fields: Any) -> Job:
 def limit(world: World, key: BudgetKey, amount: int) -> None:
     """Set a budget and recheck deferred jobs."""
     zone = world.services.settings.budget_timezone
-    budgets.set_budget(key, Millicredits(amount), who="test", now=world.now(), zone=zone)
+    budgets.set_budget(key, Millicredits(amount), initiator="test", now=world.now(), zone=zone)
     queue.wake_deferred(world.now())
     sweep(world.services)
     world.drain()

@@ -189,10 +189,12 @@ def test_nothing_is_lost_if_the_queue_of_a_replay_is_gone(dead_queues: DeadLette
 def test_replay_reports_the_maximum_cost_of_the_next_attempt(dead_queues: DeadLetterQueues, gateway: Gateway) -> None:
     now = host_now()
     waiting, counted, ended = (
-        records.accept_submission(make_submission(), who="test", now=now, due_at=now).job.job_id for _ in range(3)
+        records.accept_submission(make_submission(), initiator="test", now=now, due_at=now).job.job_id for _ in range(3)
     )
     Job.update(estimate=Millicredits(3000)).where(Job.job_id == counted).execute()
-    assert arrange.step(ended, JobState.RECEIVED, JobState.CANCELLED, who="test", why="test", now=now, due_at=None)
+    assert arrange.step(
+        ended, JobState.RECEIVED, JobState.CANCELLED, initiator="test", why="test", now=now, due_at=None
+    )
     for queue, actor, job_id in [
         ("budget-check", "check_budget", waiting),
         ("parse", "start_parse", counted),
@@ -225,12 +227,14 @@ def test_replaying_an_already_accepted_submission_costs_nothing(tmp_path: Path) 
 
     with state_of("sqlite", tmp_path):
         assert costs(submission)[0] is None
-        job = records.accept_submission(submission, who="test", now=now, due_at=now).job
+        job = records.accept_submission(submission, initiator="test", now=now, due_at=now).job
         assert costs(submission)[0] == 0
         max_cost, words = costs(submission.model_copy(update={"tier": "fast"}))
         assert (max_cost, words != costs(submission)[1]) == (0, True), "a conflict is told apart from a duplicate"
         fields = {"reason": DEAD_SUBMISSION, "message": "t"}
-        arrange.step(job.job_id, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, **fields)
+        arrange.step(
+            job.job_id, JobState.RECEIVED, JobState.FAILED, initiator="t", why="t", now=now, due_at=None, **fields
+        )
         assert costs(submission)[0] is None
 
 
@@ -310,7 +314,7 @@ def test_malformed_submission_fails_and_leaves_its_id_free_for_a_fixed_one(
             failed.job_id
         ]
     with raises_reason(RequestConflict, "nothing_to_retry"):
-        create_retry(failed, who="test", token=None, now=world.now(), due_at=world.now())
+        create_retry(failed, initiator="test", token=None, now=world.now(), due_at=world.now())
     world.handle(Message("submit_document", {"document_id": str(document_id), "source": source}, "m", 1))
     assert world.run_until(Job.get(Job.document == document_id)).state == JobState.COMPLETED
 

@@ -87,7 +87,9 @@ def test_crash_while_checking_waiting_jobs_is_counted_on_the_affected_job(
     arrange.enqueue(
         records.get_job(job.job_id), pages=1, pages_guessed=False, estimate=ZERO, work_key=None, due_at=world.now()
     )
-    budgets.set_budget(GLOBAL_DAY, ZERO, who="test", now=world.now(), zone=world.services.settings.budget_timezone)
+    budgets.set_budget(
+        GLOBAL_DAY, ZERO, initiator="test", now=world.now(), zone=world.services.settings.budget_timezone
+    )
     Job.update(estimate=1000, due_at=world.now()).execute()
     monkeypatch.setattr(budget_check, "admit_waiting", lambda services: AdmissionPass())
 
@@ -174,7 +176,7 @@ def test_crashing_delivery_backs_off_and_is_eventually_abandoned(world: World) -
 
 def test_crashing_deletion_is_retried_with_backoff(world: World) -> None:
     job, waits = world.run_until(submit_sample(world)), list[timedelta]()
-    erasures.open_erasure(job.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
+    erasures.open_erasure(job.document_id, initiator="me", why="w", now=world.now(), instance="i", exchange=True)
     for _ in range(3):
         record_crash(world.services, {"document_id": str(job.document_id)}, ERROR)
         erasure = Erasure.get()

@@ -170,7 +170,7 @@ def test_orphan_job_is_cancelled_and_audited_once(world: World) -> None:
         run_scan(world)
         submit_documents(world, 1)
     (change,) = list_changes(10, what=ChangeKind.ORPHAN_JOB)
-    assert (change.subject, change.who) == (orphan.id, "reconciler")
+    assert (change.subject, change.initiator) == (orphan.id, "reconciler")
     assert world.services.provider is not None
     assert world.services.provider.client.get_job(orphan.id).job.status.value == "CANCELLED"
     assert world.services.provider.client.get_job(foreign.id).job.status.value == "PENDING"
@@ -387,7 +387,7 @@ def test_paid_job_is_adopted_even_if_the_budget_is_overdrawn(world: World) -> No
     job = reserved(world, world.submit_file(path))
     restore(world)
     create_orphan(world, job, parsegate_attempt=str(uuid4()))
-    budgets.set_budget(GLOBAL_DAY, Millicredits(1000), who="t", now=world.now(), zone=ZoneInfo("UTC"))
+    budgets.set_budget(GLOBAL_DAY, Millicredits(1000), initiator="t", now=world.now(), zone=ZoneInfo("UTC"))
     search(world)
     done = world.run_until(records.get_job(job.job_id))
     assert (done.state, done.cost, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3000, 2)

@@ -74,7 +74,7 @@ def submit(world: World, document_id: UUID, content: bytes | None = None) -> Job
 def retry(world: World) -> None:
     """Retry the most recent job."""
     job = Job.select().order_by(Job.created_at.desc()).first()
-    create_retry(job, who="test", token=None, now=world.now(), due_at=world.now())
+    create_retry(job, initiator="test", token=None, now=world.now(), due_at=world.now())
     run_to_completion(world)
 
 
@@ -188,7 +188,7 @@ def test_deletion_removes_provider_jobs_created_after_the_backup(
             run_to_completion(world)
             upload = str(Attempt.get().attempt_id)
             restore_backup(world, copy)
-            open_erasure(document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
+            open_erasure(document_id, initiator="test", why="asked", now=world.now(), instance="test", exchange=False)
             world.ahead += HOUR
             sweep(world.services)
             world.drain()
@@ -288,7 +288,7 @@ def test_deleting_another_document_under_the_same_id_leaves_the_lost_one(lost: t
     world, document_id = lost
     submit(world, document_id, b"Somebody else's text.")
     run_to_completion(world)
-    open_erasure(document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
+    open_erasure(document_id, initiator="test", why="asked", now=world.now(), instance="test", exchange=False)
     world.ahead += HOUR
     sweep(world.services)
     world.drain()

@@ -135,7 +135,7 @@ def test_failed_job_adopted_without_a_page_count_is_counted_and_resent_whole(cop
     job = (
         world.submit(submission)
         if is_fetched
-        else records.accept_submission(submission, who="t", now=world.now(), due_at=world.now()).job
+        else records.accept_submission(submission, initiator="t", now=world.now(), due_at=world.now()).job
     )
     with copies.of_now() as copy:
         world.faults(job_timeout=1)
@@ -226,7 +226,7 @@ def test_deletion_keeps_a_result_that_a_duplicate_is_waiting_for(copies: Backups
         duplicate = submit(world, uuid4(), SAME)
         if is_adopted:
             world.drain()
-        open_erasure(first.document_id, who="test", why="asked", now=world.now(), instance="test", exchange=False)
+        open_erasure(first.document_id, initiator="test", why="asked", now=world.now(), instance="test", exchange=False)
         world.drain()
         erase_document(world.services, first.document_id)
         assert world.run_until(duplicate).state == JobState.COMPLETED
@@ -236,7 +236,7 @@ def test_deletion_keeps_a_result_that_a_duplicate_is_waiting_for(copies: Backups
 def test_a_source_that_has_changed_since_does_not_get_the_old_text(copies: Backups) -> None:
     world, path = copies.world, copies.world.folder / "letter.txt"
     submission = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    records.accept_submission(submission, who="test", now=world.now(), due_at=world.now())
+    records.accept_submission(submission, initiator="test", now=world.now(), due_at=world.now())
     with copies.of_now() as copy:
         path.write_text("Old words.")
         world.run_until(world.submit(submission))
@@ -268,7 +268,7 @@ def test_job_adopted_during_its_fetch_discards_the_fetched_bytes(
     """The result comes from the bytes that were paid for, which may differ from the fetched ones."""
     world, path = copies.world, copies.world.folder / "letter.txt"
     submission = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    job = records.accept_submission(submission, who="test", now=world.now(), due_at=world.now()).job
+    job = records.accept_submission(submission, initiator="test", now=world.now(), due_at=world.now()).job
     with copies.of_now() as copy:
         path.write_text("Old words.")
         world.run_until(world.submit(submission))
@@ -290,7 +290,7 @@ def test_job_cancelled_during_its_fetch_keeps_the_fetched_bytes(
     world, path = copies.world, copies.world.folder / "letter.txt"
     path.write_bytes(SAME)
     submission = Submission.model_validate({"document_id": uuid4(), "source": path.as_uri()})
-    job = records.accept_submission(submission, who="test", now=world.now(), due_at=world.now()).job
+    job = records.accept_submission(submission, initiator="test", now=world.now(), due_at=world.now()).job
     after_the_next_write(monkeypatch, lambda: world.cancel(job))
     fetch_source(world.services, get_snapshot(job.job_id))
     path.unlink()

@@ -43,7 +43,7 @@ def cancelled_too_late(world: World) -> tuple[Job, str]:
         world.drain()
     (paid,) = attempts.for_job(job.job_id)
     assert (paid.state, paid.billed) == (AttemptState.COMPLETED, 3000)
-    again = create_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+    again = create_retry(records.get_job(job.job_id), initiator="me", token=None, now=world.now(), due_at=world.now())
     sweep(world.services)
     return until_paid_call(world, again), str(paid.provider_job_id)
 
@@ -122,7 +122,7 @@ def test_webhook_for_an_abandoned_attempt_prevents_a_second_payment(
     assert records.get_job(job.job_id).state == JobState.RESERVED
     world.handle_event(event)
     if whose == "a retry's":
-        job = create_retry(world.cancel(job), who="me", token=None, now=world.now(), due_at=world.now())
+        job = create_retry(world.cancel(job), initiator="me", token=None, now=world.now(), due_at=world.now())
     elif whose == "a twin's":
         world.cancel(job)
         job = world.submit_file(world.folder / "0.txt")

@@ -132,7 +132,7 @@ def test_short_list_is_read_without_a_lease(world: World, monkeypatch: pytest.Mo
 def test_cancelled_job_uses_the_unshared_lease(world: World, taken: Lease) -> None:
     """Cancelled jobs share no listing, so on the shared lease they could starve active jobs."""
     [job] = in_doubt(world, 1)
-    cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+    cancel_job(job.job_id, initiator="me", now=world.now(), instance="test", exchange=False)
     assert taken.acquire(world.now())
     pass_time(world, 2)
     assert (Attempt.get().state == AttemptState.IN_DOUBT) is (taken is UNSHARED_SEARCH)
@@ -144,7 +144,7 @@ def make_unshared_attempt(world: World, why: str) -> None:
     """One attempt in doubt that is searched for alone."""
     [job] = in_doubt(world, 1)
     if why == "cancelled":
-        cancel_job(job.job_id, who="me", now=world.now(), instance="test", exchange=False)
+        cancel_job(job.job_id, initiator="me", now=world.now(), instance="test", exchange=False)
     else:
         Attempt.update(key_id="an earlier key").execute()
 

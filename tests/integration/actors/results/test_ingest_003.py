@@ -107,7 +107,9 @@ def test_staged_result_of_a_lost_message_is_deleted_with_its_document(world: Wor
     job = parsing(world)
     event(world, job)
     assert len(staged(world)) == 1
-    erasures.open_erasure(job.document_id, who="me", why="asked for", now=world.now(), instance="i", exchange=True)
+    erasures.open_erasure(
+        job.document_id, initiator="me", why="asked for", now=world.now(), instance="i", exchange=True
+    )
     erase_document(world.services, job.document_id)
     assert staged(world) == []
 

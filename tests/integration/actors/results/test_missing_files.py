@@ -236,7 +236,9 @@ def test_deletion_stops_the_downloads(files):
 def test_deleting_an_original_leaves_the_providers_job_until_its_duplicate_has_the_files(files):
     original, copy = incomplete(files), incomplete(files)
     world = files.world
-    erasures.open_erasure(original.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=True)
+    erasures.open_erasure(
+        original.document_id, initiator="me", why="asked", now=world.now(), instance="test", exchange=True
+    )
     advance(world, 2, minutes=1)
     assert not world.services.store.exists(original.parsed_path)
     recover(files)
@@ -249,7 +251,7 @@ def test_deleting_an_original_leaves_the_providers_job_until_its_duplicate_has_t
 def test_each_range_of_a_split_job_gets_its_files(files, recovers_after_range):
     world, zone = files.world, files.world.services.settings.budget_timezone
     key = applicable_budgets("default", NO_USER, None)[0]
-    set_budget(key, Millicredits(2000), who="test", now=world.now(), zone=zone)
+    set_budget(key, Millicredits(2000), initiator="test", now=world.now(), zone=zone)
     path = world.folder / "book.pdf"
     path.write_bytes(pdf(4))
     job = world.run_until(world.submit_file(path, tier="fast", split=True), JobState.PARSING)

@@ -85,7 +85,7 @@ def test_document_deleted_during_a_refetch_stays_deleted(world: World, monkeypat
     job, get_result = lost(world), LlamaParseClient.get_result
 
     def deleted_meanwhile(*args: Any, **more: Any) -> Any:
-        open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=False)
+        open_erasure(job.document_id, initiator="me", why="asked", now=world.now(), instance="test", exchange=False)
         return get_result(*args, **more)
 
     monkeypatch.setattr(LlamaParseClient, "get_result", deleted_meanwhile)

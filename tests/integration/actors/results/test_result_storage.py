@@ -249,7 +249,9 @@ def test_a_cached_copy_keeps_its_files_when_the_original_is_deleted(site):
     world = site.world
     original, copy = site.parse(), site.parse()
     assert (copy.provenance, site.downloads()) == (Provenance.CACHED, {"/0": 1, "/1": 1})
-    erasures.open_erasure(original.document_id, who="me", why="asked", now=world.now(), instance="t", exchange=False)
+    erasures.open_erasure(
+        original.document_id, initiator="me", why="asked", now=world.now(), instance="t", exchange=False
+    )
     erasures.remove_stored(world.services.store, original.document, world.now())
     assert not site.archive_file(original).exists()
     assert site.stored(copy) == {"a.png": PICTURE, "b.png": PICTURE}

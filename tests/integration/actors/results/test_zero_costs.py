@@ -96,7 +96,7 @@ def test_a_failed_jobs_zero_is_corrected(world, hooks):
 
 def test_a_failed_jobs_first_zero_does_not_free_its_budget(world):
     key = applicable_budgets("default", NO_USER, None)[0]
-    budgets.set_budget(key, 6000, who="test", now=world.now(), zone=world.services.settings.budget_timezone)
+    budgets.set_budget(key, 6000, initiator="test", now=world.now(), zone=world.services.settings.budget_timezone)
     world.faults(job_fails=1, failure_billed=1, usage_zero_once=1)
     world.run_until(submit(world))
     world.faults(job_fails=0, usage_zero_once=0)

@@ -60,7 +60,7 @@ def make_batch(world: World, count: int, **fields: Any) -> BatchSubmission:
 
 
 def submit_batch(world: World, request: BatchSubmission) -> Batch:
-    return batches.create_batch(request, who="me", now=world.now())
+    return batches.create_batch(request, initiator="me", now=world.now())
 
 
 def until_all_have_ended(world: World, batch_id: UUID) -> None:
@@ -111,7 +111,7 @@ def test_one_event_is_published_when_the_whole_batch_finishes(world: World) -> N
 
 def test_batch_submission_is_all_or_nothing(world: World) -> None:
     request = make_batch(world, 2)
-    records.accept_submission(request.submissions[1], who="me", now=world.now(), due_at=world.now())
+    records.accept_submission(request.submissions[1], initiator="me", now=world.now(), due_at=world.now())
     with pytest.raises(RequestConflict, match=str(request.submissions[1].document_id)):
         submit_batch(world, request)
     assert (Batch.select().count(), Document.select().count(), Job.select().count()) == (0, 1, 1)
@@ -135,11 +135,19 @@ def test_cancelled_failed_and_rejected_jobs_count_as_finished(world: World) -> N
     submit_batch(world, request)
     now = world.now()
     first, second, _ = (job.job_id for job in batches.list_batch_jobs(request.batch_id))
-    arrange.step(first, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=now, due_at=None)
+    arrange.step(first, JobState.RECEIVED, JobState.REJECTED, initiator="t", why="t", now=now, due_at=None)
     arrange.step(
-        second, JobState.RECEIVED, JobState.FAILED, who="t", why="t", now=now, due_at=None, reason="r", message="m"
+        second,
+        JobState.RECEIVED,
+        JobState.FAILED,
+        initiator="t",
+        why="t",
+        now=now,
+        due_at=None,
+        reason="r",
+        message="m",
     )
-    batches.cancel_batch(request.batch_id, who="me", now=now, instance="i", exchange=False)
+    batches.cancel_batch(request.batch_id, initiator="me", now=now, instance="i", exchange=False)
     finish_batches(world.services)
     totals = batches.batch_totals(request.batch_id)
     assert totals.states == {"cancelled": 1, "failed": 1, "rejected": 1}
@@ -165,7 +173,7 @@ def test_jobs_finishing_concurrently_publish_one_batch_event(world: World) -> No
                 if number % 2:
                     change_money(number)
                 arrange.step(
-                    job_id, JobState.RECEIVED, JobState.REJECTED, who="t", why="t", now=world.now(), due_at=None
+                    job_id, JobState.RECEIVED, JobState.REJECTED, initiator="t", why="t", now=world.now(), due_at=None
                 )
                 if not number % 2:
                     change_money(number)

@@ -149,7 +149,7 @@ def mocked(world: World) -> Job:
 
 
 def redo(world: World, job: Job) -> Job | None:
-    made = create_redo(job, who="me", now=world.now(), due_at=world.now())
+    made = create_redo(job, initiator="me", now=world.now(), due_at=world.now())
     return None if made is None else records.get_job(made)
 
 
@@ -157,7 +157,7 @@ def test_document_already_reparsed_by_a_retry_is_not_redone(world: World) -> Non
     job = mocked(world)
     first = redo(world, job)
     assert first is not None
-    again = create_retry(world.cancel(first), who="me", token=None, now=world.now(), due_at=world.now())
+    again = create_retry(world.cancel(first), initiator="me", token=None, now=world.now(), due_at=world.now())
     assert world.run_until(again).provenance == Provenance.REAL
     assert find_fallback_jobs(10) == []
     assert redo(world, job) is None

@@ -58,7 +58,7 @@ def world(request: pytest.FixtureRequest, tmp_path: Path, simulator: RunningSimu
 
 def request_deletion(world: World, job: Job) -> None:
     erasures.open_erasure(
-        job.document_id, who="me", why="asked for", now=world.now(), instance="test-instance", exchange=True
+        job.document_id, initiator="me", why="asked for", now=world.now(), instance="test-instance", exchange=True
     )
     world.queue.append(Message.for_actor("erase_document", world.now(), document_id=job.document_id))
 
@@ -184,7 +184,7 @@ def test_deletion_is_idempotent_and_prevents_resubmission(world: World) -> None:
     assert erasure_of(job).asked_at == first
     with pytest.raises(RequestConflict, match="deleted"):
         world.submit_sample(document_id=str(job.document_id))
-    assert redo.create_redo(job, who="me", now=world.now(), due_at=world.now()) is None
+    assert redo.create_redo(job, initiator="me", now=world.now(), due_at=world.now()) is None
 
 
 def test_a_job_under_way_is_cancelled_and_kept_at_the_provider_until_it_is_settled(world: World) -> None:
@@ -363,7 +363,8 @@ def test_a_job_that_ends_while_its_document_is_deleted_stays_as_it_ended(world: 
     """On PostgreSQL the deletion waits for the job's row lock. On SQLite the transactions are serialized."""
     job = world.submit_sample()
     overtaken(
-        lambda: request_deletion(world, job), lambda: arrange.fail(job, RequestRejected("no"), who="t", now=world.now())
+        lambda: request_deletion(world, job),
+        lambda: arrange.fail(job, RequestRejected("no"), initiator="t", now=world.now()),
     )
     assert records.get_job(job.job_id).state == JobState.FAILED
     assert erasures.get_erasure(job.document_id) is not None
@@ -373,7 +374,7 @@ def test_upload_recorded_during_the_last_removal_is_removed_too(world: World) ->
     job = world.submit_sample()
     while world.queue[0].actor_name != "start_parse":
         world.handle(world.queue.popleft())
-    cancel_job(job.job_id, who="me", now=world.now(), instance="i", exchange=False)
+    cancel_job(job.job_id, initiator="me", now=world.now(), instance="i", exchange=False)
     provider = world.services.provider
     assert provider is not None
     delete, came = provider.client.delete_file, list[str]()
@@ -402,9 +403,11 @@ def test_upload_recorded_during_the_last_removal_is_removed_too(world: World) ->
 
 
 def test_retention_counts_from_the_documents_latest_job(world: World) -> None:
-    job = cancel_job(world.submit_sample().job_id, who="me", now=world.now(), instance="i", exchange=False)
+    job = cancel_job(world.submit_sample().job_id, initiator="me", now=world.now(), instance="i", exchange=False)
     world.ahead += timedelta(days=2)
-    again = redo.create_retry(records.get_job(job.job_id), who="me", token=None, now=world.now(), due_at=world.now())
+    again = redo.create_retry(
+        records.get_job(job.job_id), initiator="me", token=None, now=world.now(), due_at=world.now()
+    )
     world.ahead += timedelta(days=2)
     apply_retention(world.services)
     assert erasures.get_erasure(job.document_id) is None, "the last one has not ended"

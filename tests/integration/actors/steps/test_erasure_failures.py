@@ -30,7 +30,9 @@ def parsed(world: World) -> Job:
 
 
 def delete(world: World, job: Job) -> None:
-    erasures.open_erasure(job.document_id, who="me", why="asked for", now=world.now(), instance="i", exchange=True)
+    erasures.open_erasure(
+        job.document_id, initiator="me", why="asked for", now=world.now(), instance="i", exchange=True
+    )
     erase_document(world.services, job.document_id)
 
 

@@ -37,7 +37,9 @@ def files_with(text, folder):
 
 
 def delete(world, job):
-    erasures.open_erasure(job.document_id, who="me", why="requested", now=world.now(), instance="test", exchange=False)
+    erasures.open_erasure(
+        job.document_id, initiator="me", why="requested", now=world.now(), instance="test", exchange=False
+    )
     erase_document(world.services, job.document_id)
 
 
@@ -93,7 +95,7 @@ def test_copies_left_by_moved_rows_are_removed(world):
     with transaction():
         jobs = [
             accept_submission(
-                make_submission(filename=f"secret-{number}.pdf"), who="test", now=world.now(), due_at=world.now()
+                make_submission(filename=f"secret-{number}.pdf"), initiator="test", now=world.now(), due_at=world.now()
             ).job
             for number in range(200)
         ]
@@ -101,7 +103,9 @@ def test_copies_left_by_moved_rows_are_removed(world):
             metadata = {"note": "x" * random.randint(20, 400)}
             Document.update(metadata=metadata).where(Document.document_id == job.document_id).execute()
         for job in jobs:
-            erasures.open_erasure(job.document_id, who="me", why="test", now=world.now(), instance="a", exchange=False)
+            erasures.open_erasure(
+                job.document_id, initiator="me", why="test", now=world.now(), instance="a", exchange=False
+            )
     erase_document(world.services, jobs[0].document_id)
     assert is_finished(jobs[0])
     assert files_with("secret-", world.folder) == []

@@ -23,7 +23,7 @@ def pending_event(world: World) -> Delivery:
     """Create an unpublished exchange event by cancelling a job."""
     job = world.submit_sample()
     world.queue.clear()
-    cancel_job(job.job_id, who="me", now=world.now(), instance="test-instance", exchange=True)
+    cancel_job(job.job_id, initiator="me", now=world.now(), instance="test-instance", exchange=True)
     found: Delivery = Delivery.get(Delivery.job == job.job_id, Delivery.target == EVENTS)
     assert found.due_at is not None
     return found

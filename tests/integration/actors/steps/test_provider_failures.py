@@ -142,7 +142,7 @@ def test_deleting_a_document_removes_its_name_from_every_error(world, hooks, quo
 
     def delete_during_create(call):
         if is_create(call):
-            open_erasure(job.document_id, who="me", why="asked", now=world.now(), instance="test", exchange=True)
+            open_erasure(job.document_id, initiator="me", why="asked", now=world.now(), instance="test", exchange=True)
             call.status, call.response_json = 422, {"detail": f"Cannot read {name}.txt"}
 
     if quoted_by == "failed job":

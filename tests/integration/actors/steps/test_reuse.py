@@ -93,7 +93,7 @@ def test_duplicates_wait_for_the_leader(world: World) -> None:
     waiting = [job for job in map(reloaded, duplicates) if job.leader_job_id is not None]
     (leader,) = [job for job in map(reloaded, duplicates) if job.leader_job_id is None]
     assert len(waiting) == 3
-    assert {(job.leader_job_id, job.turn) for job in waiting} == {(leader.job_id, None)}
+    assert {(job.leader_job_id, job.queue_rank) for job in waiting} == {(leader.job_id, None)}
     assert all(str(leader.job_id) in (job.message or "") for job in waiting)
     ended = [world.run_until(job) for job in duplicates]
     assert sorted(job.provenance or "" for job in ended) == ["cached"] * 3 + ["real"]
@@ -124,7 +124,7 @@ def test_duplicates_stop_waiting_for_a_deferred_leader(world: World) -> None:
     (leader,) = [job for job in map(reloaded, duplicates) if job.leader_job_id is None]
     now = world.now()
     assert arrange.step(
-        leader.job_id, JobState(leader.state), JobState.DEFERRED, who="test", why="test", now=now, due_at=now
+        leader.job_id, JobState(leader.state), JobState.DEFERRED, initiator="test", why="test", now=now, due_at=now
     )
     assert {reloaded(job).leader_job_id for job in duplicates} == {None}
     assert all((reloaded(job).due_at or now) <= world.now() for job in duplicates)
@@ -141,7 +141,7 @@ def test_if_the_first_is_rejected_or_cancelled_the_next_takes_over(world: World,
     with transaction():
         assert arrange.never_made(attempt, AttemptState.OPEN, why="test", now=now)
         # Apply the transition directly: its cause is not under test.
-        assert arrange.step(leader.job_id, JobState.RESERVED, end, who="test", why="test", now=now, due_at=None)
+        assert arrange.step(leader.job_id, JobState.RESERVED, end, initiator="test", why="test", now=now, due_at=None)
     ended = [world.run_until(job) for job in duplicates if job.job_id != leader.job_id]
     assert sorted(job.provenance or "" for job in ended) == ["cached", "real"]
     assert jobs_created(world) == 1
@@ -193,7 +193,7 @@ def test_a_document_that_is_deleted_before_its_copy_was_made_is_parsed_again(wor
     copy_next = reuse.copy_pages
 
     def delete_and_copy(*arguments):
-        open_erasure(first.document_id, who="me", why="w", now=world.now(), instance="i", exchange=True)
+        open_erasure(first.document_id, initiator="me", why="w", now=world.now(), instance="i", exchange=True)
         return copy_next(*arguments)
 
     monkeypatch.setattr(free_pages, "copy_pages", delete_and_copy)

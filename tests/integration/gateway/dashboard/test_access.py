@@ -392,7 +392,7 @@ def test_an_admin_explains_a_drift(gateway: Gateway, visitor: Visitor, clocks: C
     assert (found.explanation, found.explained_by, found.attempt.billed) == ("free of charge", "operator", 0)
     assert get_balance(GLOBAL_DAY, host_now(), ZONE).spent == 0
     (change,) = audit_log.list_changes(10, what=audit_log.ChangeKind.DRIFT_EXPLAINED)
-    assert (change.who, change.subject, change.after) == ("operator", str(drift_id), "free of charge")
+    assert (change.initiator, change.subject, change.after) == ("operator", str(drift_id), "free of charge")
     assert ledger_check.find_ledger_inconsistencies() == []
     page = visitor.http.get(answer.headers["location"]).text
     assert notice_of(page) == NOTICES["explained"]

@@ -44,7 +44,12 @@ def test_every_kind_of_budget_is_created_and_audited(site):
         is_unused = key.startswith(("tenant", "user"))
         assert answer.headers["location"] == f"/dashboard/budgets?done=budget{'_unused' * is_unused}"
         [change] = list_changes(1)
-        assert (balance(key).amount, change.what, change.subject, change.who) == (amount, "budget.limit", key, "ops")
+        assert (balance(key).amount, change.what, change.subject, change.initiator) == (
+            amount,
+            "budget.limit",
+            key,
+            "ops",
+        )
         shown_limit = re.search(r'name="limit" value="([^"]*)"', admin.get("budgets/edit", budget=key).text)[1]
         assert admin.send(f"budgets/edit?budget={key}", do="limit", limit=shown_limit).status_code == 303
         assert balance(key).amount == amount
@@ -97,7 +102,7 @@ def test_new_token_is_shown_once_and_never_cached_or_logged(site):
     assert (bearer.scope, bearer.tenant, bearer.given_user_id) == (TokenScope.SUBMIT, "acme", "auth0|a")
     assert find_bearer(secret, NOON + timedelta(days=90)) is None
     assert answer.headers["cache-control"] == "no-store"
-    assert [(one.what, one.who) for one in list_changes(2)] == [("token.created", "ops"), ("budget.limit", "ops")]
+    assert [(one.what, one.initiator) for one in list_changes(2)] == [("token.created", "ops"), ("budget.limit", "ops")]
     again = admin.send("tokens/new", **fields | {"budget": "$9"})
     assert (again.status_code, 'value="auth0|a"' in again.text) == (422, True)
     assert [one.amount for one in list_balances(NOON, BERLIN)] == [4_000_000]
@@ -128,7 +133,10 @@ def test_token_cannot_be_widened_or_revived(site):
     assert admin.send(token_page("reader"), scope="read", expires="7d").status_code == 303
     assert [admin.send(token_page("reader"), do="revoke").status_code for _ in range(2)] == [303, 303]
     assert admin.send(token_page("reader"), scope="read", expires="9d").status_code == 422
-    assert [(one.what, one.who) for one in list_changes(2)] == [("token.revoked", "ops"), ("token.changed", "ops")]
+    assert [(one.what, one.initiator) for one in list_changes(2)] == [
+        ("token.revoked", "ops"),
+        ("token.changed", "ops"),
+    ]
     assert admin.get(f"tokens/{uuid4()}").status_code == 404
 
 
@@ -158,7 +166,7 @@ def test_deliveries_are_listed_and_resent_only_for_their_owner(site):
     assert (first.status_code, second.status_code, bool(detail_of(second))) == (303, 422, True)
     assert [message.actor_name for message in site.publisher.enqueued] == ["notify"]
     assert [str(row.delivery_id) for row in Delivery.select().where(Delivery.due_at.is_null(False))] == [own]
-    assert (list_changes(1)[0].what, list_changes(1)[0].who) == ("delivery.sent_again", "ada")
+    assert (list_changes(1)[0].what, list_changes(1)[0].initiator) == ("delivery.sent_again", "ada")
 
 
 def test_every_delivery_is_on_one_page(site):

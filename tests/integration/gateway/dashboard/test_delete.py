@@ -18,7 +18,7 @@ def test_a_document_is_deleted_only_once_that_is_confirmed(site):
 
     assert answers == ["/dashboard/jobs?done=deleted"] * 2
     assert (get_job(job.job_id).state, user.get(f"jobs/{job.job_id}").status_code) == ("cancelled", 410)
-    assert [change.who for change in list_changes(9) if change.what == "document.deleted"] == ["app"]
+    assert [change.initiator for change in list_changes(9) if change.what == "document.deleted"] == ["app"]
 
 
 def test_only_a_session_that_may_change_the_job_deletes_it(site):

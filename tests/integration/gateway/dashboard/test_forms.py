@@ -50,7 +50,7 @@ class Elements(HTMLParser):
 )
 def test_a_form_marks_every_wrong_field_and_keeps_its_text(site, path, valid, wrong):
     admin = site.log_in(name="ops")
-    set_budget(GLOBAL_DAY, 1000, who="test", now=NOON, zone=BERLIN)
+    set_budget(GLOBAL_DAY, 1000, initiator="test", now=NOON, zone=BERLIN)
     changes = len(list_changes(9))
 
     answer = admin.send(path.format(token=Token.get().token_id), **valid, **wrong)

@@ -50,7 +50,7 @@ def items(session):
 
 
 def set_limit(key, credits_amount):
-    set_budget(key, credits_amount * 1000, who="test", now=NOON - timedelta(days=40), zone=BERLIN)
+    set_budget(key, credits_amount * 1000, initiator="test", now=NOON - timedelta(days=40), zone=BERLIN)
 
 
 def free_pages(now, tenant="default", *, reused=0, routed=0):
@@ -106,7 +106,7 @@ def test_polling_builds_no_report(site, monkeypatch):
 @pytest.fixture
 def problems(site):
     """One problem of every kind, in the tenant acme or in the service."""
-    set_mode(Mode.REAL, Mode.MOCK, who="test", now=NOON)
+    set_mode(Mode.REAL, Mode.MOCK, initiator="test", now=NOON)
     set_limit(GLOBAL_DAY, 8000)
     set_limit(BudgetKey(BudgetScope.TENANT, Period.DAY, "acme"), 10)
     drifted(NOON, DriftKind.OVER_PRICE, 9, 10, "acme", user_id="bob")
@@ -155,7 +155,7 @@ def test_counting_stops_at_a_limit(site, monkeypatch):
 def test_a_missing_budget_needs_attention_only_if_the_provider_is_used(site):
     admin = site.log_in()
     assert items(admin) == {}
-    set_mode(Mode.REAL, Mode.MOCK, who="test", now=NOON)
+    set_mode(Mode.REAL, Mode.MOCK, initiator="test", now=NOON)
     assert items(admin)["no-budget"][1] == "/dashboard/budgets/new?scope=global"
 
 

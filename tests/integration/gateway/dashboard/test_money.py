@@ -59,7 +59,7 @@ def daily(state: str) -> str:
 
 def set_limit(key: BudgetKey, credits_amount: int | None, usd: Decimal | None = None, now: datetime = NOON) -> None:
     amount = None if credits_amount is None else Millicredits(credits_amount * 1000)
-    set_budget(key, amount, who="test", now=now, zone=BERLIN, usd=usd)
+    set_budget(key, amount, initiator="test", now=now, zone=BERLIN, usd=usd)
 
 
 def seen(bearer: Bearer = ADMIN, now: datetime = NOON, settings: Settings = SETTINGS) -> MoneyOverview:
@@ -138,7 +138,7 @@ def test_a_threshold_is_reached_to_the_millicredit(taken: float, level: str, ale
 @pytest.mark.usefixtures("daily")
 def test_a_limit_is_shown_as_it_was_written_and_what_is_on_top_until_when() -> None:
     set_limit(GLOBAL_DAY, 10_000, Decimal("12.75"))
-    grant_extra(GLOBAL_DAY, Millicredits(800_000), NOON + HOUR, who="test", now=NOON, zone=BERLIN)
+    grant_extra(GLOBAL_DAY, Millicredits(800_000), NOON + HOUR, initiator="test", now=NOON, zone=BERLIN)
     found = only(seen())
     assert found.limit is not None
     assert (found.limit.usd, found.limit.credits) == ("$12.75", "10,000 credits")

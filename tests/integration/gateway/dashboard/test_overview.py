@@ -23,7 +23,7 @@ from tests.integration.gateway.dashboard.test_pages import shown
 
 @pytest.fixture(autouse=True)
 def daily_budget(site):
-    set_budget(GLOBAL_DAY, None, who="test", now=datetime(2026, 1, 1, tzinfo=UTC), zone=BERLIN)
+    set_budget(GLOBAL_DAY, None, initiator="test", now=datetime(2026, 1, 1, tzinfo=UTC), zone=BERLIN)
 
 
 def credits_by(page, by):

@@ -50,10 +50,10 @@ def test_timeline_has_steps_calls_ledger_entries_events_and_webhooks(
         world.drain()
         writer = Formatter.at(world.now(), world.services.settings)
         timeline = load_timeline(job.job_id, writer, is_admin=True)
-        entries = [(moment.kind, moment.description, moment.who) for moment in timeline]
+        entries = [(moment.kind, moment.description, moment.initiator) for moment in timeline]
         others = load_timeline(job.job_id, writer, is_admin=False)
     assert [moment.at for moment in timeline] == sorted(moment.at for moment in timeline)
-    for kind, words, who in (
+    for kind, words, initiator in (
         ("step", "Received:", "submit message"),
         ("money", f"3 credits ($0.00375) {ENTRY_LABELS['reserve']} {GLOBAL_DAY.description}", None),
         ("call", f"{CALL_LABELS[EndpointGroup.CREATE]}: ok", None),
@@ -62,7 +62,11 @@ def test_timeline_has_steps_calls_ledger_entries_events_and_webhooks(
         ("event", "document.parsed", None),
         ("webhook", "bad_signature", None),
     ):
-        assert any(one[0] == kind and words in one[1] and one[2] == who for one in entries), (kind, words, entries)
+        assert any(one[0] == kind and words in one[1] and one[2] == initiator for one in entries), (
+            kind,
+            words,
+            entries,
+        )
     assert {moment.kind for moment in others} == {"step", "call", "money", "event"}
 
 

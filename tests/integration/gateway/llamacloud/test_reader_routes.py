@@ -114,7 +114,7 @@ def test_formatting_is_kept_per_job_and_paid_once(reader):
 def test_a_retried_job_keeps_its_formatting(reader):
     job = get_job(UUID(reader.upload(page_separator="|").json()["id"]))
     now = reader.world.now()
-    retry = create_retry(reader.world.cancel(job), who="test", token=None, now=now, due_at=now)
+    retry = create_retry(reader.world.cancel(job), initiator="test", token=None, now=now, due_at=now)
     reader.finish(str(retry.job_id))
     assert len(reader.documents(retry.job_id, separator="|")) == 3
 

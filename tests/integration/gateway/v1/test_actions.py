@@ -36,13 +36,15 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, publisher: Recording
 
 def submit_job(content: StoredFile | None = None, **fields: Any) -> str:
     now = host_now()
-    accepted = records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now, content=content)
+    accepted = records.accept_submission(
+        make_submission(**fields), initiator="test", now=now, due_at=now, content=content
+    )
     return str(accepted.job.job_id)
 
 
 def fail_job(job_id: str) -> None:
     with transaction():
-        assert arrange.fail(records.get_job(UUID(job_id)), RequestRejected("no"), who="t", now=host_now())
+        assert arrange.fail(records.get_job(UUID(job_id)), RequestRejected("no"), initiator="t", now=host_now())
 
 
 def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> None:

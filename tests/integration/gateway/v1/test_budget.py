@@ -109,8 +109,8 @@ def test_only_a_limit_increase_wakes_deferred_jobs(gateway: Gateway, publisher: 
     limit(GLOBAL_DAY, 800)
     now, far = host_now(), host_now() + timedelta(hours=9)
     first, second, other = (create_job(now, document_id=UUID(int=number)) for number in range(3))
-    defer(second, far, turn=2)
-    defer(first, far, turn=1)
+    defer(second, far, queue_rank=2)
+    defer(first, far, queue_rank=1)
     Job.update(due_at=far).where(Job.job_id == other.job_id).execute()
     http = gateway.client(TokenScope.ADMIN)
 

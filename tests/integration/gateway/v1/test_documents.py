@@ -416,8 +416,11 @@ def test_idempotent_replay_returns_original_response_after_retry(either: Gateway
     http = either.client()
     first = submit_url(http, key="k1")
     job, now = job_of(first), datetime.now(UTC)
-    assert arrange.fail(job, RequestRejected("not a document"), who="test", now=now)
-    assert create_retry(records.get_job(job.job_id), who="test", token=None, now=now, due_at=now).job_id != job.job_id
+    assert arrange.fail(job, RequestRejected("not a document"), initiator="test", now=now)
+    assert (
+        create_retry(records.get_job(job.job_id), initiator="test", token=None, now=now, due_at=now).job_id
+        != job.job_id
+    )
     again = submit_url(http, key="k1")
     assert (again.status_code, again.json(), again.headers["location"]) == (
         202,

@@ -34,7 +34,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 def submit_job(number: int = 0, **fields: Any) -> str:
     """Create a job. Jobs with the same `number` share a creation time."""
     now = host_now() - timedelta(days=1) + timedelta(seconds=number)
-    return str(records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job.job_id)
+    return str(records.accept_submission(make_submission(**fields), initiator="test", now=now, due_at=now).job.job_id)
 
 
 def listed(
@@ -80,7 +80,7 @@ def test_filters_can_be_combined(gateway: Gateway) -> None:
     )
     failed, other = submit_job(2, user_id=user), submit_job(3, tenant="other", filename="report.txt")
     with transaction():
-        arrange.fail(records.get_job(UUID(failed)), RequestRejected("no"), who="t", now=host_now())
+        arrange.fail(records.get_job(UUID(failed)), RequestRejected("no"), initiator="t", now=host_now())
     for query, found in {
         f"?document_id={document}": [mine],
         f"?user_id={user}": [failed, mine],
@@ -133,7 +133,7 @@ def test_a_page_is_read_from_an_index(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path) as url:
         assert url
         now = host_now()
-        records.accept_submission(make_submission(), who="test", now=now, due_at=now)
+        records.accept_submission(make_submission(), initiator="test", now=now, due_at=now)
         plans = {
             "": Job.select(Job.job_id),
             "tenant": Job.select(Job.job_id).where(Job.tenant == "default"),

@@ -41,9 +41,9 @@ def test_metrics_reflect_current_state(kind: str, tmp_path: Path) -> None:
     with state_of(kind, tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
         assert numbers(gateway)["parsegate_unexplained_drifts", "wrong_tier"] == 0
         zone, now = settings.budget_timezone, host_now()
-        set_budget(GLOBAL_DAY, Millicredits(8_000_000), who="test", now=now, zone=zone)
-        set_budget(parse_budget_key("tenant:secret/day"), Millicredits(1), who="test", now=now, zone=zone)
-        set_budget(parse_budget_key("global/month"), None, who="test", now=now, zone=zone)
+        set_budget(GLOBAL_DAY, Millicredits(8_000_000), initiator="test", now=now, zone=zone)
+        set_budget(parse_budget_key("tenant:secret/day"), Millicredits(1), initiator="test", now=now, zone=zone)
+        set_budget(parse_budget_key("global/month"), None, initiator="test", now=now, zone=zone)
         posted = gateway.client(TokenScope.SUBMIT).post("/v1/documents", files={"file": ("a.txt", b"A note.")})
         job_id = UUID(posted.json()["job_id"])
         attempt = Attempt.create(

@@ -150,7 +150,7 @@ def test_mode_is_read_and_switched(gateway: Gateway) -> None:
     body = http.get("/v1/mode").json()
     assert (body["mode"], body["source"], body["out_of_credits_until"]) == ("mock", "default", None)
     assert [endpoint["endpoint"] for endpoint in body["endpoints"]] == ["upload", "create", "read"]
-    set_mode(Mode.HYBRID, Mode.MOCK, who="someone else", now=host_now())
+    set_mode(Mode.HYBRID, Mode.MOCK, initiator="someone else", now=host_now())
     assert http.get("/v1/mode").json()["mode"] == "hybrid"
     answer = http.put("/v1/mode", json={"mode": "mock"})
     assert answer.status_code == 200

@@ -33,7 +33,7 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 
 def submit_job(**fields: Any) -> str:
     now = host_now()
-    return str(records.accept_submission(make_submission(**fields), who="test", now=now, due_at=now).job.job_id)
+    return str(records.accept_submission(make_submission(**fields), initiator="test", now=now, due_at=now).job.job_id)
 
 
 def events(lines: Iterator[str]) -> Iterator[dict[str, Any]]:
@@ -125,7 +125,7 @@ def test_stream_of_another_tenant_is_404(gateway: Gateway) -> None:
         with follow(gateway, job_id) as answer:
             assert answer.status_code == 404
     with transaction():
-        arrange.fail(records.get_job(UUID(foreign)), RequestRejected("no"), who="t", now=host_now())
+        arrange.fail(records.get_job(UUID(foreign)), RequestRejected("no"), initiator="t", now=host_now())
     assert records.get_job(UUID(foreign)).state == JobState.FAILED
     with follow(gateway, submit_job(), Last_Event_ID="x") as answer:
         assert answer.status_code == 400

@@ -383,7 +383,7 @@ def test_job_that_fell_back_meanwhile_is_not_sent(worker: Worker) -> None:
     attempt = Attempt.get(Attempt.job == job.job_id)
     stale = get_snapshot(job.job_id)
     now = worker.world.now()
-    arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, who="test", why="here", now=now, due_at=now)
+    arrange.step(job.job_id, JobState.RESERVED, JobState.INGESTING, initiator="test", why="here", now=now, due_at=now)
     Attempt.update(provenance=Provenance.MOCK, estimate=0).execute()
     ledger.release(attempt.attempt_id, now=now, why="here")
     assert not send._claim(worker.services, stale, attempt, "key", ())

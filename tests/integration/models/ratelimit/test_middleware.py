@@ -46,7 +46,7 @@ def world(simulator: RunningSimulator, tmp_path: Path) -> Iterator[World]:
 def reserved(world: World, **changes: Any) -> tuple[Job, Attempt]:
     """A job that is about to be sent."""
     now = world.now()
-    job = records.accept_submission(make_submission(), who="test", now=now, due_at=now).job
+    job = records.accept_submission(make_submission(), initiator="test", now=now, due_at=now).job
     Job.update(state=JobState.RESERVED).where(Job.job_id == job.job_id).execute()
     kwargs: dict[str, Any] = {"file_id": "dfl-1", "base_url": world.services.settings.base_url} | changes
     attempt = Attempt.create(

@@ -76,7 +76,7 @@ def test_waiting_jobs_are_listed_with_their_reason(gateway: Gateway) -> None:
     for tenant in ("other", "default"):
         Job.update(state=JobState.RESERVED).where(Job.job_id == job_ids[tenant]).execute()
         assert isinstance(limiter.acquire(EndpointGroup.CREATE, uuid4(), job_ids[tenant]), Scheduled)
-    Job.update(turn=1, message="waits for its turn").where(Job.job_id == job_ids["third"]).execute()
+    Job.update(queue_rank=1, message="waits for its turn").where(Job.job_id == job_ids["third"]).execute()
     Job.update(leader_job_id=job_ids["third"], message="waits for job").where(
         Job.job_id == (duplicate := a_job("twins"))
     ).execute()
@@ -101,7 +101,7 @@ def test_waiting_jobs_are_listed_with_their_reason(gateway: Gateway) -> None:
 
 def a_job(tenant: str) -> UUID:
     now = server_now()
-    return records.accept_submission(make_submission(tenant=tenant), who="test", now=now, due_at=now).job.job_id
+    return records.accept_submission(make_submission(tenant=tenant), initiator="test", now=now, due_at=now).job.job_id
 
 
 def test_override_applies_to_every_process_immediately_and_can_be_reset(gateway: Gateway) -> None:

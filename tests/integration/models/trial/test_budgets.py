@@ -30,7 +30,7 @@ def site(request, simulator, tmp_path):
         site.start(TRIAL)
         create_token("app", TokenScope.SUBMIT, now=host_now())
         each_user = parse_budget_key("each-user/day")
-        set_budget(each_user, Millicredits(2_000_000), who="test", now=host_now(), zone=ZONE, usd=Decimal("2.50"))
+        set_budget(each_user, Millicredits(2_000_000), initiator="test", now=host_now(), zone=ZONE, usd=Decimal("2.50"))
         for name, credits in {"tenant:Acme Ltd/month": 70, "user:ada": None, "tenant:x": None, "token:app": 9}.items():
             limit(parse_budget_key(name), credits)
         reserve_credits(1, user_id="11111111-2222-4333-8444-555555555555")

@@ -162,6 +162,6 @@ def test_a_live_retry_takes_no_pages_from_a_released_trial_job(site):
     Job.update(failed_pages=[2]).where(Job.job_id == job.job_id).execute()
     site.start(LIVE)
     now = site.world.now()
-    retry = site.world.run_until(create_retry(get_job(job.job_id), who="test", token=None, now=now, due_at=now))
+    retry = site.world.run_until(create_retry(get_job(job.job_id), initiator="test", token=None, now=now, due_at=now))
     assert (retry.state, is_simulated(retry)) == (JobState.COMPLETED, False)
     assert [attempt.target_pages for attempt in Attempt.select().where(Attempt.job == retry.job_id)] == ["1-3"]

@@ -36,10 +36,10 @@ CREATED = e.Created(attempt_id=A, provider_job_id="pjb-1", project_id="project",
 S = AttemptState
 
 
-def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns):
+def snapshot(state, attempt_state=None, *, queue_rank=None, raw_sha256=None, **columns):
     job = SimpleNamespace(
         state=JobState(state),
-        turn=turn,
+        queue_rank=queue_rank,
         tier="fast",
         pages=3,
         replaced_by=None,
@@ -78,8 +78,8 @@ def snapshot(state, attempt_state=None, *, turn=None, raw_sha256=None, **columns
 
 SITUATIONS = {
     "new": snapshot("received"),
-    "queued": snapshot("received", turn=1, raw_sha256="sha"),
-    "deferred": snapshot("deferred", turn=1, raw_sha256="sha"),
+    "queued": snapshot("received", queue_rank=1, raw_sha256="sha"),
+    "deferred": snapshot("deferred", queue_rank=1, raw_sha256="sha"),
     "reserved": snapshot("reserved", "open"),
     "submitting": snapshot("submitting", "submitting"),
     "in_doubt": snapshot("in_doubt", "in_doubt"),
@@ -191,7 +191,7 @@ TABLE = [
         {"submitting": "in_doubt :in_doubt", "cancelled_submitting": ":in_doubt"},
     ),
     (
-        e.IngestStarted(attempt_id=A, provenance=Provenance.MOCK, who="who", why="why", due_at=LATER),
+        e.IngestStarted(attempt_id=A, provenance=Provenance.MOCK, initiator="who", why="why", due_at=LATER),
         {"reserved": "ingesting $release"},
     ),
     (
@@ -232,7 +232,7 @@ TABLE = [
     (e.Retried(why="why", reservation=RESERVATION), dict.fromkeys(BETWEEN, "reserved :open $reserve")),
     (e.Retried(why="why", reservation=None), dict.fromkeys(BETWEEN, "deferred")),
     (e.Paused(why="why", estimate=1000), {"between_ranges": "deferred"}),
-    (e.GaveUp(attempt_id=A, error=ERROR, who="who", check_at=LATER), {"parsing": "failed", "cancelled_sent": ""}),
+    (e.GaveUp(attempt_id=A, error=ERROR, initiator="who", check_at=LATER), {"parsing": "failed", "cancelled_sent": ""}),
     (e.CostReported(attempt_id=A, cost=COST), {"between": "$settle", "unsettled": "$settle"}),
     (e.CostReported(attempt_id=A, cost=e.CostPending(LATER)), {"between": "", "unsettled": ""}),
     (e.CostCorrected(attempt_id=A, billed=1000, why="why"), {"assumed": "$adjust"}),
@@ -263,8 +263,8 @@ TABLE = [
         e.SurplusFound(attempt_id=A, provider_job_id="pjb-2", base_url="url", project_id=None),
         dict.fromkeys(WITH_ATTEMPT, ":cancelled $reserve"),
     ),
-    (e.Cancelled(who="ann"), stopped("cancelled")),
-    (e.Failed(error=ERROR, who="who"), stopped("failed")),
+    (e.Cancelled(initiator="ann"), stopped("cancelled")),
+    (e.Failed(error=ERROR, initiator="who"), stopped("failed")),
     (e.Crashed(kind="KeyError"), {name: SITUATIONS[name].job.state for name in UNFINISHED}),
 ]
 each_event = pytest.mark.parametrize(("event", "expected"), TABLE, ids=[type(event).__name__ for event, _ in TABLE])
