@@ -536,6 +536,8 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "job_id": answer.json()["job_id"],
         "document_id": answer.json()["document_id"],
         "user_id": str(UUID(int=0)),
+        "user_name": None,
+        "user_email": None,
         "tenant": "default",
         "filename": "a.pdf",
         "state": "received",
