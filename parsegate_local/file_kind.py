@@ -259,7 +259,10 @@ def _is_riff_or_heif(head: bytes) -> bool:
 
 
 def _is_bitmap(head: bytes) -> bool:
-    """Text can also start with "BM", so check the header's reserved bytes and size too."""
+    """Whether a file starts like a BMP image.
+
+    Text can also start with "BM", so check the header's reserved bytes and size too.
+    """
     return head.startswith(b"BM") and head[6:10] == b"\0\0\0\0" and head[14:18] in _BITMAP_HEADER_BYTES
 
 

@@ -239,7 +239,7 @@ class ParserPool:
             child.kill()
 
     def _render(self, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
-        """Someone is waiting for a web page, so elapsed time is limited too."""
+        """Run a task that renders a page. A browser is waiting for it, so elapsed time is limited too."""
         return self._run(task, content, RENDER_TIMEOUT_S, time.monotonic() + self._wait_s + RENDER_TIMEOUT_S)
 
     def _run(

@@ -103,7 +103,10 @@ class Steps:
 
 
 def _divide(numbers: list[int]) -> list[list[int]]:
-    """Several batches are of equal size and even in number, so that two children finish together."""
+    """Divide pages into batches.
+
+    Several batches are of equal size and even in number, so that two children finish together.
+    """
     if len(numbers) <= BATCH_PAGES:
         return [numbers] if numbers else []
     count = 2 * ceil(len(numbers) / (2 * BATCH_PAGES))

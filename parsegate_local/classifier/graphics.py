@@ -198,7 +198,7 @@ def _is_bullet(mark: Mark, cells: list[Line], rules: list[Mark]) -> bool:
 
 
 def _is_ticked(box: Mark, marks: list[Mark]) -> bool:
-    """A tick box or a radio button can be as small as a bullet. The chosen one has a second mark inside."""
+    """Whether a box has a second mark inside. That tells a chosen tick box or radio button from a bullet."""
     return any(mark.width < _MAX_TICK_SHARE * box.width and box.contains(mark) for mark in marks)
 
 
@@ -207,7 +207,10 @@ def _crossing(mark: Mark, boxes: list[_B]) -> list[_B]:
 
 
 def _is_labelled_box(mark: Mark, held: list[Line]) -> bool:
-    """A bar or a node of a diagram has a few words in it. A highlight fits its line, and a shaded heading is wide."""
+    """Whether a mark looks like a bar or a node of a diagram, with a few words in it.
+
+    A highlight fits its line, and a shaded heading is wide.
+    """
     is_short = sum(len(cell.text) for cell in held) <= _MAX_LABEL_CHARACTERS
     return is_short and mark.height > _MIN_NODE_HEIGHT_EM * held[0].size and mark.width < _MAX_NODE_ASPECT * mark.height
 

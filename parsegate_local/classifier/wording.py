@@ -111,7 +111,7 @@ def _is_symbol(character: str) -> bool:
 
 
 def _is_equation(line: str) -> bool:
-    """An operator at the very start is a bullet or a footnote's mark."""
+    """Whether a line looks like an equation. An operator at the very start is a bullet or a footnote's mark."""
     if " = " in line and len(line.split()) <= _MAX_WORDED_EQUATION_TERMS and not line.endswith("."):
         return True
     return _RELATION.search(line, 1) is not None and len(_WORD.findall(line)) <= _MAX_EQUATION_WORDS

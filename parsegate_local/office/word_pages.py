@@ -102,7 +102,10 @@ class _BreakMarker:
                 self._insert_break()
 
     def _mark_table(self, table: Element) -> None:
-        """A row is one line, so it stays on the page where it begins. Word records a break in each of its cells."""
+        """Mark the page breaks in a table.
+
+        A row is one line, so it stays on the page where it begins. Word records a break in each of its cells.
+        """
         rows = descendants(table, "tr")
         header = child(rows[0], "trPr", "tblHeader") if rows else None
         is_repeated = header is not None and attribute(header, "val") not in _FALSE

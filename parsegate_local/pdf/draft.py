@@ -171,7 +171,10 @@ def _turned_line(glyph: Glyph) -> tuple[int, int]:
 
 
 def _add_turned_text(draft: Draft, glyphs: list[Glyph]) -> None:
-    """A line along the edge, like a library's stamp, has no place in the order. Any other turned text may have one."""
+    """Add rotated text to the draft.
+
+    A line along the edge, like a library's stamp, has no place in the order. Any other turned text may have one.
+    """
     body = around(draft.words or [draft.page])
     for _, group in groupby(glyphs, key=_turned_line):
         line = list(group)

@@ -165,7 +165,10 @@ class PageReader:
         return self._recognize(source, number, "has no text layer")
 
     def _read_garbled(self, source: Source, number: int) -> Draft:
-        """liteparse can recover the letters of some fonts that have no mapping."""
+        """Read a page whose font has no mapping, with liteparse or else by OCR.
+
+        liteparse can recover the letters of some such fonts.
+        """
         layout = source.engine.analyze(number)
         if self.scans.can_read or layout is None or layout.complexity is None or layout.complexity.is_garbled:
             draft = self._recognize(source, number, "has text in a font that cannot be decoded")

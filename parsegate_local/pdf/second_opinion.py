@@ -69,14 +69,17 @@ def _filled(block: LayoutBlock, words: list[Word]) -> Table | None:
 
 
 def _without_title(words: list[Word]) -> list[Word]:
-    """liteparse may begin a table with the title above it, which is far larger than any cell's text."""
+    """A table's words without the title above it.
+
+    liteparse may include that title, which is far larger than any cell's text.
+    """
     usual = median([word.size for word in words] or [0.0])
     first_cell = min((word.top for word in words if word.size < _MIN_TITLE_RATIO * usual), default=0.0)
     return [word for word in words if word.bottom > first_cell]
 
 
 def _add_missed_labels(cells: list[list[list[Word]]], rows: dict[int, Box], area: Box, words: list[Word]) -> None:
-    """liteparse sometimes leaves out the first column. Unlike prose, that is short and level with the rows."""
+    """Add the first column if liteparse left it out. Unlike prose, it is short and level with the rows."""
     beside = [word for word in words if word.centre < area.left and area.top <= word.middle <= area.bottom]
     labels = {y: [word for word in beside if box.top <= word.middle <= box.bottom] for y, box in rows.items()}
     counts = [len(label) for label in labels.values() if label]
@@ -101,7 +104,10 @@ def _apart(point: float, start: float, end: float) -> tuple[float, float]:
 
 
 def _is_list(table: Table) -> bool:
-    """liteparse takes the gap after each clause's number for a column's edge."""
+    """Whether a table is really a numbered list.
+
+    liteparse takes the gap after each clause's number for a column's edge.
+    """
     firsts = [line.text for row in table.rows for line in row[0]]
     return len(table.rows[0]) == 2 and 2 * sum(map(may_stand_apart, firsts)) > len(firsts)
 
@@ -132,7 +138,10 @@ def _letters(text: str) -> str:
 
 
 def _is_drawn(value: str, text: str, drawn: str) -> bool:
-    """A long value may be wrapped or spread over boxes. A short one could be part of any word or number."""
+    """Whether the page shows a field's value.
+
+    A long value may be wrapped or spread over boxes. A short one could be part of any word or number.
+    """
     own = _letters(value)
     if len(own) > _MAX_SHORT_VALUE_CHARACTERS:
         return own in drawn

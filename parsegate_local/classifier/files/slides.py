@@ -210,7 +210,10 @@ def _check_elements(element: Element) -> None:
 
 
 def _check_row(row: Element) -> None:
-    """A Markdown table has no merged cells. A cell that fills its row reads well without."""
+    """Raise `NeedsProvider` if a table's row has merged cells.
+
+    Markdown has none, but a cell that fills its row reads well without.
+    """
     cells = descendants(row, "tc")
     for cell in cells:
         if cell.get("rowSpan", "1") != "1" or cell.get("gridSpan", "1") not in {"1", str(len(cells))}:

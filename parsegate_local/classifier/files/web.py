@@ -76,7 +76,7 @@ def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage
 
 
 def _check_behaviour(tag: Tag) -> None:
-    """A script or a redirection can show anything."""
+    """Raise `NeedsProvider` for a tag that may show more than its text. A script or a redirection can show anything."""
     is_script = tag.name == "script" and tag.get("type") != "application/ld+json"
     is_redirection = str(tag.get("http-equiv", "")).lower() == "refresh"
     if is_script or is_redirection or any(name.startswith("on") for name in tag.attrs):
@@ -86,7 +86,10 @@ def _check_behaviour(tag: Tag) -> None:
 
 
 def _check_structure(tag: Tag) -> None:
-    """Markdown has only lists that count up in digits, and tables without merged cells or inner tables."""
+    """Raise `NeedsProvider` for a list or table that Markdown cannot express.
+
+    Markdown has only lists that count up in digits, and tables without merged cells or inner tables.
+    """
     if tag.name == "ol" and (tag.get("type", "1") != "1" or "reversed" in tag.attrs):
         raise NeedsProvider(PageReason.NUMBER_FORMAT)
     if tag.name == "li" and "value" in tag.attrs:

@@ -157,7 +157,10 @@ class _Part:
 
 
 def _check_table(table: Element) -> None:
-    """A Markdown table has no merged cells and no inner tables. A cell that fills its row reads well without."""
+    """Raise `NeedsProvider` for merged cells or an inner table.
+
+    Markdown has neither, but a cell that fills its row reads well without.
+    """
     if len(descendants(table, "tbl")) > 1:
         raise NeedsProvider(PageReason.TABLE)
     for row in descendants(table, "tr"):
@@ -175,7 +178,10 @@ def _check_fields(root: Element) -> None:
 
 
 def _check_bound_texts(package: Package, root: Element) -> None:
-    """A content control that is bound to stored data shows that data, although a program may have left its text."""
+    """Raise `NeedsProvider` if a content control's text may differ from its data.
+
+    A content control that is bound to stored data shows that data, although a program may have left its text.
+    """
     for control in descendants(root, "sdt"):
         path = attribute(child(control, "sdtPr", "dataBinding"), "xpath")
         name = _LAST_STEP.search(path)

@@ -169,7 +169,10 @@ class _SheetChecker(XmlReader):
             raise NeedsProvider(PageReason.NUMBER_FORMAT)
 
     def _check_merge(self, reference: str) -> None:
-        """A Markdown table has no merged cells. One that is alone in its rows, such as a title, reads well without."""
+        """Raise `NeedsProvider` for a merged cell beside other values.
+
+        One that is alone in its rows, such as a title, reads well in Markdown.
+        """
         if rows := _ROWS.fullmatch(reference):
             values = self._row_of_each_value
             if bisect_right(values, int(rows[2])) - bisect_left(values, int(rows[1])) > 1:

@@ -27,7 +27,7 @@ def mark_unlisted_spaces(glyphs: list[Glyph], text_objects: list[int]) -> None:
 
 
 def _are_apart(last: Glyph, glyph: Glyph) -> bool:
-    """A soft hyphen or a joiner has no ink either, but takes no room."""
+    """Whether there is a space between two glyphs. A soft hyphen or a joiner has no ink either, but takes no room."""
     least_em = _MIN_SPACE_EM if len(last.text) == 1 else _MIN_SPACE_AFTER_LIGATURE_EM
     return glyph.follows_space or glyph.start - last.end > least_em * last.style.size
 

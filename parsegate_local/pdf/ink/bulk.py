@@ -93,7 +93,10 @@ def matrices(text_page: int, indexes: Sequence[int]) -> list[Sequence[float]]:
 def _collect(
     function: Callable[..., Any], text_page: int, indexes: Sequence[int], *, typecode: str, fields: int, pointers: int
 ) -> list[Sequence[float]]:
-    """`function` writes `fields` numbers, through one pointer to all of them or through one pointer for each."""
+    """Call a PDFium function for each character, and return the numbers that it wrote.
+
+    `function` writes `fields` numbers, through one pointer to all of them or through one pointer for each.
+    """
     values = array(typecode)
     record_bytes = fields * values.itemsize
     targets = [_SLOTS[field :: record_bytes // _SLOT_BYTES] for field in range(pointers)]

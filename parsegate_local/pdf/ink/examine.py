@@ -219,7 +219,7 @@ def _main_angle(glyphs: list[Glyph]) -> int:
 
 
 def _is_seen(mark: Mark, picture: PagePicture) -> bool:
-    """A mark may be white on white, clipped away or in a hidden layer."""
+    """Whether a mark shows in the page's picture. It may be white on white, clipped away or in a hidden layer."""
     surroundings = mark.grown(1)
     # One row through the middle settles most marks, and a panel may have a million pixels.
     row = Box(surroundings.left, mark.middle, surroundings.right, mark.middle)

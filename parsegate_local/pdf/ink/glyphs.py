@@ -146,7 +146,10 @@ def _character(code: int) -> str:
 
 
 def _is_same_shape(glyph: Glyph, left: float, baseline: float) -> bool:
-    """PDFium gives each letter of a ligature the same origin, and either the whole box or the next slice of it."""
+    """Whether a character belongs to the same ligature as a glyph.
+
+    PDFium gives each letter of a ligature the same origin, and either the whole box or the next slice of it.
+    """
     return glyph.baseline == baseline and (left == glyph.left or abs(left - glyph.right) < _ROUNDING_PT)
 
 
@@ -259,7 +262,10 @@ def _advance(glyph: Glyph) -> float:
 
 
 def _measure_unnamed_fonts(glyphs: list[Glyph]) -> None:
-    """A Type 3 font has its own unit, so its nominal size can be anything. Take the size from its tall letters."""
+    """Take the size of each Type 3 font from its tall letters.
+
+    Such a font has its own unit, so its nominal size can be anything.
+    """
     heights: defaultdict[Style, list[float]] = defaultdict(list)
     for glyph in glyphs:
         if not glyph.style.font.name:

@@ -183,7 +183,7 @@ def _is_within(distance: float, shape: Shape, text: str) -> bool:
 
 
 def _distance(shapes: list[Shape], text: str) -> float:
-    """A small capital claims to be a lower-case letter."""
+    """How far the shapes are from the known shapes of a text. A small capital claims to be a lower-case letter."""
     known = shapes_of(text)
     if text.islower():
         known = known + shapes_of(text.upper())

@@ -78,7 +78,10 @@ class Mark(Box):
 
     @property
     def is_rule(self) -> bool:
-        """A rule may be a stretched pixel, and may be thicker if it is long."""
+        """Whether the mark is a thin line or a speck.
+
+        A rule may be a stretched pixel, and may be thicker if it is long.
+        """
         thickness, length = sorted((self.width, self.height))
         if self.kind is Kind.SHAPE:
             return length <= _MAX_SPECK_PT
@@ -164,7 +167,7 @@ def _checksum(image: Any) -> int:
 
 
 def _path_marks(path: Any, view: pdfium.PdfMatrix) -> Iterator[Mark]:
-    """One path can draw all the bars of a chart or all the letters of a line, so each part is a mark."""
+    """Yield a mark for each part of a path. One path can draw all the bars of a chart or all the letters of a line."""
     fill, stroke, width = c_int(), c_int(), c_float()
     pdfium_c.FPDFPath_GetDrawMode(path, fill, stroke)
     pdfium_c.FPDFPageObj_GetStrokeWidth(path, width)

@@ -46,7 +46,7 @@ def outline_shape(glyph: Glyph) -> Shape | None:
 
 
 def _contours(path: Any) -> list[list[_Point]]:
-    """In ems, upwards from the baseline. Each curve becomes three straight lines."""
+    """A glyph's contours, in ems upwards from the baseline. Each curve becomes three straight lines."""
     contours: list[list[_Point]] = []
     controls: list[_Point] = []
     x, y = c_float(), c_float()

@@ -173,7 +173,10 @@ def _keep(glyphs: list[Glyph], sight: _Sight, result: VisibleText) -> None:
 
 
 def _cover(run: list[Glyph]) -> Glyph:
-    """Its length is fixed, because that of the hidden text is a secret too."""
+    """The placeholder for a run of covered text.
+
+    Its length is fixed, because that of the hidden text is a secret too.
+    """
     box = around(run)
     return replace(run[0], text=3 * COVERED, top=box.top, bottom=box.bottom, right=box.right, end=run[-1].end)
 
@@ -195,7 +198,10 @@ def _runs(glyphs: list[Glyph]) -> Iterator[list[Glyph]]:
 
 
 def _may_differ_in_hue(glyph: Glyph, picture: PagePicture) -> bool:
-    """Only white is as light as white, and only black as dark as black."""
+    """Whether a glyph without contrast may still show by its colour.
+
+    Only white is as light as white, and only black as dark as black.
+    """
     darkest, lightest = levels(picture.crop(picture.backdrop, glyph))
     is_tinted = darkest > _MAX_HIDDEN_CONTRAST and lightest < 255 - _MAX_HIDDEN_CONTRAST
     return is_tinted and not glyph.style.is_invisible
@@ -243,7 +249,7 @@ def _core(glyph: Glyph, left: float, right: float) -> Box:
 
 
 def _look_at_glyph(glyph: Glyph, picture: PagePicture, ink: Image.Image) -> _Sight:
-    """Also sets `is_struck`."""
+    """Judge whether a glyph is visible, and set its `is_struck`."""
     if glyph.width <= 0 or glyph.height * picture.scale < _MIN_HEIGHT_PX:
         return _Sight.HIDDEN if _can_be_drawn(glyph) else _Sight.UNDRAWABLE
     inset = min(_MAX_INSET_SHARE * glyph.width, 1 / picture.scale)  # a neighbour's ink may reach the edge
@@ -309,7 +315,10 @@ def _is_strike(backdrop: Image.Image, em_px: float) -> bool:
 def _look_at_overprinted(
     runs: list[list[Glyph]], boxes: list[Box], sights: dict[Glyph, _Sight], picture: PagePicture, doubts: set[Doubt]
 ) -> None:
-    """Where two texts share a place, the ink of one would vouch for the other. Draw the page without each of them."""
+    """Judge overlapping texts, by drawing the page without each of them.
+
+    Otherwise the ink of one would vouch for the other.
+    """
     pairs = list(_overlapping(runs, boxes))
     sides = [[runs[index] for index in set(side)] for side in zip(*pairs, strict=True)]
     intruders = [[glyph] for side in sides for run in side for glyph in _intruders(run)]

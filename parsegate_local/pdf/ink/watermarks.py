@@ -124,7 +124,10 @@ def _phrase(letters: list[Glyph]) -> str:
 
 
 def _text(letters: Iterable[Glyph]) -> str:
-    """A turned space has a box with some area, so it is listed as a glyph."""
+    """Join a watermark's letters, with single spaces.
+
+    A turned space has a box with some area, so it is listed as a glyph.
+    """
     return " ".join("".join(" " * glyph.follows_space + glyph.text for glyph in letters).split())
 
 

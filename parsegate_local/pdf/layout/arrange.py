@@ -155,7 +155,10 @@ def _add_blocks(parts: list[Block | Table], rows: list[Line], *, is_typewritten:
 
 
 def _last_before_footnotes(parts: list[Block | Table], following: Block) -> Block | None:
-    """A paragraph may run on into the next column past the smaller notes at the foot of its own."""
+    """The last block that is not a footnote, which `following` may continue.
+
+    A paragraph may run on into the next column past the smaller notes at the foot of its own.
+    """
     for part in reversed(parts):
         if not isinstance(part, Block):
             return None

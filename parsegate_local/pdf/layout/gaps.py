@@ -94,7 +94,10 @@ def _has_marker_in_sentence(rows: list[Line]) -> bool:
 
 
 def _has_text_off_its_baseline(row: Line) -> bool:
-    """More than a superscript's worth means that two lines have been taken for one."""
+    """Whether a row has more raised or lowered text than a superscript explains.
+
+    Two lines have then been taken for one.
+    """
     off = (word for word in row.words if abs(word.baseline - row.baseline) > _MIN_OFF_BASELINE_EM * row.size)
     return (
         sum(len(word.text) for word in off if word.text.isalpha() and len(word.text) > _MAX_SCRIPT_WORD_LETTERS)
@@ -111,7 +114,10 @@ def _is_below(upper: Line, lower: Line) -> bool:
 
 
 def _gap_doubts(row: Line, above: Line | None, below: Line | None) -> set[Doubt]:
-    """A gap is a mere space if the paragraph runs on beneath or above it. Otherwise its two sides may be two texts."""
+    """The doubts that a row's wide gaps raise.
+
+    A gap is a mere space if the paragraph runs on beneath or above it. Otherwise its two sides may be two texts.
+    """
     neighbours = [part for line in (above, below) if line for part in line.parts or [line]]
     open_gaps = [
         (left, right)

@@ -202,7 +202,7 @@ def cell_lines(words: list[Word]) -> list[Line]:
 
 
 def _is_one_text(line: Line) -> bool:
-    """A currency sign may stand apart from its amount."""
+    """Whether a line's parts are one text. A currency sign may stand apart from its amount."""
     return is_loose(line) or sum(any(map(str.isalnum, part.text)) for part in line.parts) == 1
 
 

@@ -68,8 +68,8 @@ def body_size(lines: list[Line]) -> float:
         if count <= _MAX_SHORT_LINE_CHARACTERS:
             count = count // _SHORT_LINE_DIVISOR + 1
         letters[round(line.size, 1)] += count
-    most = max(letters.values(), default=0)
-    return max((size for size, count in letters.items() if count >= most / 2), default=0.0)
+    max_count = max(letters.values(), default=0)
+    return max((size for size, count in letters.items() if count >= max_count / 2), default=0.0)
 
 
 def mark_headings(blocks: list[Block], lines: list[Line]) -> None:

@@ -310,7 +310,10 @@ def _is_dash_in_sentence(block: Block, line: Line, following: Line | None) -> bo
 
 
 def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
-    """A number or a dash can also begin a line in the middle of a sentence."""
+    """Whether a line begins a list item or a note.
+
+    A number or a dash can also begin a line in the middle of a sentence.
+    """
     last = block.lines[-1]
     first = line.words[0]
     is_note = line.baseline - first.baseline > _MIN_NOTE_RAISE_EM * line.size and len(line.words) > 1

@@ -124,7 +124,10 @@ def find_spaces(run: list[Glyph], *, has_only_gaps: bool) -> Spacing:
 
 
 def _is_ligature_in_word(glyph: Glyph, written: list[float]) -> bool:
-    """A ligature's room may end with its ink, which leaves a narrow gap. A space there would have been written."""
+    """Whether the gap after a glyph is only a ligature's, and no space.
+
+    A ligature's room may end with its ink, which leaves a narrow gap. A space there would have been written.
+    """
     return len(glyph.text) > 1 and bool(written)
 
 

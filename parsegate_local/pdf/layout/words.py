@@ -239,7 +239,7 @@ def _carries(letter: Glyph, accent: Glyph) -> bool:
 
 
 def _find_monospaced_fonts(glyphs: list[Glyph]) -> None:
-    """In such a font, narrow and wide letters take the same room."""
+    """Mark the fonts in which narrow and wide letters take the same room."""
     narrow: dict[Font, float] = {}
     wide: dict[Font, float] = {}
     for glyph in glyphs:

@@ -68,7 +68,10 @@ def _fault_of_picture(view: View) -> str | None:
 
 
 def _other_language(scan: Scan) -> str | None:
-    """English is no such case, because the data of every Latin language has its letters."""
+    """Describe the problem if a scan seems to be in a language that it was not read in.
+
+    English is no such case, because the data of every Latin language has its letters.
+    """
     languages = scan.reading.languages
     language = guess_language(scan.reading.text)
     if language is None or language == DEFAULT_LANGUAGE or language in languages:

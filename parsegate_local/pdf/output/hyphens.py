@@ -219,7 +219,10 @@ class Vocabulary:
 
     @property
     def _never_splits_words(self) -> bool:
-        """Most word processors and browsers break a line only at a hyphen that is already there."""
+        """Whether the document seems to have no automatic hyphenation.
+
+        Most word processors and browsers break a line only at a hyphen that is already there.
+        """
         return self._line_count >= _MIN_LINES_TO_JUDGE and bool(self._language) and not self._splits_words
 
     def _forget_conclusions(self) -> None:
@@ -235,13 +238,16 @@ def _parts(before: str, after: str) -> tuple[str, str] | None:
 
 
 def _is_usually_hyphenated(first: str, second: str) -> bool:
-    """As in "long-term" and "tax-related", but not in "data-set" or "multi-brand", which are also written as one."""
+    """Whether two words usually keep their hyphen.
+
+    As in "long-term" and "tax-related", but not in "data-set" or "multi-brand", which are also written as one.
+    """
     is_participle = len(second) > _MIN_LETTERS_OF_REAL_WORD and second.endswith("ed")
     return first in _HYPHENATED_FIRSTS or (first not in _PREFIXES and is_participle)
 
 
 def _changes_case(first: str, second: str) -> bool:
-    """As in "anti-American" and "NATO-led"."""
+    """Whether the case changes at a hyphen, as in "anti-American" and "NATO-led"."""
     if len(first) > 1 and first.isupper() != second[0].isupper():
         return True
     return len(second) > 1 and second.istitle()

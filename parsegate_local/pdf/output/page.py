@@ -78,7 +78,7 @@ def _escaped(markdown: str) -> str:
 
 
 def _paragraph_markdown(markdown: str, lists: Lists) -> str:
-    """A number at the start needs no escape if it is rendered as it stands."""
+    """Escape a paragraph's Markdown. A number at the start needs no escape if it is rendered as it stands."""
     number = _NUMBER_AT_START.match(markdown)
     if number and lists.add(number[0], level=0):
         return number[0] + _escaped(markdown[number.end() :])
@@ -132,7 +132,7 @@ def _entry(block: Block, joiner: Joiner, lists: Lists) -> _Written:
 
 
 def _without_marker(line: Line, marker: str) -> Line | None:
-    """None if the marker is struck out, or is only a part of the first word."""
+    """The line without its list marker. None if the marker is struck out, or is only a part of the first word."""
     taken = ""
     for index, word in enumerate(line.words[:-1], 1):
         taken += word.text
