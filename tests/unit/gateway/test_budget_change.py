@@ -65,8 +65,9 @@ def test_dollars_convert_to_credits_at_the_current_price() -> None:
 @pytest.mark.parametrize("name", ["daily_limit_usd", "limit_usd", "limit_credits", "extra_usd", "extra_credits"])
 @pytest.mark.parametrize("value", INVALID_AMOUNTS, ids=lambda value: repr(value)[:20])
 def test_invalid_amount_is_rejected(name: str, value: object) -> None:
+    expiry = {"until": UNTIL} if name.startswith("extra") else {}
     with pytest.raises(RequestRejected, match=rf"{name} must"):
-        parse_budget_change({name: value, "until": UNTIL}, USD_PER_CREDIT)
+        parse_budget_change({name: value, **expiry}, USD_PER_CREDIT)
 
 
 @pytest.mark.parametrize(

@@ -45,6 +45,8 @@ def snapshot(state, attempt_state=None, *, queue_rank=None, raw_sha256=None, **c
         replaced_by=None,
         page_count=None,
         options={},
+        tags=[],
+        leader_job_id=None,
         done_pages="",
         retired_key=None,
         offer=None,
@@ -153,6 +155,7 @@ TABLE = [
         e.DuplicateFound(leader_id=OTHER, message="Wait.", due_at=LATER, attempt_id=A),
         {"reserved": "deferred :never_made $release"},
     ),
+    (e.MarkedLocalOnly(), dict.fromkeys(SITUATIONS, "")),
     (e.UploadStarted(attempt_id=A, base_url="url", due_at=LATER), {"reserved": ""}),
     (
         e.Uploaded(attempt_id=A, base_url="url", file_id="file", project_id="project", provider_date=NOW),

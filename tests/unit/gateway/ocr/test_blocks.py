@@ -11,6 +11,7 @@ def blocks_of(markdown, items, image_ids=None):
         markdown=markdown,
         text=markdown,
         provenance=Provenance.REAL,
+        is_simulated=False,
         header=None,
         footer=None,
         layout={"page_width": 600, "page_height": 800, "items": items},
