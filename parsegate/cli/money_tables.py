@@ -14,6 +14,7 @@ from rich.table import Table
 
 from domain.ids import NO_USER
 from domain.money.amounts import format_usd_estimate
+from domain.money.budgets import GLOBAL_DAY
 from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize, short_name
 from parsegate.cli.tables import printable
 
@@ -155,7 +156,8 @@ def _budget_cell(budget: Mapping[str, Any], heading: str) -> str:
 
 def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
     """Yield the notes to print under a budget table."""
-    if response["daily_limit_usd"] is None:
+    # The note says why the global daily budget is not listed: it is not set, or the token is private.
+    if all(budget["budget"] != str(GLOBAL_DAY) for budget in response["budgets"]):
         yield str(response["note"])
     for budget in response["budgets"]:
         if budget.get("users"):

@@ -38,7 +38,7 @@ class StorageResource(Resource):
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get storage usage and quotas.
 
-        A non-admin token sees only its own tenant. A private token sees only its user's bytes, and no quota.
+        A non-admin token sees only its own tenant. A private token sees only its user's bytes, and not what remains.
         """
         resp.media = await run_in(self._pool, self._report, bearer_of(req))
 
@@ -46,7 +46,8 @@ class StorageResource(Resource):
         reach = bearer.reach
         if reach.user_id is not None:
             used = used_bytes_of_user(bearer.tenant, reach.user_id)
-            own = TenantStorage(tenant=bearer.tenant, used_bytes=used, quota_bytes=None, remaining_bytes=None)
+            quota = self._settings.storage_quotas.of(bearer.tenant)
+            own = TenantStorage(tenant=bearer.tenant, used_bytes=used, quota_bytes=quota, remaining_bytes=None)
             return StorageResponse(items=[own])
         if reach.tenant is None:
             usage = dict.fromkeys([bearer.tenant, *self._settings.storage_quotas.by_tenant], 0) | used_bytes_by_tenant()

@@ -27,7 +27,5 @@ def private_budgets(budgets: list[BudgetResponse], reach: Reach, settings: Setti
     for balance in find_balances([GLOBAL_DAY], now, settings.budget_timezone):
         limit = in_dollars(balance, budget_rate_history(settings), now).limit
         response.daily_limit_usd = "unlimited" if limit is None else limit
-        response.note = (
-            "These amounts are this user's. Budgets that are shared with others apply too, but are not shown."
-        )
+        response.note = "A private token sees only its user's spending. Budgets that others share apply too."
     return response

@@ -10,6 +10,7 @@ from models.admin.tokens import TokenScope
 from models.jobs.duplicates import job_fingerprint
 from models.jobs.records import get_job
 from models.storage.usage import used_bytes
+from parsegate.cli.money_tables import budget_notes
 from tests.support.gateway_harness import uuid_of
 from tests.support.ocr import PAGE_CREDITS, ocr_site
 from tests.support.private_users import ANYWHERE, TENANT, user_of
@@ -150,6 +151,7 @@ def test_private_token_sees_its_users_spending_and_storage(office, user):
     budget = alice.get("/v1/budget")
     assert (budget["spent_usd"], budget["reserved_usd"], budget["budgets"]) == (job["usd"], 0, [])
     assert budget["daily_limit_usd"] == "unlimited"
+    assert list(budget_notes(budget)) == [budget["note"]]
     assert bob.get("/v1/budget")["reserved_usd"] == 2 * job["usd"]
     assert alice.get("/v1/storage")["items"][0]["used_bytes"] == own_bytes
 
