@@ -1,31 +1,46 @@
-"""Starts a new budget with what its jobs have already reserved and spent. The ledger must be locked exclusively."""
+"""Starts new budgets with what their jobs have already reserved and spent. The ledger must be locked exclusively."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from peewee import Select, Value, fn
+from peewee import SQL, Case, Select, Value, fn
 
 from domain.ids import CallerId
 from domain.money.budgets import BudgetKey, BudgetScope, Window
 from models.tables import Attempt, BudgetWindow, Document, Job, LedgerEntry
 
 
-def backfill_window(key: BudgetKey, window: Window, now: datetime) -> None:
-    """Post the window's existing reservations and spending to a new budget, even if they exceed its limit."""
-    in_scope: Any = True
+def backfill_windows(keys: Sequence[BudgetKey], window: Window, now: datetime) -> None:
+    """Post the window's existing reservations and spending to new budgets, even if they exceed the limits.
+
+    Several keys must be of different users, because an attempt is posted only to the first that applies.
+    """
+    budget = Case(None, [(_applies(key), str(key)) for key in keys]).cast("TEXT")
+    in_scope = budget.is_null(False)
+    if keys[0].scope is BudgetScope.USER:
+        in_scope &= Document.user_id.in_([UUID(key.internal_subject) for key in keys])  # This has an index.
+    reservations = _reservations().where(in_scope).select_extend(fn.MAX(budget).alias("budget"))
+    _post_amounts(reservations.alias("taken"), window, "reserve", now)
+    _store_totals(keys, window)
+    bills = _bills(window).where(in_scope).select_extend(budget.alias("budget"))
+    _post_amounts(bills.alias("taken"), window, "adjust", now)
+    _store_totals(keys, window)
+
+
+def _applies(key: BudgetKey) -> Any:
+    """An SQL condition for the jobs that a budget limits."""
     if key.scope is BudgetScope.TENANT:
-        in_scope = Job.tenant == key.subject
-    elif key.scope is BudgetScope.USER:
-        in_scope = Document.user_id == UUID(key.internal_subject)
-        if key.tenant:
-            in_scope &= Job.tenant == key.tenant
-    elif key.scope is BudgetScope.TOKEN:
-        in_scope = Job.token == key.subject
-    for kind, amounts in (("reserve", _reservations()), ("adjust", _bills(window))):
-        _post_amounts(key, window, amounts.where(in_scope).alias("taken"), kind, now)
+        return Job.tenant == key.subject
+    if key.scope is BudgetScope.TOKEN:
+        return Job.token == key.subject
+    if key.scope is BudgetScope.USER:
+        is_user = Document.user_id == UUID(key.internal_subject)
+        return is_user & (Job.tenant == key.tenant) if key.tenant else is_user
+    return SQL("TRUE")
 
 
 def users_with_spending(window: Window) -> set[tuple[str, CallerId]]:
@@ -54,22 +69,22 @@ def _bills(window: Window) -> Any:
     return query.where(Attempt.settled_at >= window.starts_at, Attempt.billed > 0)
 
 
-def _post_amounts(key: BudgetKey, window: Window, amounts: Any, kind: str, now: datetime) -> None:
-    """Post each attempt's amount to a window, as reserved (``reserve``) or spent (``adjust``)."""
-    is_window = (BudgetWindow.budget == str(key)) & (BudgetWindow.window_name == window.name)
-    before: BudgetWindow = BudgetWindow.get(is_window)
-    is_reservation, amount = kind == "reserve", amounts.c.amount
-    running_total = fn.SUM(amount).over(order_by=[amounts.c.attempt_id])
+def _post_amounts(amounts: Any, window: Window, kind: str, now: datetime) -> None:
+    """Post each attempt's amount to its budget's new window: first as ``reserve``, then as spent (``adjust``)."""
+    is_reservation, amount, budget = kind == "reserve", amounts.c.amount, amounts.c.budget
+    running_total = fn.SUM(amount).over(partition_by=[budget], order_by=[amounts.c.attempt_id])
+    is_window = (BudgetWindow.budget == budget) & (BudgetWindow.window_name == window.name)
+    reserved = BudgetWindow.select(BudgetWindow.reserved).where(is_window)
     columns: dict[Any, Any] = {
         LedgerEntry.attempt: amounts.c.attempt_id,
-        LedgerEntry.budget: Value(str(key)),
+        LedgerEntry.budget: budget,
         LedgerEntry.window_name: Value(window.name),
         LedgerEntry.kind: Value(kind),
         LedgerEntry.amount: amount,
         LedgerEntry.reserved_change: amount if is_reservation else Value(0),
         LedgerEntry.spent_change: Value(0) if is_reservation else amount,
-        LedgerEntry.reserved_after: running_total if is_reservation else Value(before.reserved),
-        LedgerEntry.spent_after: Value(before.spent) if is_reservation else running_total,
+        LedgerEntry.reserved_after: running_total if is_reservation else reserved,
+        LedgerEntry.spent_after: Value(0) if is_reservation else running_total,
         LedgerEntry.carried: Value(is_reservation),
         LedgerEntry.drift: Value(False),
         LedgerEntry.at: Value(LedgerEntry.at.db_value(now)),
@@ -77,10 +92,15 @@ def _post_amounts(key: BudgetKey, window: Window, amounts: Any, kind: str, now: 
     }
     rows = Select([amounts], list(columns.values())).order_by(amounts.c.attempt_id)
     LedgerEntry.insert_from(rows, list(columns)).execute()
-    change = LedgerEntry.reserved_change if is_reservation else LedgerEntry.spent_change
-    total = LedgerEntry.select(fn.COALESCE(fn.SUM(change), 0)).where(
-        LedgerEntry.budget == str(key), LedgerEntry.window_name == window.name
-    )
-    BudgetWindow.update({BudgetWindow.reserved if is_reservation else BudgetWindow.spent: total}).where(
-        is_window
+
+
+def _store_totals(keys: Sequence[BudgetKey], window: Window) -> None:
+    """Set the windows' balances to the sums of their entries."""
+
+    def total(change: Any) -> Any:
+        is_window = (LedgerEntry.budget == BudgetWindow.budget) & (LedgerEntry.window_name == window.name)
+        return LedgerEntry.select(fn.COALESCE(fn.SUM(change), 0)).where(is_window)
+
+    BudgetWindow.update(reserved=total(LedgerEntry.reserved_change), spent=total(LedgerEntry.spent_change)).where(
+        BudgetWindow.budget.in_([str(key) for key in keys]), BudgetWindow.window_name == window.name
     ).execute()

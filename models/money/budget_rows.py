@@ -8,11 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cache
+from typing import Any, Final
 
 from domain.money.budgets import BudgetKey, parse_budget_key
 from models.db.compiled_queries import Prepared
 from models.db.database import reading
 from models.tables import Budget
+
+_COPIED: Final = ("amount", "usd", "extra", "extra_usd", "extra_until", "changed_at", "changed_by")
 
 
 def find_budgets(keys: Sequence[BudgetKey]) -> Sequence[Budget]:
@@ -29,7 +32,7 @@ def find_budgets(keys: Sequence[BudgetKey]) -> Sequence[Budget]:
 def store_inherited(budget: str) -> None:
     """Store an inherited budget's row, unless it exists. Hold the posting lock, so that the default cannot change."""
     for row in find_budgets([parse_budget_key(budget)]):
-        Budget.insert(row.__data__).on_conflict_ignore().execute()
+        Budget.insert(inherited_columns(budget, row)).on_conflict_ignore().execute()
 
 
 def default_for(key: BudgetKey, stored: Mapping[str, Budget]) -> Budget | None:
@@ -41,11 +44,16 @@ def default_for(key: BudgetKey, stored: Mapping[str, Budget]) -> Budget | None:
     return None if default is None or default.amount is None or has_own_limit else default
 
 
+def inherited_columns(budget: str, default: Budget) -> dict[str, Any]:
+    """The columns of a budget that inherits from `default`."""
+    return {name: getattr(default, name) for name in _COPIED} | {"budget": budget, "inherited": True}
+
+
 def _inherited_row(key: BudgetKey, stored: Mapping[str, Budget]) -> Budget | None:
     default = default_for(key, stored)
     if default is None:
         return None
-    return Budget(**default.__data__ | {"budget": str(key), "inherited": True})
+    return Budget(**inherited_columns(str(key), default))
 
 
 @cache

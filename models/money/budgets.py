@@ -29,7 +29,7 @@ from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.money import each_user
-from models.money.backfill import backfill_window
+from models.money.backfill import backfill_windows
 from models.money.budget_rows import find_budgets, store_inherited
 from models.money.ledger import lock_exclusively, open_window
 from models.service_tables import Token
@@ -144,7 +144,7 @@ def set_budget(
             Budget.insert(budget=str(key), amount=amount, usd=usd_text, changed_at=now, changed_by=initiator).execute()
             open_window(str(key), window.name)
             if key.scope is not BudgetScope.EACH_USER:
-                backfill_window(key, window, now)
+                backfill_windows([key], window, now)
         else:
             Budget.update(usd=usd_text).where(Budget.budget == str(key)).execute()
             _update_budget(key, window, now, initiator, amount=amount)

@@ -13,15 +13,15 @@ from typing import Any, Final
 
 from peewee import chunked
 
-from domain.money.budgets import BudgetKey, Period, Window, each_user_budget, parse_budget_key, user_budget
+from domain.money.budgets import Period, Window, each_user_budget, parse_budget_key, user_budget
 from models.db.database import is_postgres
-from models.money.backfill import backfill_window, users_with_spending
-from models.money.budget_rows import default_for, store_inherited
-from models.money.ledger import open_window
+from models.money.backfill import backfill_windows, users_with_spending
+from models.money.budget_rows import default_for, inherited_columns
 from models.tables import Budget, BudgetWindow
 
 NO_INCREASE: Final[Mapping[str, Any]] = {"extra": 0, "extra_usd": None, "extra_until": None}
-_NAMES_PER_STATEMENT: Final = 500
+_NAMES_PER_STATEMENT: Final = 100
+"""A backfill compares each attempt with every user of its statement, so a statement must not have too many."""
 _WINDOW_COLUMNS: Final = ("amount", "extra", "extra_until")
 
 
@@ -69,12 +69,15 @@ def _add_missing_users(period: Period, window: Window, stored: Mapping[str, Budg
     default = stored.get(str(each_user_budget(period)))
     if default is None or default.amount is None:
         return
-    keys: set[BudgetKey] = {user_budget(tenant, user_id, period) for tenant, user_id in users_with_spending(window)}
-    for key in sorted(keys):
-        if str(key) not in stored and default_for(key, stored) is not None:
-            store_inherited(str(key))
-            open_window(str(key), window.name)
-            backfill_window(key, window, now)
+    keys = {user_budget(tenant, user_id, period) for tenant, user_id in users_with_spending(window)}
+    missing = sorted(key for key in keys if str(key) not in stored and default_for(key, stored) is not None)
+    limits = {name: getattr(default, name) for name in _WINDOW_COLUMNS}
+    for chunk in chunked(missing, _NAMES_PER_STATEMENT):
+        Budget.insert_many([inherited_columns(str(key), default) for key in chunk]).execute()
+        BudgetWindow.insert_many(
+            [{"budget": str(key), "window_name": window.name, **limits} for key in chunk]
+        ).execute()
+        backfill_windows(chunk, window, now)
 
 
 def _update(names: Sequence[str], window: Window, changes: Mapping[str, Any]) -> None:

@@ -160,7 +160,7 @@ def budget_notes(response: Mapping[str, Any]) -> Iterator[str]:
     if all(budget["budget"] != str(GLOBAL_DAY) for budget in response["budgets"]):
         yield str(response["note"])
     for budget in response["budgets"]:
-        if budget.get("users"):
+        if budget.get("users") and budget["users"]["active"]:
             yield _describe_users(budget, response["budgets"])
         if budget.get("inherited"):
             continue

@@ -44,7 +44,7 @@ from models.service_tables import Token
 TOKENS_PATH: Final = "/dashboard/tokens"
 SCOPES: Final[Mapping[TokenScope, str]] = {
     TokenScope.READ: "reads its tenant's jobs, results and spending",
-    TokenScope.SUBMIT: "also submits, cancels and retries jobs",
+    TokenScope.SUBMIT: "also submits, cancels, retries and deletes jobs",
     TokenScope.ADMIN: "does everything, for all tenants",
 }
 VISIBILITIES: Final = {

@@ -56,4 +56,4 @@ def _bound(search: Mapping[str, str], name: str, formatter: Formatter) -> dateti
             parse_bound(search[name], formatter.now, formatter.zone, is_end=name == "until") if search[name] else None
         )
     except ValueError:
-        raise RequestRejected(f"Invalid search parameter '{name}'. {BOUND_HINT}") from None
+        raise RequestRejected(BOUND_HINT) from None

@@ -101,6 +101,7 @@ def test_earlier_spending_and_reservations_count(state, user):
     assert [fits(2, user, settle=True), fits(1, user), fits(4, user, "globex")] == [True] * 3
     limit(EACH_USER, 5)
     assert remaining(user) == 2
+    assert [fits(2, user, "globex"), fits(1, user, "globex")] == [False, True]
 
 
 def test_a_change_applies_to_every_user_and_keeps_their_spending(state):

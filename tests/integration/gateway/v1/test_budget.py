@@ -234,3 +234,11 @@ def test_whatever_gives_a_user_more_than_each_user_did_wakes_deferred_jobs(gatew
 def test_only_a_user_can_return_to_the_default(gateway: Gateway, budget: str) -> None:
     body = {"budget": budget, "limit_usd": "default"}
     assert gateway.client(TokenScope.ADMIN).put("/v1/budget", json=body).status_code == 422
+
+
+def test_a_quote_counts_each_user_also_before_the_first_job_of_that_user(gateway: Gateway) -> None:
+    limit(GLOBAL_DAY, None)
+    limit(parse_budget_key("each-user"), 5)
+    http, body = gateway.client(), {"documents": [{"pages": 4}, {"pages": 4}], "tier": "fast"}
+    for user, fits in (({"user_id": "ada"}, [True, False]), ({}, [True, True])):
+        assert [file["fits"] for file in http.post("/v1/quote", json=body | user).json()["files"]] == fits
