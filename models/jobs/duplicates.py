@@ -14,7 +14,6 @@ from peewee import JOIN, OP, SQL, Expression, Select, fn
 from domain.job.coverage import needed_pages, offer_of
 from domain.job.duplicates import disables_cache, owner, submission_tag, work_key_for
 from domain.job.events import SharingEnded
-from domain.job.offers import Parse
 from domain.job.plan import KnownPages
 from domain.job.sharing import Freshness, abandoned_since, known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
@@ -23,7 +22,7 @@ from models.db.compiled_queries import Prepared, padded
 from models.db.database import advisory_lock, is_postgres, reading
 from models.db.rows import build_row, fields_of
 from models.lifecycle import Environment, apply
-from models.tables import Attempt, Job
+from models.tables import Attempt, Document, Job
 
 LEADING: Final = (
     JobState.RESERVED,
@@ -33,6 +32,8 @@ LEADING: Final = (
     JobState.INGESTING,
 )
 """The states of a job with an open attempt. When it leaves them, the jobs that wait for it become due."""
+MAX_SHARED_JOBS: Final = 50
+"""How many of its user's newest shared jobs a private job looks at. Repeats of a file are copies of each other."""
 _ABANDONING: Final = (JobState.CANCELLED, JobState.FAILED)
 _MAY_BE_PAID: Final = (AttemptState.SUBMITTING, AttemptState.IN_DOUBT, AttemptState.SENT, AttemptState.COMPLETED)
 
@@ -100,18 +101,30 @@ def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:
     active_since = now - timedelta(seconds=settings.stuck_after_seconds)
     with reading():
         rows = _DUPLICATES.rows(job.work_key, job.job_id, ended_since, active_since)
-    others = []
-    retirements: list[Parse] = []
-    for row in rows:
-        other = build_row(Job, dict(zip(_JOB, row, strict=False)))
-        columns = dict(zip(_ATTEMPT, row[len(_JOB) :], strict=True))
-        if other.retired_key is not None:
-            retirements += offer_of(other).parses
-        else:
-            others.append((other, build_row(Attempt, columns) if columns["attempt_id"] else None))
+    found = [_job_and_attempt(row) for row in rows]
+    if job.is_private:
+        found += [(own, None) for own in _shared_jobs_of_same_user(job, settings)]
+    others = [(other, attempt) for other, attempt in found if other.retired_key is None]
+    retirements = [parse for other, _ in found if other.retired_key is not None for parse in offer_of(other).parses]
     freshness = replace(freshness, retirements=retirements)
     known = [pages for other, attempt in others for pages in known_pages(job, other, attempt, freshness)]
     return Duplicates(freshness, known, may_have_abandoned=any(other.state in _ABANDONING for other, _ in others))
+
+
+def _job_and_attempt(row: Sequence[Any]) -> tuple[Job, Attempt | None]:
+    job = build_row(Job, dict(zip(_JOB, row, strict=False)))
+    columns = dict(zip(_ATTEMPT, row[len(_JOB) :], strict=True))
+    return job, build_row(Attempt, columns) if columns["attempt_id"] else None
+
+
+def _shared_jobs_of_same_user(job: Job, settings: Settings) -> Sequence[Job]:
+    """The jobs with pages for a private job that its user submitted with a token that is not private."""
+    document = job.document
+    shared_key = work_key_for(settings, str(document.raw_sha256), document.filename, job.tier, job.options, job.tenant)
+    is_own = (Document.user_id == document.user_id) & (Job.tenant == job.tenant)
+    query = Job.select().join(Document).where(_is_about(Job, shared_key), _offer_key(Job) > _NO_OFFER, is_own)
+    with reading():
+        return list(query.order_by(Job.created_at.desc(), Job.job_id).limit(MAX_SHARED_JOBS))
 
 
 def has_fresh_pages(job: Job, settings: Settings, now: datetime) -> bool:

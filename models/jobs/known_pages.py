@@ -17,7 +17,7 @@ from domain.job.plan import Plan, plan
 from domain.job.states import JobState
 from domain.settings import Settings
 from models.jobs.duplicates import find_duplicates
-from models.tables import Job
+from models.tables import Document, Job
 
 
 def plan_submission(
@@ -41,7 +41,11 @@ def plan_submission(
     """
     job = Job(
         job_id=UUID(int=0),
+        document=Document(user_id=private_user, raw_sha256=sha256, filename=filename),
+        tenant=tenant,
+        is_private=private_user is not None,
         state=JobState.RECEIVED,
+        tier=tier,
         options=options,
         pages=billable_pages(count.pages, options.get("page_ranges") or {}),
         pages_guessed=count.guessed,
