@@ -58,8 +58,6 @@ _LOOK_ALIKES: Final = (
 )
 """Within each group, typefaces differ more than the characters do."""
 _STROKED: Final = str.maketrans("łŁđĐħıŋ", "lLdDhin")
-_PRIVATE_BULLETS: Final = frozenset("\uf0b7\uf0a7\uf0d8\uf076")
-"""What Word's bullets from the fonts Symbol and Wingdings are mapped to."""
 
 _Key = tuple[str, str, float, float]
 
@@ -197,8 +195,6 @@ def _is_in_word(glyphs: list[Glyph], index: int) -> bool:
 
 def _is_bullet(text: str, shapes: list[Shape], *, is_text_font: bool) -> bool:
     """Whether it is a solid spot of about a letter's size, and unlike what it claims to be."""
-    if text in _PRIVATE_BULLETS:
-        return True
     if not shapes or (is_text_font and text.isalnum()) or _distance(shapes, text) < _OTHER_TYPEFACE:
         return False
     narrowest, widest = _BULLET_ASPECTS
@@ -248,14 +244,12 @@ def _is_plausible(glyph: Glyph, shapes: list[Shape], *, is_text_font: bool) -> b
         return as_script < min(_SCRIPT_MATCH, _distance(shapes, "°") + _MATCH / 2)
     if is_text_font and claimed < _OTHER_TYPEFACE:
         return text not in "eEC" or claimed < _distance(shapes, "€") + _MATCH
-    alike = [_distance(shapes, other) for group in _LOOK_ALIKES if text in group for other in group]
-    if claimed > _MAX_DISTANCE and min(alike, default=claimed) > _MATCH:
+    if claimed > _MAX_DISTANCE:
         return False
+    alike = [_distance(shapes, other) for group in _LOOK_ALIKES if text in group for other in group]
     rival = min(shapes[-1].distance(known) for known in known_shapes())
     lead = min([claimed, *alike]) - rival
-    if is_text_font:
-        return lead < _OTHER_TYPEFACE or rival > _MATCH
-    return lead < _MATCH
+    return lead < (_OTHER_TYPEFACE if is_text_font else _MATCH)
 
 
 def _correct(samples: list[Glyph], text: str) -> None:

@@ -139,13 +139,13 @@ def _is_on_artwork(box: Box, size: float, artwork: list[Box]) -> bool:
 
 
 def _has_half_hidden_word(runs: list[list[Glyph]], sights: dict[Glyph, _Sight]) -> bool:
-    """Whether a shape leaves no trace, although it stands against a letter or digit that does."""
-    hidden = {glyph for glyph, sight in sights.items() if sight is _Sight.HIDDEN and glyph.width > 0 < glyph.height}
+    """Whether a shape leaves no trace, although it stands against one that does."""
+    hidden = {glyph for glyph, sight in sights.items() if sight is _Sight.HIDDEN}
     if not hidden:
         return False
     neighbours = (pair for run in runs for pair in pairwise(run) if not pair[1].follows_space)
     return any(
-        one in hidden and other not in sights and other.text.isalnum()
+        one in hidden and other not in sights
         for first, second in neighbours
         for one, other in ((first, second), (second, first))
     )
@@ -374,16 +374,11 @@ def _has_other_text_ink(runs: list[list[Glyph]], boxes: list[Box], picture: Page
     for run, box in zip(runs, boxes, strict=True):
         left, top, right, bottom = picture.pixels(box)
         margin = _INK_MARGIN_PX + int(_INK_MARGIN_SHARE * min(right - left, bottom - top))
-        style = run[0].style
-        if style.angle:
-            remaining.paste(0, (left - margin, top - margin, right + margin, bottom + margin))
-            continue
-        side = _INK_MARGIN_PX + int(_SIDE_MARGIN_EM * style.size * picture.scale)
+        side = _INK_MARGIN_PX + int(_SIDE_MARGIN_EM * run[0].style.size * picture.scale)
         for piece in _between_wide_gaps(run, box):
             left, _, right, _ = picture.pixels(piece)
             remaining.paste(0, (left - side, top - margin, right + side, bottom + margin))
-    found = remaining.getbbox()
-    return found is not None and levels(remaining.crop(found))[1] >= 2 * MIN_CONTRAST
+    return remaining.getbbox() is not None
 
 
 def _between_wide_gaps(run: list[Glyph], box: Box) -> Iterator[Box]:

@@ -79,6 +79,23 @@ def test_a_typed_watermark_follows_the_text(degrees, is_on_top):
     assert parse(content, "a.pdf").pages[0].markdown == kept(content).markdown
 
 
+def test_a_small_slanted_watermark_follows_the_text():
+    assert kept(pdf(typed("DRAFT COPY").replace(b"60 Tf", b"20 Tf") + FIRST)).markdown == f"{PLAIN}\n\nDRAFT COPY"
+
+
+def test_a_typed_watermark_whose_words_are_uncertain_is_paid_for():
+    font = b"/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding/ToUnicode 3 0 R"
+    mapping = b"1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfchar <56> <004f> endbfchar"
+    misnamed = typed("VOID").replace(b"/B", b"/X")
+    assert reasons(pdf(misnamed + FIRST, font=font, objects=[expensive_pdfs.stream(b"", mapping)])) != ["plain_text"]
+    assert reasons(pdf(typed("D R A F T") + FIRST)) != ["plain_text"]
+
+
+def test_a_pale_shape_beside_the_text_is_a_figure_although_it_is_repeated():
+    page = paragraph(60, 200, LEASE) + b"q 0.85 g 200 300 m 400 300 l 300 450 l f Q\n"
+    assert reasons(pdf(page, page)) == ["picture"] * 2
+
+
 def test_a_dark_stamp_across_the_text_is_paid_for():
     assert reasons(pdf(typed("VOID", grey=0.1) + FIRST)) == ["layout"]
 

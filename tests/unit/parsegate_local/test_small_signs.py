@@ -33,3 +33,29 @@ def test_a_dash_that_its_font_calls_a_space_is_paid_for(words, size):
     mapping = stream(b"", b"1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfchar <2d> <0020> endbfchar")
     drawing = paragraph(60, 100, LEASE) + text(60, 200, words, font="X", size=size)
     assert reasons(pdf(drawing, font=font, objects=[mapping])) == ["garbled"]
+
+
+def type_3(character, drawing, *, unit=b".001"):
+    """Return the font and the objects for one glyph in a box of 1,000 units."""
+    font = b"/Subtype/Type3/FontBBox[0 0 1000 1000]/FontMatrix[%b 0 0 %b 0 0]" % (unit, unit)
+    font += b"/FirstChar %d/LastChar %d/Widths[1000]" % (ord(character), ord(character))
+    font += b"/Encoding<</Differences[%d/%b]>>/CharProcs<</%b 3 0 R>>" % (ord(character), *[character.encode()] * 2)
+    return {"font": font, "objects": [stream(b"", b"1000 0 d0 %b re f" % drawing)]}
+
+
+@pytest.mark.parametrize("drawing", [b"0 200 900 400", b"0 -100 350 350"], ids=["a bar", "a low spot"])
+def test_only_a_round_spot_at_the_height_of_the_letters_becomes_a_bullet(drawing):
+    page = paragraph(60, 100, LEASE) + text(60, 200, "x", font="X") + text(80, 200, "Keys")
+    assert reasons(pdf(page, **type_3("x", drawing))) == ["garbled"]
+
+
+def test_a_font_with_a_unit_of_its_own_is_measured_so_that_its_words_stay_whole():
+    page = paragraph(60, 100, LEASE) + text(60, 200, "Part")
+    page += text(84, 200, "I", font="X", size=0.11) + text(95.2, 200, "I", font="X", size=0.11)
+    assert parse(pdf(page, **type_3("I", b"0 0 100 700", unit=b".1")), "a.pdf").markdown.endswith("Part II")
+
+
+def test_a_letter_that_its_font_calls_a_rare_latin_one_is_paid_for():
+    font = b"/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding/ToUnicode 3 0 R"
+    mapping = stream(b"", b"1 begincodespacerange <00> <ff> endcodespacerange 1 beginbfchar <6b> <019f> endbfchar")
+    assert reasons(pdf(paragraph(60, 100, LEASE, font="X"), font=font, objects=[mapping])) == ["garbled"]
