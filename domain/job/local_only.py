@@ -31,6 +31,11 @@ def has_local_only_tag(tags: Iterable[str]) -> bool:
     return any(_SPELLINGS.fullmatch(tag) for tag in tags)
 
 
+def mentions_local_only_tag(value: object) -> bool:
+    """True if the tag occurs in a field that was not validated, such as comma-separated text or a list."""
+    return _SPELLINGS.search(str(value)) is not None
+
+
 def with_local_only_tag(tags: Sequence[str]) -> list[str]:
     """The tags, including one that forbids the upload."""
     return list(tags) if has_local_only_tag(tags) else [*tags, LOCAL_ONLY_TAG]

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from domain.errors import RequestRejected
+from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, mentions_local_only_tag
 from domain.job.options import ALLOWED_OPTIONS
 from domain.job.submission import Submission
 from domain.spelling import canonical_name, parse_boolean
@@ -27,6 +28,7 @@ _READER_FIELDS: Final = {
     "invalidate_cache",
     "do_not_cache",
 }
+_TAG_FIELDS: Final = {"tag", "tags"}
 PRICE_FIELDS: Final = frozenset(
     _SUBMISSION_FIELDS | _DOCUMENT_FIELDS | _PAGE_FIELDS | _READER_FIELDS | ALLOWED_OPTIONS - {"version"}
 )
@@ -56,7 +58,7 @@ def submission_terms(submission: Submission) -> dict[str, Any]:
         routing=submission.effective_routing,
         mode=submission.mode,
     )
-    return terms | {"source": submission.source, "source_url": submission.source}
+    return terms | {"source": submission.source, "source_url": submission.source, "tags": submission.tags}
 
 
 def field_name(given: str) -> str:
@@ -69,6 +71,8 @@ def refuse_ignored(
 ) -> None:
     """Check fields that the request will not use. A price field may only be empty, or repeat the effective value.
 
+    The same goes for the tag `local-only`: if it were ignored, the document would be uploaded.
+
     Args:
         advice: one sentence that says where the field belongs.
 
@@ -80,6 +84,12 @@ def refuse_ignored(
         if name in names and not _is_harmless(value, effective.get(name)):
             raise RequestRejected(
                 f"{given[:80]!r} can change the price, but has no effect where it was sent. {advice}",
+                reason="field_ignored",
+            )
+        if name in _TAG_FIELDS and mentions_local_only_tag(value) and not has_local_only_tag(effective.get("tags", ())):
+            raise RequestRejected(
+                f"The tag {LOCAL_ONLY_TAG} has no effect where it was sent, so the document would be uploaded. "
+                "Submit the document to /v1/documents or as a message, with the tag in its field 'tags'.",
                 reason="field_ignored",
             )
 

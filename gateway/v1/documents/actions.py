@@ -126,7 +126,8 @@ class JobRetry(Resource):
         terms = price_terms(
             tier=tier or last.tier, options=last.options, split=last.split, routing=last.routing, mode=last.mode
         )
-        refuse_ignored(fields, terms | dict.fromkeys(("source", "source_url"), last.document.source), ONLY_THE_TIER)
+        terms |= {"source": last.document.source, "source_url": last.document.source, "tags": last.tags}
+        refuse_ignored(fields, terms, ONLY_THE_TIER)
         due_at = now + FIRST_CHECK_DELAY
         return create_retry(
             job, initiator=bearer.name, token=bearer.name, now=now, due_at=due_at, tier=tier, only_once=only_once

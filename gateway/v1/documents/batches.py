@@ -13,6 +13,7 @@ import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, create_model
 
 from domain.errors import NotFound, RequestRejected
+from domain.job.local_only import has_local_only_tag, with_local_only_tag
 from domain.job.submission import NO_USER, Submission
 from domain.money.amounts import to_credits, to_usd
 from domain.money.budget_fit import Fit
@@ -270,6 +271,9 @@ def _parse_batch(req: falcon.asgi.Request, body: Mapping[str, Any], validator: S
     # Validate the batch's own fields, such as its callback, like any other submission's.
     callback = {} if given.get("callback_url") is None else {"callback_url": given["callback_url"]}
     whole = validator.validate(req, shared | callback | {"document_id": str(batch_id)})
+    if has_local_only_tag(whole.tags):
+        # A document's own tags replace the batch's, but must not lift this one.
+        submissions = [one.model_copy(update={"tags": tuple(with_local_only_tag(one.tags))}) for one in submissions]
     text = json.dumps([str(bearer_of(req).token_id), given], sort_keys=True)
     assert whole.correlation_id is not None
     return BatchSubmission(

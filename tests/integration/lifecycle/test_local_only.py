@@ -1,5 +1,7 @@
 """A document with the tag `local-only` never reaches the provider."""
 
+import json
+
 import pytest
 from click.testing import CliRunner
 
@@ -17,6 +19,7 @@ from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, retry, run, submit
 from tests.support.provider.proxy import FILES, PARSE, provider_proxy
+from tests.support.provider.simulator_control import FAST
 from tests.support.serving_site import site_of
 
 TAG = "local-only"
@@ -100,6 +103,29 @@ def test_a_retry_and_a_correction_without_the_tag_stay_local(site, sent):
     site.world.cancel(get_job(uuid_of(second)))
     corrected = post(site, pdf(3), tags="other").json()["job_id"]
     assert (outcome(site, corrected), sent) == (LOCAL, [])
+
+
+def test_a_batchs_tag_covers_a_document_with_tags_of_its_own(site):
+    url = "http://127.0.0.1:9/book.pdf"
+    documents = [url, {"source_url": url, "tags": ["mine"]}, {"source_url": url, "tags": []}]
+    items = site.http.post("/v1/batches", json={"tags": ["all", TAG], "documents": documents}).json()["items"]
+    assert [get_job(uuid_of(item["job_id"])).tags for item in items] == [["all", TAG], ["mine", TAG], [TAG]]
+
+
+def test_the_tag_is_refused_where_it_would_protect_nothing(site):
+    job_id = post(site).json()["job_id"]
+    site.world.cancel(get_job(uuid_of(job_id)))
+    upload = {"files": {"file": ("book.pdf", BOOK)}}
+    responses = [
+        site.http.post("/v1/documents", params={"tags": f"mine,{TAG}"}, **upload),
+        site.http.post("/api/v2/parse/upload", params={"tag": TAG}, data={"configuration": json.dumps(FAST)}, **upload),
+        site.http.post(f"/v1/documents/{job_id}/retry", json={"tags": [TAG]}),
+    ]
+    assert [response.status_code for response in responses] == [422, 422, 422]
+    assert all(TAG in response.text for response in responses)
+    assert Job.select().count() == 1
+    assert site.http.post("/v1/documents", params={"tags": TAG}, data={"tags": TAG}, **upload).status_code == 202
+    assert site.http.post("/v1/documents", params={"tags": "mine"}, **upload).status_code == 202
 
 
 @pytest.mark.parametrize("next_step", ["check_budget", "upload_file"])
