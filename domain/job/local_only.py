@@ -14,6 +14,7 @@ from domain.settings import Mode
 LOCAL_ONLY_TAG: Final = "local-only"
 _SPELLINGS: Final = re.compile("local[-_ ]only", re.IGNORECASE)
 """`Local_Only` counts too, because nothing would warn its sender before the upload."""
+_LIST_NOTATION: Final = " \t\r\n[]\"'"
 
 
 class Tagged(Protocol):
@@ -39,6 +40,12 @@ def mentions_local_only_tag(value: object) -> bool:
 def with_local_only_tag(tags: Sequence[str]) -> list[str]:
     """The tags, including one that forbids the upload."""
     return list(tags) if has_local_only_tag(tags) else [*tags, LOCAL_ONLY_TAG]
+
+
+def with_intended_local_only_tag(tags: tuple[str, ...]) -> tuple[str, ...]:
+    """The tags, with `local-only` added if one of them is a list that has it, such as `a, local-only` or JSON text."""
+    items = (item.strip(_LIST_NOTATION) for tag in tags for item in tag.split(","))
+    return tuple(with_local_only_tag(tags)) if has_local_only_tag(items) else tags
 
 
 def own_mode(request: Tagged) -> Mode | None:

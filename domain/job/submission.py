@@ -11,12 +11,13 @@ from typing import Annotated, Any, Final, NamedTuple
 from urllib.parse import unquote
 from uuid import UUID
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, StringConstraints
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PrivateAttr, StringConstraints, field_validator
 
 from domain.config.values import MAX_CALLBACK_BYTES
 from domain.ids import DEFAULT_TENANT as DEFAULT_TENANT
 from domain.ids import NO_USER as NO_USER
 from domain.ids import CallerId, external_id, internal_id, private_id
+from domain.job.local_only import with_intended_local_only_tag
 from domain.job.metadata import Metadata
 from domain.money.pricing import DEFAULT_TIER, OPTIONS_SCHEMA, TIERS
 from domain.settings import Mode, Routing
@@ -104,6 +105,11 @@ class Submission(BaseModel):
     _default_routing: Routing = PrivateAttr(default=Routing.PROVIDER)
     _is_private: bool = PrivateAttr(default=False)
     _has_private_id: bool = PrivateAttr(default=False)
+
+    @field_validator("tags")
+    @classmethod
+    def _add_intended_tag(cls, tags: tuple[str, ...]) -> tuple[str, ...]:
+        return with_intended_local_only_tag(tags)
 
     def with_default_routing(self, routing: Routing) -> Submission:
         """A copy that falls back on `routing`. Its fingerprint is the same, so a repeat survives a changed setting."""

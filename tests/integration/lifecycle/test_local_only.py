@@ -83,6 +83,12 @@ def test_a_submit_token_keeps_a_document_local_in_real_mode_without_budget(site,
     assert redo(site)["documents"] == 0
 
 
+def test_the_tag_counts_in_a_list_that_was_sent_in_the_wrong_notation(site, sent):
+    assert (outcome(site, post(site, tags=json.dumps(["mine", TAG])).json()["job_id"]), sent) == (LOCAL, [])
+    assert Submission(document_id="own", tags=(f"mine, {TAG}",)).tags == (f"mine, {TAG}", TAG)
+    assert Submission(document_id="own", tags=(f"not-{TAG}",)).tags == (f"not-{TAG}",)
+
+
 def test_the_tag_outranks_an_admins_mode_and_a_quote_says_so(site, sent):
     job_id = post(site, headers=as_admin(site), tags=TAG, mode="real").json()["job_id"]
     assert (outcome(site, job_id), sent) == (LOCAL, [])
