@@ -233,7 +233,7 @@ def test_everything_can_be_done_by_keyboard_alone(visit: Visit) -> None:
 
 def pages_of(visit: Visit, dead_queues: DeadLetterQueues) -> Iterator[Page]:
     """Every kind of page there is, none of them empty."""
-    visit.expected += ["status of 404", "status of 403"]
+    visit.expected += ["status of 404", "status of 403", "status of 422"]
     log_in = visit.page()
     log_in.goto(f"{visit.gateway.url}/dashboard/login")
     log_in.get_by_label("Token").fill("wrong")

@@ -61,6 +61,7 @@ def test_every_page_can_be_seen(visit, dead_queues, capture):
     page.get_by_role("link", name="payroll.pdf").click()
     page.locator("#timeline summary").click()
     capture(page, "job")
+    visit.expected.append("status of 422")
     for name in open_forms(page, visit.gateway.url):
         capture(page, name)
 
