@@ -100,11 +100,16 @@ class Dependencies:
     async def enqueue_job(self, actor_name: str, job: Job) -> None:
         """Enqueue a job for an actor. A failure is only logged, because the scheduler retries unfinished jobs."""
         message = Message.for_actor(actor_name, self.host_clock(), labels_of_job(job), job_id=job.job_id)
-        await self.publisher.try_publish(message)
+        await self._try_publish(message)
 
     async def enqueue(self, actor_name: str, **ids: UUID) -> None:
         """Like `enqueue_job`, given only ids."""
         labels = await run_in(self.pool, labels_of, ids)
-        await self.publisher.try_publish(Message.for_actor(actor_name, self.host_clock(), labels, **ids))
+        await self._try_publish(Message.for_actor(actor_name, self.host_clock(), labels, **ids))
+
+    async def _try_publish(self, message: Message) -> None:
+        # A program's own publisher may have been written for release 0.2.0, where this method was named `nudge`.
+        publish = getattr(self.publisher, "nudge", None) or self.publisher.try_publish
+        await publish(message)
 
     nudge_job, nudge = enqueue_job, enqueue  # Their names in release 0.1.0.

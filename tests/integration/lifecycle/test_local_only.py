@@ -156,6 +156,7 @@ def test_a_repeat_with_the_tag_starts_a_job_that_waits_for_budget(site, sent):
     assert (outcome(site, job_id), sent) == (LOCAL, [])
 
 
+@pytest.mark.both_databases
 def test_a_tag_that_races_with_the_upload_prevents_the_parse(site, hooks, sent):
     job_id = post(site).json()["job_id"]
     hooks.on_request = lambda exchange: exchange.path == FILES and post(site, tags=TAG)

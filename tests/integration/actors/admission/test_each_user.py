@@ -173,6 +173,7 @@ def test_an_alert_names_the_user(state):
     assert (crossed.key, crossed.limit) == (key_of(), 5000)
 
 
+@pytest.mark.both_databases
 def test_concurrent_first_reservations_never_exceed_the_limit(state):
     limit(EACH_USER, 5)
     reservations = [prepare(2, user) for user in ("ada", "bob") for _ in range(6)]
@@ -181,12 +182,14 @@ def test_concurrent_first_reservations_never_exceed_the_limit(state):
     assert (remaining(), remaining("bob")) == (1, 1)
 
 
+@pytest.mark.both_databases
 def test_a_first_reservation_in_a_race_with_a_lower_limit_gets_that_limit(state):
     limit(EACH_USER, 5)
     assert not overtaken(prepare(4), partial(limit, EACH_USER, 3))
 
 
 @pytest.mark.parametrize("earlier", [None, 9])
+@pytest.mark.both_databases
 def test_a_new_limit_in_a_race_with_a_first_reservation_counts_it(state, earlier):
     limit(EACH_USER, earlier)
     overtaken(partial(limit, EACH_USER, 5), prepare(4))
