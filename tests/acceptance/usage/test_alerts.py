@@ -13,7 +13,7 @@ from domain.wire.messages import QUEUES, Message
 from gateway.dependencies import host_now
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
-from tests.support.system.servers import ROOT, Server, _need, free_port
+from tests.support.system.servers import ROOT, Server, free_port, require_binary
 from tests.support.waiting import until
 
 RULES = ROOT / "deploy" / "prometheus" / "alerts.yml"
@@ -44,7 +44,7 @@ class Prometheus(Server):
         (self.folder / "prometheus.yml").write_text(yaml.safe_dump(settings))
 
     def _start_process(self):
-        binary = _need(shutil.which("prometheus"), self.package)
+        binary = require_binary(shutil.which("prometheus"), self.package)
         flags = ["--config.file=prometheus.yml", "--storage.tsdb.path=data"]
         return self._spawn([binary, *flags, f"--web.listen-address=127.0.0.1:{self.port}"], {})
 

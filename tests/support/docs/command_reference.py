@@ -26,6 +26,9 @@ Most commands call the gateway at `PARSEGATE_URL` with `PARSEGATE_TOKEN`. Next t
 both in the data directory. Those that only read also work without a server, except `dead-letters`. `token`, `secrets`,
 `db`, `doctor` and `live-check` need the server's own settings.
 
+With `parse`, `compare` and `up`, `--simulator` starts the simulator. Other commands that have this option use the
+[trial's data](trials.md) with it.
+
 If an abbreviated id matches several jobs, the command lists them and changes nothing. Over HTTP, use
 `GET /v1/documents?id_prefix=0b9f`.
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from tests.support.system.servers import ROOT, Server, _need, free_port
+from tests.support.system.servers import ROOT, Server, free_port, require_binary
 
 PREFIX = "/parsegate"
 MAIN = """
@@ -77,7 +77,7 @@ class Nginx(Server):
 
     def _start_process(self):
         return self._spawn(
-            [_need(_binary(), self.package), "-p", str(self.folder), "-c", "nginx.conf", "-e", "stderr"], {}
+            [require_binary(_binary(), self.package), "-p", str(self.folder), "-c", "nginx.conf", "-e", "stderr"], {}
         )
 
     def _ready(self) -> bool:

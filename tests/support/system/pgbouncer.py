@@ -11,7 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from tests.support.system.servers import Server, _need, _unprivileged_account, free_port
+from tests.support.system.servers import Server, free_port, require_binary, unprivileged_account
 
 
 def _binary() -> str | None:
@@ -52,10 +52,10 @@ class PgBouncer(Server):
         (self.folder / "pgbouncer.ini").write_text("\n".join(lines) + "\n")
 
     def _start_process(self):
-        account = _unprivileged_account() if os.geteuid() == 0 else None  # It refuses to run as root.
+        account = unprivileged_account() if os.geteuid() == 0 else None  # It refuses to run as root.
         for path in (self.folder, *self.folder.iterdir()) if account else ():
             os.chown(path, account.pw_uid, account.pw_gid)
-        return self._spawn([_need(_binary(), self.package), "pgbouncer.ini"], {}, account)
+        return self._spawn([require_binary(_binary(), self.package), "pgbouncer.ini"], {}, account)
 
     def _ready(self) -> bool:
         with suppress(OSError), socket.create_connection(("127.0.0.1", self.port), timeout=2):

@@ -265,7 +265,7 @@ class RabbitMQ(Server):
         return done.stdout
 
     def _program(self, name: str) -> str:
-        return _need(_rabbitmq_binary(name), self.package)
+        return require_binary(_rabbitmq_binary(name), self.package)
 
     def _prepare(self) -> None:
         self.port, self.management_port, self.dist_port, self.epmd_port = (free_port() for _ in range(4))
@@ -345,7 +345,7 @@ class Postgres(Server):
         super().__init__(folder)
         self.password = secrets.token_hex(12)
         self.data = folder / "data"
-        self.account = _unprivileged_account() if os.geteuid() == 0 else None
+        self.account = unprivileged_account() if os.geteuid() == 0 else None
 
     @classmethod
     def installed(cls) -> bool:
@@ -390,7 +390,7 @@ class Postgres(Server):
         # --no-sync is about making the cluster only; the server itself runs with fsync on.
         # With SCRAM each of the tests' many thousand connections would derive a key first.
         options = ["--auth=md5", "--username=tester", "--encoding=UTF8", "--locale=C", "--no-sync"]
-        initdb = _need(postgres_binary("initdb"), self.package)
+        initdb = require_binary(postgres_binary("initdb"), self.package)
         command = [initdb, *options, f"--pwfile={login}", f"--pgdata={self.data}"]
         made = self._spawn(command, {}, self.account)
         if made.wait(START_DEADLINE_S) != 0:
@@ -407,7 +407,7 @@ class Postgres(Server):
             "log_timezone": "UTC",
         }
         options = [part for key, value in settings.items() for part in ("-c", f"{key}={value}")]
-        command = [_need(postgres_binary("postgres"), self.package), "-D", str(self.data), *options]
+        command = [require_binary(postgres_binary("postgres"), self.package), "-D", str(self.data), *options]
         return self._spawn(command, {}, self.account)
 
     def _ready(self) -> bool:
@@ -432,13 +432,13 @@ def chromium_binary() -> str | None:
     return shutil.which("chromium")
 
 
-def _need(binary: str | None, package: str) -> str:
+def require_binary(binary: str | None, package: str) -> str:
     if binary is None:
         raise StartFailed(f"{package} is missing; install it with: apt-get install {package}")
     return binary
 
 
-def _unprivileged_account() -> pwd.struct_passwd:
+def unprivileged_account() -> pwd.struct_passwd:
     names = {account.pw_name: account for account in pwd.getpwall()}
     return names.get("postgres") or names["nobody"]
 
