@@ -12,8 +12,8 @@ from typing import Final, Protocol
 from domain.settings import Mode
 
 LOCAL_ONLY_TAG: Final = "local-only"
-_SPELLINGS: Final = re.compile("local[-_ ]only", re.IGNORECASE)
-"""`Local_Only` counts too, because nothing would warn its sender before the upload."""
+_SPELLINGS: Final = re.compile("local.?only", re.IGNORECASE)
+"""`Local_Only` and `localOnly` count too, because nothing would warn its sender before the upload."""
 _LIST_NOTATION: Final = " \t\r\n[]\"'"
 
 

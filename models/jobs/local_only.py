@@ -25,7 +25,8 @@ def protect_document(document_id: UUID, *, now: datetime) -> None:
 
 def is_local_only() -> Any:
     """The SQL condition for `has_local_only_tag`."""
-    return Job.tags.cast("TEXT").ilike('%"local_only"%')  # The underscore matches any separator.
+    tags = Job.tags.cast("TEXT")
+    return tags.ilike('%"local_only"%') | tags.ilike('%"localonly"%')  # The underscore matches any separator.
 
 
 def count_leaving_jobs(configured: Mode, now: datetime) -> int:

@@ -75,7 +75,7 @@ def redo(site, **fields):
 LOCAL = ("completed", "mock", True)
 
 
-@pytest.mark.parametrize("tag", [TAG, "Local_Only"])
+@pytest.mark.parametrize("tag", [TAG, "Local_Only", "localOnly"])
 def test_a_submit_token_keeps_a_document_local_in_real_mode_without_budget(site, sent, tag):
     daily_budget(site, 0)
     job = run(site, submit(site, BOOK, tags=tag))
