@@ -65,6 +65,7 @@ def _section(path: tuple[str, ...], command: click.Command, shared: list[str]) -
     context = click.Context(command)
     usage = [f"parsegate {' '.join(path)}"]
     usage += [piece for parameter in command.params for piece in parameter.get_usage_pieces(context)]
+    usage += [f"{option.opts[0]} {str(option.name).upper()}" for option in _options(command) if option.required]
     usage += [f"[{option.opts[0]}]" for option in _options(command) if _option_line(option) in shared]
     blocks = [f"## `{usage[0]}`"]
     if len(usage) > 1:
