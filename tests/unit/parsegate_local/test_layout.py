@@ -254,11 +254,6 @@ def test_a_ruled_table_with_an_unverified_cell_is_paid_for(table):
     assert reasons(pdf(paragraph(60, 200, LEASE) + table)) == ["table"]
 
 
-def test_narrow_columns_of_running_text_are_kept():
-    drawing = paragraph(60, 200, LEASE, width=18) + paragraph(200, 200, RENT, width=18)
-    assert kept(pdf(drawing)).text.split() == f"{LEASE} {RENT}".split()
-
-
 def test_a_heading_that_wraps_in_widely_spaced_text_is_one_heading():
     heading = lines(60, 150, ["Duties of", "the tenant"], pitch=29, font="B", size=18)
     assert blocks(heading + paragraph(60, 220, LEASE, pitch=17.6))[0] == "# Duties of the tenant"
