@@ -49,8 +49,8 @@ _MAX_LABEL_WORDS: Final = 5
 """A longer line that ends in a colon introduces a list."""
 _MAX_VALUE_CHARACTERS: Final = 40
 """Bounds the time for matching `_VALUE`."""
-_MIN_CELL_TURNS: Final = 6
-"""The drawing goes left and right this often in a table of three rows. Columns need two turns, or four with notes."""
+_MIN_CELL_RUNS: Final = 6
+"""The drawing goes left and right this often in a table of three rows. Columns need two runs, or four with notes."""
 _VALUE: Final = re.compile(r"\W*\d[\d\W]*\w{0,4}\W*")
 
 Column = list[Line]
@@ -72,7 +72,10 @@ def reading_order(lines: list[Line]) -> Order:
 
 
 def _divide(lines: list[Line], order: Order, *, depth: int) -> None:
-    """`depth` counts the gutters that these lines already stand beside."""
+    """Divide lines into columns, and add them to the reading order.
+
+    `depth` counts the gutters that these lines already stand beside.
+    """
     while lines:
         rows = bands(lines)
         gutter = _column_gutter(rows, order) if depth < _MAX_DEPTH else None
@@ -103,14 +106,14 @@ def _column_gutter(rows: list[list[Line]], order: Order) -> Gutter | None:
 
 
 def _is_column_of_one_line(gutter: Gutter) -> bool:
-    """The last column of an article may end after a line."""
+    """Whether a single line beside prose is a column of its own. The last column of an article may end after a line."""
     is_beside = all(gutter.facing) and len(gutter.left) >= _MIN_ARTICLE_LINES
-    return is_beside and _is_prose(gutter.left) and _is_drawn_in_turn(gutter.left, gutter.right)
+    return is_beside and _is_prose(gutter.left) and _is_drawn_left_first(gutter.left, gutter.right)
 
 
 def _is_accident(gutter: Gutter, left: list[Line], right: list[Line]) -> bool:
     """Whether the wide spaces of a few justified lines happen to stand below each other."""
-    if gutter.facing_rows > _MAX_ACCIDENT_ROWS or _is_drawn_in_turn(left, right):
+    if gutter.facing_rows > _MAX_ACCIDENT_ROWS or _is_drawn_left_first(left, right):
         return False
     if abs(left[0].size - right[0].size) > _SIZE_TOLERANCE_PT:
         return False
@@ -131,7 +134,7 @@ def _is_table(gutter: Gutter, left: list[Line], right: list[Line]) -> bool:
         return False
     if has_values:
         return True
-    if _is_drawn_in_turn(left, right):
+    if _is_drawn_left_first(left, right):
         return False
     groups = level_groups([*left, *right])
     has_third_column = sum(len(group) > 2 for group in groups) >= len(groups) / 2
@@ -188,8 +191,11 @@ def _is_long(line: Line) -> bool:
     return is_wide and 2 * letters > len(line.text)
 
 
-def _is_drawn_in_turn(left: list[Line], right: list[Line]) -> bool:
-    """A bullet may be drawn at any time, so each line counts by its last word."""
+def _is_drawn_left_first(left: list[Line], right: list[Line]) -> bool:
+    """Whether the file draws all of the left side before the right.
+
+    A bullet may be drawn at any time, so each line counts by its last word.
+    """
     return max(line.words[-1].order for line in left) < min(line.words[-1].order for line in right)
 
 
@@ -222,7 +228,7 @@ def _sections(gutter: Gutter, rows: list[list[Line]]) -> list[tuple[list[Line], 
         ([line for line in piece if line in on_left], [line for line in piece if line not in on_left])
         for piece in pieces
     ]
-    if all(_is_drawn_in_turn(left, right) for left, right in sections if left and right):
+    if all(_is_drawn_left_first(left, right) for left, right in sections if left and right):
         return sections
     return [(gutter.left, gutter.right)]
 
@@ -236,8 +242,8 @@ def _has_table_rows(gutter: Gutter, paired: list[tuple[list[Line], list[Line]]])
     sizes = [round(median(line.size for line in left)) for left, _ in paired]
     in_order = sorted([*gutter.left, *gutter.right], key=lambda line: line.words[-1].order)
     on_left = set(gutter.left)
-    turns = [len(list(turn)) for _, turn in groupby(in_order, key=on_left.__contains__)]
-    is_drawn_by_cells = len(turns) >= _MIN_CELL_TURNS and median(turns) > 1
+    runs = [len(list(run)) for _, run in groupby(in_order, key=on_left.__contains__)]
+    is_drawn_by_cells = len(runs) >= _MIN_CELL_RUNS and median(runs) > 1
     return len(set(sizes)) < len(sizes) or is_drawn_by_cells
 
 
@@ -245,7 +251,7 @@ def _is_verified(paired: list[tuple[list[Line], list[Line]]], depth: int) -> boo
     if depth >= _MAX_VERIFIED_DEPTH or not paired:
         return False
     return all(
-        _is_drawn_in_turn(left, right) and _is_prose(rows_of(left)) and _is_prose(rows_of(right))
+        _is_drawn_left_first(left, right) and _is_prose(rows_of(left)) and _is_prose(rows_of(right))
         for left, right in paired
     )
 
