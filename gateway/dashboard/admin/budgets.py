@@ -19,6 +19,7 @@ from domain.money.budgets import (
     BudgetKey,
     BudgetScope,
     Period,
+    each_user_budget,
     parse_budget_key,
     user_budget,
 )
@@ -106,13 +107,14 @@ class EditBudgetPage(_BudgetForm):
     def _loader(self, req: falcon.asgi.Request, fields: Mapping[str, str]) -> PageLoader:
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             balance = get_balance(_key_of(req), formatter.now, self._settings.budget_timezone)
+            has_default = self._has_default(balance.key, formatter.now)
             forecast = forecast_budgets([balance], formatter.now, self._settings.budget_timezone)[balance.key]
             return {
                 "budget": budget_view(balance, forecast, self._settings.thresholds, formatter),
                 "fields": {"limit": _limit_text(balance), **fields},
                 "changed": f"{formatter.time(balance.changed_at)} by {balance.changed_by}",
-                "is_users": balance.key.scope is BudgetScope.USER,
-                "may_remove": _may_remove(balance),
+                "has_default": has_default,
+                "may_remove": _may_remove(balance, has_default=has_default),
                 "zone": formatter.zone.key,
             }
 
@@ -125,7 +127,7 @@ class EditBudgetPage(_BudgetForm):
                 with only_field("limit"):
                     limit = parse_money("Limit", fields.get("limit", ""))
                 return _amount_body(key, "limit", limit)
-            case "remove_limit" if key.scope is BudgetScope.USER:
+            case "remove_limit" if self._has_default(key, now):
                 return {"budget": str(key), "limit_usd": DEFAULT_LIMIT}
             case "remove_limit":
                 return _amount_body(key, "limit", None)
@@ -141,10 +143,15 @@ class EditBudgetPage(_BudgetForm):
                 return {"budget": str(key), "extra_usd": "0"}
         raise RequestRejected("Unknown action. Reload the page and try again.")
 
+    def _has_default(self, key: BudgetKey, now: datetime) -> bool:
+        """True for a user's budget while ``each-user`` has a limit for its period."""
+        defaults = find_balances([each_user_budget(key.period)], now, self._settings.budget_timezone)
+        return key.scope is BudgetScope.USER and any(default.amount is not None for default in defaults)
 
-def _may_remove(balance: Balance) -> bool:
+
+def _may_remove(balance: Balance, *, has_default: bool) -> bool:
     """Whether there is a limit to remove. A user's own ``unlimited`` is one, because it overrides ``each-user``."""
-    if balance.key.scope is BudgetScope.USER:
+    if has_default:
         return not balance.is_inherited
     return balance.amount is not None and balance.key != GLOBAL_DAY
 
