@@ -14,6 +14,7 @@ from peewee import JOIN, OP, SQL, Expression, Select, fn
 from domain.job.coverage import needed_pages, offer_of
 from domain.job.duplicates import disables_cache, owner, submission_tag, work_key_for
 from domain.job.events import SharingEnded
+from domain.job.offers import Parse
 from domain.job.plan import KnownPages
 from domain.job.sharing import Freshness, abandoned_since, known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
@@ -104,8 +105,13 @@ def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:
     found = [_job_and_attempt(row) for row in rows]
     if job.is_private:
         found += [(own, None) for own in _shared_jobs_of_same_user(job, settings)]
-    others = [(other, attempt) for other, attempt in found if other.retired_key is None]
-    retirements = [parse for other, _ in found if other.retired_key is not None for parse in offer_of(other).parses]
+    others = []
+    retirements: list[Parse] = []
+    for other, attempt in found:
+        if other.retired_key is not None:
+            retirements += offer_of(other).parses
+        else:
+            others.append((other, attempt))
     freshness = replace(freshness, retirements=retirements)
     known = [pages for other, attempt in others for pages in known_pages(job, other, attempt, freshness)]
     return Duplicates(freshness, known, may_have_abandoned=any(other.state in _ABANDONING for other, _ in others))

@@ -51,7 +51,7 @@ def test_clock_skew_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
 
 def test_mode_comes_from_the_database_not_local_settings(tmp_path: Path) -> None:
     with state_of("sqlite", tmp_path) as url:
-        assert run_check("mode", url).message.startswith("mock")
+        assert run_check("mode", url).message.startswith("local")
         configure_mode(Mode.REAL, now=datetime.now(UTC))
         assert run_check("mode", url).message.startswith("real (")
         assert (provider := run_check("provider", url)).ok
