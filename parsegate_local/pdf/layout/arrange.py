@@ -21,8 +21,8 @@ from parsegate_local.pdf.layout.headings import (
     unmark_stationery,
 )
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
-from parsegate_local.pdf.layout.margins import margin_columns, split_margins, without_line_numbers
-from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, ends_sentence, have_one_size, runs_into
+from parsegate_local.pdf.layout.margins import margin_columns, possible_column_ends, split_margins, without_line_numbers
+from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
 from parsegate_local.pdf.layout.words import Word
 
 _MAX_FOOTNOTE_RATIO: Final = 0.93
@@ -35,7 +35,7 @@ class Arrangement:
 
     Args:
         lines: before they were joined across gaps, also those in tables.
-        body: the lines and the places of tables that were read as neither header nor footer.
+        body: the lines and the places of tables that were not surely read as a header or footer.
     """
 
     parts: list[Block | Table] = field(default_factory=list)
@@ -65,8 +65,9 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) 
     else:
         order = reading_order(body)
         result.doubts = order.doubts
-        if _may_end_in_header(header, body):
+        if unsure := list(filter(within.holds, possible_column_ends(header, body, footer))):
             result.doubts.add(Doubt.READING_ORDER)
+            result.body = [*body, *unsure]
         main = _parts(order.columns, stand_ins, is_typewritten=is_typewritten)
         mark_headings([part for part in main if isinstance(part, Block)], every_line)
 
@@ -95,15 +96,6 @@ def _with_whole_sentences(
         body = [*body, *footer]
         footer = []
     return header, body, footer
-
-
-def _may_end_in_header(header: list[Line], body: list[Line]) -> bool:
-    """Whether a line of the header may be the top of a last column: it ends the sentence that the body leaves open."""
-    if not header or not body:
-        return False
-    last = max(body, key=lambda line: line.words[-1].order)
-    beside = (line for line in header if line.left > last.right and line.words[0].order > last.words[-1].order)
-    return not ends_sentence(last) and any(ends_sentence(line) and have_one_size(last, line) for line in beside)
 
 
 def _baseline(line: Line) -> float:

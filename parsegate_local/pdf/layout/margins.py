@@ -129,6 +129,25 @@ def split_margins(lines: list[Line], page: Box, body: Box) -> tuple[list[Line], 
     return header, main, footer
 
 
+def possible_column_ends(header: list[Line], body: list[Line], footer: list[Line]) -> list[Line]:
+    """Return the lines of a header that may begin a column instead, and those of a footer that may end one."""
+    tops = [line for line in header if _may_begin_column(line, body)]
+    bottoms = [line for line in footer if _may_end_column(line, body)]
+    return [line for line in (*tops, *bottoms) if not _FIGURE.fullmatch(line.text)]
+
+
+def _may_begin_column(line: Line, body: list[Line]) -> bool:
+    """Whether a line is drawn after some of the body, and stands to the right of all that."""
+    earlier = [other for other in body if other.first_drawn < line.first_drawn]
+    return bool(earlier) and around(earlier).right < line.left
+
+
+def _may_end_column(line: Line, body: list[Line]) -> bool:
+    """Whether a line is drawn within the body, and all the rest of that stands to its right."""
+    later = [other for other in body if other.first_drawn > line.first_drawn]
+    return 0 < len(later) < len(body) and line.right < around(later).left
+
+
 def margin_columns(lines: list[Line]) -> list[list[Line]]:
     """Return the parts of a header or a footer, each with one line for each baseline. They raise no doubt."""
     columns: list[list[Line]] = []

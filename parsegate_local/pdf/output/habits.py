@@ -20,6 +20,8 @@ _MIN_MARKED_KOREAN_SHARE: Final = 0.2
 """Of the line ends in Korean. A word has about three letters, so at least a third of them fall between words."""
 _MAX_FLUSH_EM: Final = 0.1
 """Lines that end this close together reach equally far."""
+_MIN_FLUSH_SHARE: Final = 0.8
+"""Of the lines in a justified column. The rest allows for lines that were ended on purpose."""
 _MIN_ROOM_EM: Final = 1.5
 """For a space and one Korean letter."""
 _MIN_ROOMY_LINES: Final = 2
@@ -42,9 +44,19 @@ class Habits:
     def would_have_space(self, line: Line) -> bool:
         """Whether the file would have a space character at the end of this line, if it ended between words.
 
-        LibreOffice writes one only where it fits, so some line that has one must reach as far.
+        LibreOffice writes one only where it fits, so some line that has one must reach clearly further.
+        In a justified column none can, and it must only reach as far.
         """
-        reach = line.right - _MAX_FLUSH_EM * line.size
+        tolerance = _MAX_FLUSH_EM * line.size
+        flush = [abs(upper.right - line.right) <= tolerance for upper, _, _ in self._wraps if upper.shares_column(line)]
+        is_justified = sum(flush) >= _MIN_FLUSH_SHARE * len(flush)
+        return self._has_space_beyond(line.right + (-tolerance if is_justified else tolerance), line)
+
+    def might_have_space(self, line: Line) -> bool:
+        """Like `would_have_space`, but also true where a space may just not have fitted."""
+        return self._has_space_beyond(line.right - _MAX_FLUSH_EM * line.size, line)
+
+    def _has_space_beyond(self, reach: float, line: Line) -> bool:
         return self._marks_spaces and any(
             upper.ends_with_space and upper.right >= reach and upper.shares_column(line) for upper, _, _ in self._wraps
         )

@@ -46,6 +46,8 @@ _MIN_ADDED_HYPHENS: Final = 2
 _MIN_WORDS_OF_FULL_LINE: Final = 6
 _MIN_LETTERS_OF_REAL_WORD: Final = 4
 """The word lists have almost every shorter string of letters."""
+_MIN_PREFIXED_LETTERS: Final = 7
+"""As in "non-traditional". Shorter words often make one that never has a hyphen, like "nonsense" or "antithesis"."""
 _MAX_GERMAN_PREFIX_LETTERS: Final = 6
 """As in "zurück-geben" and "wider-sprechen", which never have a hyphen."""
 _MAX_WORD_LETTERS: Final = 40
@@ -135,6 +137,8 @@ class Vocabulary:
         form = line.words[-1].hyphen_form
         if hyphen is Hyphen.LIKELY_DROPPED and form in self._added_forms:
             return Hyphen.DROPPED
+        if hyphen is Hyphen.KEPT and form in self._added_forms:
+            return Hyphen.LIKELY_KEPT  # the words and the drawing disagree
         if hyphen in {Hyphen.LIKELY_DROPPED, Hyphen.LIKELY_KEPT} and self._added_forms and form == PLAIN_HYPHEN:
             return Hyphen.KEPT
         return hyphen
@@ -162,10 +166,13 @@ class Vocabulary:
         """The parts make a listed word, which some writers still spell with a hyphen."""
         if self._is_plainly_split(first, second):
             return Hyphen.DROPPED
-        if not self._splits_words:
-            return Hyphen.KEPT if first in _LOOSE_PREFIXES or self._never_splits_words else Hyphen.LIKELY_DROPPED
+        if self._never_splits_words:
+            return Hyphen.KEPT
         if first in _LOOSE_PREFIXES:
-            return Hyphen.LIKELY_KEPT
+            is_prefixed = self._language == "en" and len(second) >= _MIN_PREFIXED_LETTERS and self.knows(second)
+            return Hyphen.KEPT if is_prefixed and not self._splits_words else Hyphen.LIKELY_KEPT
+        if not self._splits_words:
+            return Hyphen.LIKELY_DROPPED
         # Only the English list can be trusted with compounds. The others have "rendezvous" and "schwarzweiß".
         if self._language == "de":
             is_compound = not is_capitalized and len(first) > _MAX_GERMAN_PREFIX_LETTERS

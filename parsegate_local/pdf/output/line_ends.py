@@ -153,7 +153,7 @@ class Joiner:
         if not end.is_full:
             return False
         is_overlong = " " not in end.line.text and len(end.before) >= _MIN_OVERLONG_LETTERS
-        return is_overlong or self.habits.has_east_asian_text or self.habits.would_have_space(end.line)
+        return is_overlong or self.habits.has_east_asian_text or self.habits.might_have_space(end.line)
 
     def _judge_cut(self, end: LineEnd) -> Joint:
         first = _LAST_LETTERS.search(end.before[-_MAX_WORD_LETTERS:])

@@ -48,6 +48,20 @@ def test_hyphens_that_are_drawn_apart_are_dropped_without_a_word_list():
     assert page.markdown == "Grupa polsko-niemiecka spotyka sie w starej szkole poniedzialek rano."
 
 
+def test_a_hyphen_after_what_may_be_a_prefix_or_a_syllable_is_paid_for():
+    texts = ["El club se junta el primer lunes del mes en la anti-", "gua escuela de los socios y las familias."]
+    assert reasons(pdf(lines(60, 200, texts))) == ["layout"]
+
+
+def test_a_hyphen_that_suits_the_words_but_is_drawn_like_an_added_one_is_paid_for():
+    texts = ["The well-known tenant of the house is Okon", "kwo, and the owner of the garden is Mac"]
+    drawing = b"".join(
+        text(60, top, words, font="M", size=10) + text(60 + 6 * len(words), top, "-", font="M", size=10)
+        for top, words in zip((200, 212), texts, strict=True)
+    )
+    assert reasons(pdf(drawing + text(60, 224, "Donald of the same town.", font="M", size=10))) == ["layout"]
+
+
 def test_a_number_beside_the_last_line_of_its_clause_is_paid_for():
     clause = lines(
         90, 300, ["A plot that has not been worked for a whole season is offered to others after", "30 days."]

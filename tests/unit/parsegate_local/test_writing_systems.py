@@ -89,6 +89,25 @@ def test_the_top_of_a_last_column_is_not_taken_for_a_header():
     assert Doubt.READING_ORDER in written(heading + column + rest)[1]
 
 
+def first_column(rows):
+    heading = glyphs_of("委員会の役割", baseline=50, style=Style(Font("Sample"), 16.0))
+    return heading + [
+        glyph for row in range(rows) for glyph in glyphs_of("業者はこれを通常配送と呼びます。", baseline=90 + 18 * row)
+    ]
+
+
+def test_the_heading_of_a_short_last_column_is_not_taken_for_a_header():
+    heading = glyphs_of("契約の解除", left=260, baseline=48, style=Style(Font("Sample"), 13.0))
+    rest = glyphs_of("雨のあとは道がすべりやすくなります。", left=260, baseline=90)
+    assert Doubt.READING_ORDER in written(first_column(30) + heading + rest)[1]
+
+
+def test_the_end_of_a_first_column_is_not_taken_for_a_footer():
+    end = glyphs_of("別料金になります。", baseline=760)
+    rest = glyphs_of("雨のあとは道がすべりやすくなります。", left=260, baseline=90)
+    assert Doubt.READING_ORDER in written(first_column(36) + end + rest)[1]
+
+
 @pytest.mark.parametrize(
     "lines",
     [
@@ -139,6 +158,14 @@ KOREAN = ("모든 직원에게 새로운 임시출입", "증은 월말까지만 
 
 def test_korean_lines_are_joined_by_the_space_characters_at_their_ends():
     assert read(*KOREAN) == ("".join(KOREAN), set())
+
+
+def test_a_korean_line_that_may_have_had_no_room_for_its_space_is_a_doubt():
+    glyphs = glyphs_of("증은 월말까지만 즉시 신고하고 ") + glyphs_of(
+        "모든 직원에게 새로운 출입증을", left=60.1, baseline=318
+    )
+    glyphs += glyphs_of("다음 달부터 회사 사무실에서 ", baseline=336) + glyphs_of("발급합니다.", baseline=354)
+    assert written(glyphs)[1] == {Doubt.LINE_END}
 
 
 def test_korean_lines_without_them_are_a_doubt():
