@@ -12,9 +12,9 @@ from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.columns import Column, reading_order
 from parsegate_local.pdf.layout.contents import contents_blocks, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
+from parsegate_local.pdf.layout.heading_runs import settle_heading_runs
 from parsegate_local.pdf.layout.headings import (
     body_size,
-    join_numbered_headings,
     mark_headings,
     mark_list_depths,
     possible_titles,
@@ -77,7 +77,7 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) 
         blocks = [part for part in top if isinstance(part, Block)]
         mark_headings(possible_titles(blocks, page, body_size(every_line)), every_line)
     unmark_stationery([part for part in (*top, *main, *bottom) if isinstance(part, Block)], page, within)
-    result.parts = join_numbered_headings([*top, *main, *bottom])
+    result.parts = settle_heading_runs([*top, *main, *bottom])
     mark_list_depths([part for part in result.parts if isinstance(part, Block)])
     return result
 

@@ -8,9 +8,9 @@ from itertools import zip_longest
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box
-from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line, rows_of
-from parsegate_local.pdf.layout.markers import is_bullet, is_number
+from parsegate_local.pdf.layout.markers import is_bullet
 from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
 
 _MIN_SIZE_RATIO: Final = 1.15
@@ -132,22 +132,6 @@ def _is_letterhead(below_name: Block, page: Box) -> bool:
     return all(len(line.text) <= _MAX_ADDRESS_CHARACTERS for line in lines) and any(
         _ADDRESS.search(line.text) for line in lines
     )
-
-
-def join_numbered_headings(parts: list[Block | Table]) -> list[Block | Table]:
-    """Join each heading that is only a number, such as "III.", to the heading after it."""
-    joined: list[Block | Table] = []
-    for part in parts:
-        last = joined[-1] if joined else None
-        if isinstance(last, Block) and isinstance(part, Block) and _is_number_of(last, part):
-            last.lines += part.lines
-        else:
-            joined.append(part)
-    return joined
-
-
-def _is_number_of(first: Block, second: Block) -> bool:
-    return first.kind is second.kind is Kind.HEADING and len(first.lines) == 1 and is_number(first.lines[0].text)
 
 
 def _stands_out(block: Block, size: float, *, is_bold_rare: bool) -> bool:

@@ -64,3 +64,49 @@ def test_a_style_keeps_its_level_on_a_page_without_the_larger_ones(monkeypatch):
 
 def test_a_subsection_is_below_its_section_although_it_is_set_larger():
     assert headings(sections(("1 Rent", 11), ("1.1 Amount", 12))) == ["### 1 Rent", "#### 1.1 Amount"]
+
+
+def centred(top, words, width):
+    """`width` is that of the words, in points."""
+    return text(300 - width / 2, top, words, font="B")
+
+
+@pytest.mark.parametrize(
+    ("below", "expected"),
+    [("Repairs", ["Owner:", "Repairs"]), ("", ["Owner:", "Ann Smith"])],
+    ids=["heads nothing", "heads text"],
+)
+def test_a_bold_name_under_a_label_is_a_heading_only_if_text_follows(below, expected):
+    label = text(60, 200, "Owner:", font="B") + text(60, 215, "Ann Smith", font="B", size=12)
+    page = paragraph(60, 120, RENT) + label + text(60, 245, below, font="B") + paragraph(60, 270, LEASE)
+    assert [found.lstrip("# ") for found in headings(page)] == expected
+
+
+@pytest.mark.parametrize(("date", "width"), [("Adopted August 5, 2024", 130), ("Adopted 1-14-2022", 98)])
+def test_a_date_centred_under_a_title_is_no_heading(date, width):
+    page = centred(150, "Charter", 40) + centred(180, date, width) + paragraph(60, 220, LEASE)
+    assert headings(page) == ["### Charter"]
+
+
+def test_a_date_that_heads_an_entry_is_a_heading():
+    page = text(60, 150, "Meetings", font="B") + text(60, 180, "5 August 2024", font="B") + paragraph(60, 205, LEASE)
+    assert headings(page) == ["### Meetings", "### 5 August 2024"]
+
+
+def test_a_centred_title_is_one_heading_although_its_lines_are_short():
+    title = centred(150, "Technical Charter", 94) + centred(164, "for", 15) + centred(178, "Northlight Mutual", 80)
+    assert headings(title + paragraph(60, 220, LEASE)) == ["### Technical Charter for Northlight Mutual"]
+
+
+@pytest.mark.parametrize(
+    ("title", "size", "expected"),
+    [
+        ("Repairs", 24, ["# Chapter 3 Repairs"]),
+        ("Repairs", 14, ["# Chapter 3", "## Repairs"]),
+        ("Article 1", 20, ["# Chapter 3", "# Article 1"]),
+    ],
+    ids=["title", "smaller section", "numbered section"],
+)
+def test_the_number_of_a_chapter_is_joined_to_its_title(title, size, expected):
+    page = text(60, 200, "Chapter 3", font="B", size=20) + text(60, 250, title, font="B", size=size)
+    assert headings(page + paragraph(60, 290, LEASE)) == expected
