@@ -14,7 +14,6 @@ from uuid import UUID
 from actors.admission.reservations import page_limits_of, reservation_for
 from actors.context import Context, log
 from actors.recovery.in_doubt import bind_provider_job, cancel_provider_job, created_event, record_surplus
-from actors.recovery.search import is_in_doubt
 from actors.transitions import apply
 from domain.errors import ParsegateError
 from domain.job import events
@@ -76,7 +75,8 @@ def handle_orphan(context: Context, provider_job: ProviderJob) -> bool:
             return True  # The job is about to need it, so it keeps running.
     elif attempt.provider_job_id == provider_job.id:
         return True
-    elif is_in_doubt(attempt):
+    elif attempt.state in {AttemptState.SUBMITTING, AttemptState.IN_DOUBT}:
+        # A worker with an old snapshot may find the job before its create call has returned.
         bind_provider_job(context, attempt.job_id, attempt.attempt_id, provider_job)
         return True
     elif outcome := _adopt(context, get_snapshot(attempt.job_id), provider_job):

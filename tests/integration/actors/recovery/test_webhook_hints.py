@@ -10,6 +10,7 @@ from uuid import uuid4
 import pytest
 
 from actors.recovery.in_doubt import recover_after_restart, search_in_doubt
+from actors.recovery.orphans import handle_orphan
 from actors.scheduler.loop import sweep
 from actors.steps.ingest_003 import ingest_003
 from domain.job.events import Hinted
@@ -55,6 +56,19 @@ def check_ingested_soon(world: World, job: Job) -> None:
     sweep(world.services)
     world.drain()
     assert records.get_job(job.job_id).state == JobState.COMPLETED
+
+
+def test_a_stale_worker_does_not_take_a_job_that_is_being_created_for_a_surplus(world, hooks) -> None:
+    """It read the job before another worker sent it, and checks a hint while that create call is unanswered."""
+
+    def confirm_hint(exchange: Exchange) -> None:
+        if (exchange.method, exchange.path) == ("POST", PARSE):
+            handle_orphan(world.services, world.services.provider.get(exchange.response_json["id"]))
+
+    hooks.on_response = confirm_hint
+    job = world.submit_sample()
+    world.drain()
+    check_paid_once(world, job)
 
 
 def test_hint_is_kept_when_the_limiter_postpones_the_webhook(world: World, hooks: ProxyHooks) -> None:
