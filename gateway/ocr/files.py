@@ -116,6 +116,8 @@ class OcrFiles(Resource):
         """
         async with self._uploads.receive(req) as upload:
             given = {name: values[0] for name, values in upload.fields.items()}
+            if given.get("expiry") == "null":  # A form has no other way to send JSON's null.
+                del given["expiry"]
             fields = validate_object(OcrFileFields, given)
             lifetime = None if fields.expiry is None else timedelta(hours=fields.expiry)
             save = partial(self._files.save, upload, bearer_of(req), fields.purpose, lifetime=lifetime)

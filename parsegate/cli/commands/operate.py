@@ -176,31 +176,30 @@ def _isoformat(moment: datetime | None) -> str | None:
 def _print_tokens(rows: Sequence[Mapping[str, Any]], now: str) -> None:
     from parsegate.cli.tables import print_table, text_cells, text_table
 
-    table = text_table("name", "scope", "tenant", "user", "budget", "created", "used", "state")
+    columns = ["name", "scope", "tenant", "user", "budget", "created", "used", "state"]
+    if all(row["user_id"] is None for row in rows):
+        columns.remove("user")
+    table = text_table(*columns)
     for row in rows:
-        expires_at, last_used_at = row["expires_at"], row["last_used_at"]
-        state = (
-            "active"
-            if expires_at is None
-            else f"until {expires_at[:10]}"
-            if expires_at > now
-            else f"expired {expires_at[:10]}"
-        )
-        if row["revoked_at"]:
-            state = f"revoked {row['revoked_at'][:10]}"
-        created, last_used = row["created_at"][:10], last_used_at[:10] if last_used_at else "never"
-        cells = (
-            row["name"],
-            row["scope"],
-            row["tenant"],
-            _format_user(row),
-            _format_budgets(row),
-            created,
-            last_used,
-            state,
-        )
-        table.add_row(*text_cells(*cells))
+        cells = {
+            **row,
+            "user": _format_user(row),
+            "budget": _format_budgets(row),
+            "created": row["created_at"][:10],
+            "used": row["last_used_at"][:10] if row["last_used_at"] else "never",
+            "state": _format_state(row, now),
+        }
+        table.add_row(*text_cells(*(cells[name] for name in columns)))
     print_table(table)
+
+
+def _format_state(row: Mapping[str, Any], now: str) -> str:
+    expires_at = row["expires_at"]
+    if row["revoked_at"]:
+        return f"revoked {row['revoked_at'][:10]}"
+    if expires_at is None:
+        return "active"
+    return f"until {expires_at[:10]}" if expires_at > now else f"expired {expires_at[:10]}"
 
 
 def _format_user(row: Mapping[str, Any]) -> str:

@@ -294,7 +294,11 @@ def test_the_triggers_watch_every_column_that_the_entries_read(state):
 def test_the_migration_covers_existing_jobs(kind, tmp_path):
     with database_of(kind, tmp_path) as url:
         open_database(url)
-        in_order = sorted(steps(), key=lambda step: step[1] in {"usage_entries", "direct_bills"})
+        # The jobs are written with today's columns, so only the tables of the reports come late.
+        column = "ALTER TABLE job ADD COLUMN blank_pages INTEGER NOT NULL DEFAULT 0;"
+        without_column = [(number, name, sql.replace(column, "")) for number, name, sql in steps()]
+        all_steps = [*without_column, (0, "blank_pages", column)]
+        in_order = sorted(all_steps, key=lambda step: step[1] in {"usage_entries", "direct_bills"})
         known = [(number, name, sql) for number, (_, name, sql) in enumerate(in_order, 1)]
         migrate(known[:-2])
         Writer(0).write(20)

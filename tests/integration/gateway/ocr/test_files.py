@@ -18,7 +18,7 @@ def private_token(user):
 
 
 def test_a_file_can_be_retrieved_by_its_tenant_until_it_is_deleted(site):
-    file = upload(site).json()
+    file = upload(site, expiry="null").json()
     path = f"/v1/files/{file['id']}"
     assert site.http.get(path).json() == file | {"deleted": False}
     other = {"Authorization": f"Bearer {site.gateway.token(tenant='other')}"}
