@@ -55,6 +55,8 @@ class Facts:
     """The jobs of its document, newest first. Empty if the server does not have the document."""
     is_written: bool = False
     """The output folder has every file that this run wants of the entry's job."""
+    has_snapshot: bool = False
+    """It has them under another input's name, such as the one that this file had before."""
     is_on_other_server: bool = False
     """The entry's job went to another server, which may still exist."""
     is_renewal_free: bool = False
@@ -75,6 +77,8 @@ class Action(Enum):
     """Retry the job, which pays only for the pages that its document lacks."""
     COLLECT = auto()
     """Wait for the job, and write its result or report its failure."""
+    COPY = auto()
+    """Copy the result that was written for another input."""
     KEEP = auto()
     """Leave the written result as it is."""
     REFUSE = auto()
@@ -109,6 +113,8 @@ class Reason(Enum):
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()
     """The written result is the best that this run can get without paying for every page again."""
+    HAS_SNAPSHOT = auto()
+    """The server no longer has its paid result, but the output folder has it under another name."""
     RENEWAL_NOT_FREE = auto()
     """Its result is outdated, but renewing it may be billed, so that waits for ``--retry-failed``."""
     OTHER_SERVER = auto()
@@ -145,10 +151,7 @@ def decide(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: C901 - on
             return Decision(Action.KEEP, Reason.HAS_RESULT)
 
     if not facts.jobs:
-        is_paid = entry.origin > Origin.SIMULATOR and not entry.has_failed
-        if is_paid and facts.is_on_other_server:
-            return Decision(Action.REFUSE, Reason.OTHER_SERVER)
-        return Decision(Action.SUBMIT, Reason.BETTER_PARSER if has_better_parser else Reason.LOST)
+        return _replace_lost_job(entry, run, facts)
 
     latest = facts.jobs[0]
     if has_better_parser and not is_redo(latest, entry):
@@ -192,6 +195,17 @@ def needs_another_key(job: Job, run: Run) -> bool:
 def is_redo(job: Job, entry: Entry) -> bool:
     """Whether ``jobs redo`` created this job, to replace the entry's fallback result."""
     return entry.origin == Origin.LOCAL_PARSER and job.job_id != entry.job_id and job.mode == Mode.REAL
+
+
+def _replace_lost_job(entry: Entry, run: Run, facts: Facts) -> Decision:
+    """Decide for an input whose job this server does not have."""
+    is_paid = entry.origin > Origin.SIMULATOR and not entry.has_failed
+    has_better_parser = entry.origin < run.origin
+    if is_paid and facts.has_snapshot and not has_better_parser:
+        return Decision(Action.COPY, Reason.HAS_SNAPSHOT)
+    if is_paid and facts.is_on_other_server:
+        return Decision(Action.REFUSE, Reason.OTHER_SERVER)
+    return Decision(Action.SUBMIT, Reason.BETTER_PARSER if has_better_parser else Reason.LOST)
 
 
 def _renew(entry: Entry, run: Run, facts: Facts) -> Decision | None:

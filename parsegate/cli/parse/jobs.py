@@ -28,7 +28,7 @@ from parsegate.cli.parse.decision import (
     needs_another_key,
 )
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
-from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.outputs import FileFailed, Snapshot, Writer
 from parsegate.cli.parse.plan import Task, file_signature
 from parsegate.cli.parse.quote import is_renewal_free
 from parsegate.cli.parse.records import Job
@@ -47,8 +47,12 @@ class Unchanged(Exception):
     """The input keeps the result that it has. The message, if any, says why its missing pages were not added."""
 
 
+class Copied(Exception):
+    """The input got a copy of another input's written result, and has no job on the server."""
+
+
 class Jobs:
-    """The steps of a task. They raise `FileFailed`, `Unchanged` or the client's errors, and are thread-safe."""
+    """The thread-safe steps of a task. They raise `FileFailed`, `Unchanged`, `Copied` or the client's errors."""
 
     def __init__(
         self, server: Server, manifest: Manifest, writer: Writer, fields: Mapping[str, Any], *, retry_all: bool
@@ -66,15 +70,21 @@ class Jobs:
         )
 
     def preview(self, task: Task) -> Decision:
-        """Return what `start` would do, apart from a free renewal. This changes nothing on the server."""
-        facts = self._facts(task.entry)
+        """Return what `start` would do, apart from a free renewal. This changes nothing on the server.
+
+        Preview every task before starting any, since one task can replace the files that another needs to copy.
+        """
+        facts = self._facts(task)
         self._inherit_local_only(task, facts)
+        if task.entry.job_id is not None and not facts.jobs and not facts.is_written:
+            task.snapshot = self._find_snapshot(task)
+            facts = replace(facts, has_snapshot=task.snapshot is not None)
         return decide(task.entry, self._run_for(task), facts)
 
     def start(self, task: Task) -> Job:
         """Find or create the task's job, and write its result if it has completed."""
         entry = task.entry
-        facts = self._facts(entry)
+        facts = self._facts(task)
         if entry.may_be_outdated and facts.result is not None and facts.result.is_outdated:
             facts = replace(facts, is_renewal_free=is_renewal_free(self._server.client, facts.result, task.input))
         decision = decide(entry, self._run_for(task), facts)
@@ -108,12 +118,19 @@ class Jobs:
             self._manifest.add_local_only(task.input.source, task.input.label, task.fingerprints.content)
             task.is_local_only = True
 
-    def _facts(self, entry: Entry) -> Facts:
+    def _find_snapshot(self, task: Task) -> Snapshot | None:
+        same_content = self._manifest.by_content(task.fingerprints.content)
+        same_job = (entry for entry in same_content if entry.job_id == task.entry.job_id)
+        return next(filter(None, map(self._writer.snapshot, same_job)), None)
+
+    def _facts(self, task: Task) -> Facts:
+        entry = task.entry
         if entry.job_id is None:
             return Facts()
         return Facts(
             jobs=self._server.jobs_of(entry.document_id),
             is_written=self._writer.is_complete(entry),
+            has_snapshot=task.snapshot is not None,
             is_on_other_server=self._server.is_other(entry.server),
         )
 
@@ -128,6 +145,9 @@ class Jobs:
             case Action.COLLECT:
                 assert decision.job is not None
                 return self._collect(task, decision.job.job_id, keeps_result=decision.result is not None)
+            case Action.COPY:
+                self._copy(task)
+                raise Copied
             case Action.KEEP:
                 if decision.reason is Reason.RENEWAL_NOT_FREE:
                     task.entry.warnings.append(OUTDATED_WARNING)
@@ -172,6 +192,16 @@ class Jobs:
         if entry.is_unfinished or job_id == entry.rest_job_id or not job.has_ended:
             task.is_new = True
         return self._record(task, job)
+
+    def _copy(self, task: Task) -> None:
+        assert task.snapshot is not None
+        entry = task.entry
+        self._cancel_if_waiting(task.replaces)
+        self._manifest.save(entry)  # After a crash, the new files must not pass for those of the entry's earlier job.
+        try:
+            self._writer.copy(task.snapshot, entry)
+        finally:
+            self._manifest.save(entry)
 
     def _record(self, task: Task, job: Job) -> Job:
         """Save the job's state in the entry, and write its result if it has completed."""

@@ -5,15 +5,19 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import html
+import itertools
 import os
 import posixpath
 import re
+import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
 from uuid import uuid4
 
+from domain.errors import StoreUnavailable
 from domain.result.artifacts import safe_name
 from parsegate.cli.parse.manifest import Entry, Manifest
 from parsegate.cli.parse.names import FILES_SUFFIX, FORMATS
@@ -35,6 +39,17 @@ _TARGET: Final = re.compile(
 
 class FileFailed(Exception):
     """One input cannot be parsed or saved. The others continue."""
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """A written result, copied to the scratch folder because this run may replace its files."""
+
+    name: str
+    """The `Entry.name` that it was written under."""
+    outputs: Mapping[str, Sequence[str]]
+    """Like `Entry.outputs`, with paths relative to `folder`."""
+    folder: Path
 
 
 def relink(markdown: str, links: Mapping[str, str]) -> str:
@@ -96,6 +111,41 @@ class Writer:
                     self._write_format(entry, kind, _links(artifacts))
         self._remove(set(earlier).difference(artifacts, *entry.outputs.values()))
 
+    def snapshot(self, entry: Entry) -> Snapshot | None:
+        """Set aside an entry's outputs. Return None if one that this run wants is missing or was edited.
+
+        Raises:
+            StoreUnavailable: they cannot be copied. The run ends, since going on would pay for them again.
+        """
+        folder = self._manifest.scratch / uuid4().hex
+        try:
+            outputs = {kind: paths for kind, paths in entry.outputs.items() if all(map(self._is_ours, paths))}
+            if not outputs.keys() >= {*self._formats, ARTIFACTS}:
+                return None
+            for path in itertools.chain(*outputs.values()):
+                (folder / path).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(self._manifest.folder / path, folder / path)
+        except OSError as error:
+            raise StoreUnavailable(f"Cannot copy the result of {entry.label}: {error.strerror}.") from error
+        return Snapshot(entry.name, outputs, folder)
+
+    def copy(self, snapshot: Snapshot, entry: Entry) -> None:
+        """Write a snapshot under the entry's name, and record the outputs in the entry. Raises `FileFailed`."""
+
+        def renamed(path: str) -> str:
+            return entry.name + path.removeprefix(snapshot.name)
+
+        earlier = self._manifest.files(entry.name)
+        links = {_link(path): _link(renamed(path)) for path in snapshot.outputs[ARTIFACTS]}
+        for kind, paths in snapshot.outputs.items():
+            for path in paths:
+                content = (snapshot.folder / path).read_bytes()
+                if kind == "markdown":
+                    content = relink(content.decode(), links).encode()
+                self._put(entry, renamed(path), [content])
+            entry.outputs[kind] = [renamed(path) for path in paths]
+        self._remove(set(earlier).difference(*entry.outputs.values()))
+
     def _write_format(self, entry: Entry, kind: str, links: Mapping[str, str]) -> None:
         path = entry.name + FORMATS[kind]
         with self._client.stream("GET", f"/v1/documents/{entry.job_id}/result", params={"format": kind}) as response:
@@ -151,23 +201,31 @@ class Writer:
 
     def _check_is_ours(self, path: str) -> None:
         target = self._manifest.folder / path
-        if not os.path.lexists(target):
-            return
-        if target.is_file() and not target.is_symlink():
-            with target.open("rb") as file:
-                if hashlib.file_digest(file, "sha256").hexdigest() in self._manifest.hashes(path):
-                    return
-        raise FileFailed(f"{target} was edited or is not a result. Move or delete it, then run the command again.")
+        if os.path.lexists(target) and not self._is_ours(path):
+            raise FileFailed(f"{target} was edited or is not a result. Move or delete it, then run the command again.")
+
+    def _is_ours(self, path: str) -> bool:
+        """Whether the path has a file that a run wrote, and that was not edited since."""
+        target = self._manifest.folder / path
+        if not target.is_file() or target.is_symlink():
+            return False
+        with target.open("rb") as file:
+            return hashlib.file_digest(file, "sha256").hexdigest() in self._manifest.hashes(path)
 
 
 def _links(artifacts: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
     """Map the provider's name of each file to its URL relative to the Markdown."""
     links: dict[str, str] = {}
     for path, artifact in artifacts.items():
-        folder, name = posixpath.split(path)
         original = str(artifact["attributes"].get("filename") or artifact["name"])
-        links.setdefault(original, quote(f"{posixpath.basename(folder)}/{name}"))
+        links.setdefault(original, _link(path))
     return links
+
+
+def _link(path: str) -> str:
+    """Return the URL of an image or other file, relative to its result's Markdown."""
+    folder, name = posixpath.split(path)
+    return quote(f"{posixpath.basename(folder)}/{name}")
 
 
 @contextlib.contextmanager

@@ -16,7 +16,7 @@ from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
-from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.outputs import FileFailed, Snapshot, Writer
 from parsegate.cli.parse.report import Report
 
 
@@ -28,6 +28,7 @@ class Task:
         signature: the file's size and modification time when it was hashed.
         replaces: an unfinished job for an earlier version of the input.
         earlier_job_id: the job, in any state, for an earlier version of the input.
+        snapshot: the result of its job as it was written for another input, if the server no longer has that job.
         is_local_only: the input must not be uploaded.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
@@ -39,6 +40,7 @@ class Task:
     fingerprints: Fingerprints
     replaces: str | None = None
     earlier_job_id: str | None = None
+    snapshot: Snapshot | None = None
     is_local_only: bool = False
     correlation_id: str = field(default_factory=lambda: str(uuid4()))
     is_new: bool = False

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 import click
 from rich.console import Console
@@ -102,11 +102,14 @@ class Report:
             else:
                 self.failed(name, message)
             return
+        self.written("parsed" if is_new else "fetched", name, entry)
+
+    def written(self, outcome: Literal["parsed", "fetched", "copied"], name: str, entry: Entry) -> None:
+        """Report an input whose result this run wrote."""
         paths = ""
         if self._folder is not None:
             paths = " -> " + ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
         fallback = " (local parser)" if entry.origin == Origin.LOCAL_PARSER else ""
-        outcome = "parsed" if is_new else "fetched"
         self.say(f"{outcome:<9} {name}{paths}{fallback}")
         self._has_result(outcome, name, entry)
 
@@ -156,7 +159,7 @@ class Report:
             self.say(f"Not sent to LlamaParse, because of an earlier run's tag local-only: {documents}.")
 
     def summary(self, *, is_server_temporary: bool) -> None:
-        order = ("parsed", "fetched", "unchanged", "incomplete", "deferred", "failed")
+        order = ("parsed", "fetched", "copied", "unchanged", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
         partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents" if self._deferred_usd else ""
         place = "" if self._folder is None else f" Results are in {self._folder}."

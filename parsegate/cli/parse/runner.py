@@ -16,7 +16,7 @@ from domain.job.states import FINAL, JobState
 from domain.settings import Mode
 from parsegate.cli.connection import describe_error
 from parsegate.cli.formatting import sentence
-from parsegate.cli.parse.jobs import Unchanged
+from parsegate.cli.parse.jobs import Copied, Unchanged
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.records import Job
@@ -147,6 +147,8 @@ class Runner:
         backoff, was_deferred = self._running.pop(task, _Backoff()), self._deferred.pop(task, None) is not None
         if isinstance(outcome, Unchanged):
             self._report.unchanged(task.input.shown, task.entry, why=str(outcome))
+        elif isinstance(outcome, Copied):
+            self._report.written("copied", task.input.shown, task.entry)
         elif isinstance(outcome, Exception):
             self._fail(task, outcome)
         elif outcome.state == JobState.DEFERRED:

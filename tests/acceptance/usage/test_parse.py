@@ -254,6 +254,61 @@ def test_a_document_that_the_server_has_deleted_is_quoted_before_it_is_parsed_ag
     assert "no longer has 1 document" in output
 
 
+def delete_newest_documents(site, number):
+    for job in site.jobs()[:number]:
+        site.http.delete(f"/v1/documents/{job['job_id']}").raise_for_status()
+
+
+def test_a_renamed_file_is_not_paid_for_again_after_the_server_has_deleted_it(site):
+    word = pdf("in/a.pdf", pages=2)
+    arguments = ("in", "-o", "out", "--options", IMAGES)
+    site.parse(*arguments, "--format", "markdown", "--format", "json")
+    delete_newest_documents(site, 1)
+    jobs = site.jobs()
+    before = results()
+    Path("in/old").mkdir()
+    Path("in/a.pdf").rename("in/old/my (1) report.pdf")
+
+    assert "Quote" not in site.parse(*arguments, "--dry-run")
+    assert results() == before
+    assert "1 copied. Cost: $0.00" in site.parse(*arguments)
+    shutil.rmtree("out/a_files")
+    markdown = Path("out/old/my (1) report.md").read_text()
+    assert word in markdown
+    images = [Path("out/old", unquote(link)) for link in re.findall(r"!\[.*?\]\(([^\s()#]+)\)", markdown)]
+    assert [image.read_bytes()[:4] for image in images] == [b"\x89PNG"] * 2
+    assert "1 unchanged" in site.parse(*arguments, "--format", "json")
+    assert site.jobs() == jobs
+
+
+def test_files_that_take_each_others_names_keep_their_results_after_the_server_has_deleted_them(site):
+    first = pdf("in/a.pdf")
+    second = pdf("in/b.pdf")
+    site.parse("in", "-o", "out")
+    delete_newest_documents(site, 2)
+    before = len(site.jobs())
+    Path("in/b.pdf").rename("in/c.pdf")
+    Path("in/a.pdf").rename("in/b.pdf")
+    third = pdf("in/a.pdf")
+
+    assert "Quote: 1 document" in site.parse("in", "-o", "out")
+    for name, word in {"a.md": third, "b.md": first, "c.md": second}.items():
+        assert word in Path("out", name).read_text()
+    assert len(site.jobs()) == before + 1
+
+
+def test_an_edited_result_is_not_copied_to_a_renamed_file(site):
+    word = pdf("in/a.pdf")
+    site.parse("in", "-o", "out")
+    delete_newest_documents(site, 1)
+    Path("out/a.md").write_text("Corrected")
+    Path("in/a.pdf").rename("in/b.pdf")
+
+    assert "Quote: 1 document" in site.parse("in", "-o", "out")
+    assert word in Path("out/b.md").read_text()
+    assert Path("out/a.md").read_text() == "Corrected"
+
+
 def test_the_quote_says_that_an_estimated_document_can_cost_more(site):
     pdf("a.pdf")
     Path("b.txt").write_text(uuid4().hex)

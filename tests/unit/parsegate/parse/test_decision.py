@@ -84,7 +84,9 @@ def keep(result=None):
 
 
 REFUSE = Decision(Action.REFUSE, Reason.OTHER_SERVER)
+COPY = Decision(Action.COPY, Reason.HAS_SNAPSHOT)
 ELSEWHERE = unwritten(is_on_other_server=True)
+SNAPSHOT = unwritten(has_snapshot=True)
 
 CASES = {
     "new input": (NEW, LIVE, unwritten(), submit(Reason.NO_JOB)),
@@ -96,6 +98,20 @@ CASES = {
     "lost and truncated, but written": (recorded(TRUNCATED), RETRY_ALL, written(), keep()),
     "lost and outdated, but written": (recorded(OLD_ROUTED), RETRY_ALL, written(), keep()),
     "lost and not written": (recorded(PAID), LIVE, unwritten(), submit(Reason.LOST)),
+    "lost, but written for another input": (recorded(PAID), LIVE, SNAPSHOT, COPY),
+    "on another server, and written for another input": (
+        recorded(PAID),
+        LIVE,
+        replace(SNAPSHOT, is_on_other_server=True),
+        COPY,
+    ),
+    "simulated for another input": (recorded(PAID, origin=Origin.SIMULATOR), LOCAL, SNAPSHOT, submit(Reason.LOST)),
+    "written for another input by a lower provider": (
+        recorded(PAID, origin=Origin.LOOPBACK_PROVIDER),
+        LIVE,
+        SNAPSHOT,
+        submit(Reason.BETTER_PARSER),
+    ),
     "result on another server": (recorded(PAID), LIVE, ELSEWHERE, REFUSE),
     "running on another server": (recorded(RUNNING), LIVE, ELSEWHERE, REFUSE),
     "failed on another server": (recorded(BROKEN), LIVE, ELSEWHERE, submit(Reason.LOST)),
