@@ -67,6 +67,8 @@ _FLYING: Final[Mapping[str, Mapping[str, str]]] = {
     "history": {},
 }
 """What is there of a job while the provider has it in hand, and what is different from a finished one."""
+_FORGET_USAGE_CHANGES: Final = "DELETE FROM usage_change"
+"""A trigger notes each copy for the scheduler, whose work on them would count as that of the measured documents."""
 
 
 @dataclass(frozen=True)
@@ -89,6 +91,7 @@ def fly(url: str, count: int) -> None:
         database.execute("SET session_replication_role = replica")
         for table, others in _FLYING.items():
             copy_rows(database, table, 1, count, others)
+        database.execute(_FORGET_USAGE_CHANGES)
     with psycopg.connect(url, autocommit=True) as database:
         database.execute("VACUUM ANALYZE")
 
@@ -109,6 +112,7 @@ def land(url: str, count: int) -> None:
             key, letter = ("document_id", "d") if table == "document" else ("job_id", "j")
             copies = f"SELECT md5('{letter}' || n)::uuid FROM generate_series(1, {count}) n"
             database.execute(f"DELETE FROM {table} WHERE {key} IN ({copies})")
+        database.execute(_FORGET_USAGE_CHANGES)
 
 
 def work_done(url: str) -> dict[str, int]:
