@@ -8,6 +8,9 @@ RUN python -m venv /opt/parsegate
 # Install dependencies first, so that this layer stays cached when the source changes.
 COPY requirements/runtime.txt requirements/
 RUN /opt/parsegate/bin/pip install --require-hashes -r requirements/runtime.txt
+# pillow-heif bundles an encoder under the GPL. To leave the package out: docker build --build-arg HEIC=no .
+ARG HEIC=yes
+RUN if [ "$HEIC" = no ]; then /opt/parsegate/bin/pip uninstall --yes pillow-heif; fi
 
 COPY pyproject.toml README.md LICENSE ./
 COPY domain domain

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import io
+import re
 from contextlib import closing
 from typing import BinaryIO, Final
 
 import pypdfium2
-from pi_heif import register_heif_opener
 from PIL import Image, ImageOps, JpegImagePlugin
 
 from domain.errors import DocumentRefused
@@ -16,8 +16,8 @@ from parsegate_local.pdfium import PDFIUM_LOCK
 
 MAX_WIDTH_PX: Final = 1200
 MAX_HEIGHT_PX: Final = 2400
-_IMAGE_FORMATS: Final = ("PNG", "GIF", "WEBP", "BMP", "TIFF", "HEIF")
-"""Besides JPEG. Listed because some of Pillow's other readers start programs, such as Ghostscript."""
+_IMAGE_FORMATS: Final = ("PNG", "GIF", "WEBP", "BMP", "TIFF")
+"""Besides JPEG and HEIC. Listed because some of Pillow's other readers start programs, such as Ghostscript."""
 IMAGE_NAMES: Final = "PNG, JPEG, HEIC, GIF, WebP, BMP and TIFF"
 IMAGE_ERRORS: Final = (
     Image.DecompressionBombError,
@@ -30,9 +30,7 @@ IMAGE_ERRORS: Final = (
 )
 _MAX_JPEG_PIXELS: Final = 250_000_000
 """Phones have sensors of up to 200 megapixels. Pillow's own limit is lower, but a JPEG is decoded at a fraction."""
-
-# A thread for each tile would exhaust the sandbox's address space.
-register_heif_opener(decode_threads=1, thumbnails=False, depth_images=False, aux_images=False)
+_HEIC_MAGIC: Final = re.compile(rb"....ftyp(?:he[iv][cmsx]|m[is]f1)", re.DOTALL)
 
 
 def draw_page(content: BinaryIO, page_number: int) -> bytes:
@@ -46,7 +44,7 @@ def draw_page(content: BinaryIO, page_number: int) -> bytes:
     try:
         picture = _pdf_page(content, index) if is_pdf else _image_frame(content, index, (MAX_WIDTH_PX, MAX_HEIGHT_PX))
         paper, encoded = on_white(picture), io.BytesIO()
-    except (pypdfium2.PdfiumError, *IMAGE_ERRORS):
+    except (pypdfium2.PdfiumError, DocumentRefused, *IMAGE_ERRORS):
         raise DocumentRefused(f"Page {page_number} of this file cannot be previewed.", reason="no_preview") from None
     paper.save(encoded, "JPEG", quality=85)
     return encoded.getvalue()
@@ -82,16 +80,48 @@ def _image_frame(content: BinaryIO, index: int, max_size: tuple[int, int]) -> Im
 
 
 def open_image(content: BinaryIO) -> Image.Image:
-    """Open an image file at its main frame, without decoding it. Raises one of `IMAGE_ERRORS`."""
+    """Open an image file at its main frame, without decoding it. A damaged file raises one of `IMAGE_ERRORS`.
+
+    Raises:
+        DocumentRefused: DOCUMENT_TOO_LARGE, or UNSUPPORTED_FILE_TYPE for HEIC if its decoder has been removed.
+    """
     content.seek(0)
-    is_jpeg = content.read(len(JPEG_MAGIC)) == JPEG_MAGIC
+    head = content.read(HEAD_BYTES)
     content.seek(0)
-    if not is_jpeg:
+    try:
+        if head.startswith(JPEG_MAGIC):
+            return _open_jpeg(content)
+        if _HEIC_MAGIC.match(head):
+            return _open_heic(content)
         return Image.open(content, formats=_IMAGE_FORMATS)
+    except Image.DecompressionBombError:
+        raise DocumentRefused(
+            "The image has too many pixels for the local parser. Scale it down, or split it into smaller images.",
+            reason="DOCUMENT_TOO_LARGE",
+        ) from None
+
+
+def _open_jpeg(content: BinaryIO) -> Image.Image:
     file = JpegImagePlugin.JpegImageFile(content)
     if file.width * file.height > _MAX_JPEG_PIXELS:
         raise Image.DecompressionBombError
     return file
+
+
+def _open_heic(content: BinaryIO) -> Image.Image:
+    try:
+        # Imported late, because those who cannot distribute its GPL encoder remove the package.
+        from pillow_heif import register_heif_opener  # noqa: PLC0415
+
+        # A thread for each tile would exhaust the sandbox's address space.
+        register_heif_opener(decode_threads=1, thumbnails=False, depth_images=False, aux_images=False)
+    except ImportError:
+        raise DocumentRefused(
+            "The local parser cannot read HEIC, because the package pillow-heif is missing or cannot be loaded. "
+            "Install it, or convert the image to JPEG or PNG.",
+            reason="UNSUPPORTED_FILE_TYPE",
+        ) from None
+    return Image.open(content, formats=["HEIF"])
 
 
 def upright(file: Image.Image) -> Image.Image:
