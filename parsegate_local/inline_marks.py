@@ -2,7 +2,7 @@
 
 A reader wraps such text in Unicode noncharacters, which pass through the conversion libraries as ordinary text. They
 are replaced at the end: in Markdown by the provider's ``<sup>``, ``<sub>`` and ``~~``, and in plain text by raised or
-lowered characters and ``~~``.
+lowered characters and ``~~``. Bold and italic text is marked in the same way, for `markdown_writer`.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from typing import Final, Literal
 
 Script = Literal["", "sup", "sub"]
 
-_OPENING: Final = {"sup": "\ufdd1", "sub": "\ufdd2", "struck": "\ufdd3"}
-_CLOSING: Final = {"sup": "\ufdd4", "sub": "\ufdd5", "struck": "\ufdd6"}
+_OPENING: Final = {"sup": "\ufdd1", "sub": "\ufdd2", "struck": "\ufdd3", "bold": "\ufddc", "italic": "\ufddd"}
+_CLOSING: Final = {"sup": "\ufdd4", "sub": "\ufdd5", "struck": "\ufdd6", "bold": "\ufdde", "italic": "\ufddf"}
 _CHANGES: Final = {mark: (name, 1) for name, mark in _OPENING.items()} | {
     mark: (name, -1) for name, mark in _CLOSING.items()
 }
-_MARK: Final = re.compile("([\ufdd1-\ufdd6])")
+_MARK: Final = re.compile("([\ufdd1-\ufdd6\ufddc-\ufddf])")
 _LINE_CONTENT: Final = re.compile(r"\S(?:[^\n]*\S)?")
 _SMALL_CHARACTERS: Final = {
     "sup": dict(zip("0123456789+-−=()", "⁰¹²³⁴⁵⁶⁷⁸⁹⁺⁻⁻⁼⁽⁾", strict=True)),
@@ -33,30 +33,34 @@ _SAME_ON_THE_LINE: Final = re.compile(r"st|nd|rd|th|er|re|ème|[®™©*†‡§
 
 @dataclass(frozen=True, slots=True)
 class Marks:
-    """The formatting that changes what a piece of text means."""
+    """The formatting of a piece of text."""
 
     script: Script = ""
     is_struck: bool = False
+    is_bold: bool = False
+    is_italic: bool = False
 
     @property
     def opening(self) -> str:
         """The characters that go before the text."""
-        return _OPENING["struck"] * self.is_struck + _OPENING.get(self.script, "")
+        emphasis = _OPENING["bold"] * self.is_bold + _OPENING["italic"] * self.is_italic
+        return emphasis + _OPENING["struck"] * self.is_struck + _OPENING.get(self.script, "")
 
     @property
     def closing(self) -> str:
         """The characters that go after the text."""
-        return _CLOSING.get(self.script, "") + _CLOSING["struck"] * self.is_struck
+        emphasis = _CLOSING["italic"] * self.is_italic + _CLOSING["bold"] * self.is_bold
+        return _CLOSING.get(self.script, "") + _CLOSING["struck"] * self.is_struck + emphasis
 
     def wrap(self, text: str) -> str:
         """Mark each line of a text, leaving the white space around it outside."""
-        if not self.script and not self.is_struck:
+        if not (self.script or self.is_struck or self.is_bold or self.is_italic):
             return text
         return _LINE_CONTENT.sub(lambda line: self.opening + line[0] + self.closing, text)
 
 
 def marks_to_markdown(text: str) -> str:
-    """Replace the marks in a text with Markdown."""
+    """Replace the marks in a text with Markdown, except those of emphasis, which are dropped."""
     return _replace_marks(text, lambda script, content: f"<{script}>{content}</{script}>")
 
 
@@ -78,7 +82,7 @@ def _replace_marks(text: str, write_script: Callable[[str, str], str]) -> str:
     if not _MARK.search(text):
         return text
     parts: list[str] = []
-    for is_struck, runs in groupby(_runs(text), lambda run: run[0].is_struck):
+    for is_struck, runs in groupby(marked_runs(text), lambda run: run[0].is_struck):
         part = "".join(
             _write_run(script, "".join(content for _, content in same), write_script)
             for script, same in groupby(runs, lambda run: run[0].script)
@@ -104,7 +108,7 @@ def _blocks_tildes(before: str, after: str) -> bool:
     return before.endswith("~~") and after[0].isalnum() and not before[-3:-2].isalnum()
 
 
-def _runs(text: str) -> Iterator[tuple[Marks, str]]:
+def marked_runs(text: str) -> Iterator[tuple[Marks, str]]:
     """Yield each piece of text with its marks. Marks may be nested."""
     depths: Counter[str] = Counter()
     for piece in filter(None, _MARK.split(text)):
@@ -115,4 +119,4 @@ def _runs(text: str) -> Iterator[tuple[Marks, str]]:
         script: Script = ""
         if depths["sup"] or depths["sub"]:
             script = "sup" if depths["sup"] else "sub"
-        yield Marks(script, depths["struck"] > 0), piece
+        yield Marks(script, depths["struck"] > 0, depths["bold"] > 0, depths["italic"] > 0), piece

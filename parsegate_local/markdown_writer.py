@@ -1,0 +1,237 @@
+"""Writes text as Markdown that a renderer shows as the same text. Only what would be read as markup is escaped.
+
+Whether a sign is markup depends on its neighbours, so each function takes the whole text of a paragraph, heading or
+cell. That text is unescaped. It may hold `Marks`, and the results of `link`, `code` and `verbatim`.
+"""
+
+from __future__ import annotations
+
+import re
+import string
+import unicodedata
+from collections.abc import Iterator, Sequence
+from html.entities import html5
+from itertools import groupby
+from typing import Final
+
+from parsegate_local.inline_marks import Marks, marked_runs, marks_to_markdown, marks_to_plain
+
+_MARKUP_START: Final = "\ufded"
+_MARKUP_END: Final = "\ufdee"
+_MARKUP: Final = re.compile(f"{_MARKUP_START}([^{_MARKUP_START}{_MARKUP_END}]*+){_MARKUP_END}|{_MARKUP_START}")
+_STAR: Final = "\ufdef"
+"""Stands for a star of emphasis while the text's own stars are escaped."""
+_MARKS: Final = "\ufdd1-\ufdd6\ufddc-\ufddf\ufded-\ufdef"
+"""A range of all the noncharacters that become markup."""
+_MARK: Final = re.compile(f"[{_MARKS}]")
+_EMPHASIS_MARK: Final = re.compile("[\ufddc-\ufddf]")
+
+_SUSPECT: Final = re.compile(rf"[*`\\<|\n~&\]_{_MARKS}](?<![^\W_]_)")
+"""A text without any of these is its own Markdown. An underscore after a letter opens no emphasis."""
+_SIGN: Final = re.compile(
+    rf"\\(?=[!-/:-@\[-`{{-~{_MARKS}]|[^\S\n]*+\n)|`|~+|\*+|_+|&(?=#?\w+;)|<(?=[A-Za-z/!?]|[^\s<>@]++@)"
+    rf"|\](?=\()|!(?={_MARKUP_START})|(?<={_MARKUP_START})\("
+)
+_ENTITY: Final = re.compile(r"&(\w+;)")
+_DELIMITER_RUN: Final = re.compile(r"\*+|_+")
+_PUNCTUATION: Final = re.compile(rf"(?:[^\w{_MARKS}]|_)*+")
+_BLOCK_START: Final = re.compile(
+    r"^(?:[0-9]{1,9}(?=[.)](?:\s|$))"
+    r"|(?=(?:#{1,6}|[-+*])(?:\s|$)|>|`{3,}+[^`\n]*+$|~~~|=++$"
+    r"|([_*])(?:[ \t]*+\1){2,}+$|[|: \t]*+-[-|: \t]*+$"
+    r"|\[(?!\^)(?:[^\[\]\\]|\\[\s\S])*+\]:))",
+    re.M,
+)
+"""Ends before the sign that would begin a list, heading, quote, listing, rule, table or the definition of a link."""
+_CLOSING_HASHES: Final = re.compile(r"(?<!\S)#++$")
+_BACKTICKS: Final = re.compile("`+")
+_URL_ESCAPES: Final = str.maketrans({sign: f"%{ord(sign):02X}" for sign in ' \t\n()<>\\`|"'})
+
+
+def paragraph(text: str) -> str:
+    """Write a paragraph, or the text of a list's entry. Its lines stay lines, without the space around them."""
+    lines = inline(text).strip().split("\n")
+    return _BLOCK_START.sub(r"\g<0>\\", "\n".join(line.strip() for line in lines))
+
+
+def heading(text: str, level: int) -> str:
+    """Write a heading on one line. Return an empty string if it has no text."""
+    title = " ".join(inline(text.replace("\n", " ")).split())
+    return "#" * level + " " + _CLOSING_HASHES.sub(r"\\\g<0>", title) if title else ""
+
+
+def table(rows: Sequence[Sequence[str]]) -> str:
+    """Write a table with the first row as its header. Other short rows are not padded."""
+    if not rows:
+        return ""
+    width = max(map(len, rows))
+    header = [*rows[0], *[""] * (width - len(rows[0]))]
+    return "\n".join([table_row(header), "|" + " --- |" * width, *map(table_row, rows[1:])])
+
+
+def table_row(cells: Sequence[str]) -> str:
+    """Write one row of a table. The lines of a cell are separated by ``<br>``."""
+    write = _cell if _SUSPECT.search(" ".join(cells)) else str.strip
+    return "| " + " | ".join(map(write, cells)) + " |"
+
+
+def code_block(text: str, language: str = "") -> str:
+    """Write a listing, with a fence that none of its lines can close."""
+    fence = "`" * max(3, _longest_backticks(text) + 1)
+    return f"{fence}{language}\n{marks_to_plain(text)}\n{fence}"
+
+
+def verbatim(markdown: str) -> str:
+    """Protect inline Markdown from being escaped with the text around it. It must begin and end with punctuation."""
+    return _MARKUP_START + markdown.replace("\n", " ") + _MARKUP_END
+
+
+def link(label: str, url: str, *, is_image: bool = False) -> str:
+    """Return a link or an image, to be placed in a text."""
+    written = inline(re.sub(r"[\[\]`]", lambda sign: verbatim("\\" + sign[0]), label.strip()) + verbatim("]"))
+    return verbatim(f"{'!' * is_image}[{written}({url.translate(_URL_ESCAPES)})")
+
+
+def code(text: str) -> str:
+    """Return inline code, to be placed in a text. The space around it stays outside."""
+    text = marks_to_plain(text)
+    core = text.strip()
+    if not core:
+        return text
+    fence = "`" * (_longest_backticks(core) + 1)
+    padding = " " if "`" in core else ""
+    return text.replace(core, verbatim(fence + padding + core + padding + fence), 1)
+
+
+def inline(text: str) -> str:
+    """Write a text without regard to what its lines begin with."""
+    if not _SUSPECT.search(text):
+        return text
+    if not _MARK.search(text):
+        return _escape(text, markup="")
+    markup = [piece or "" for piece in _MARKUP.findall(text)]
+    text = _MARKUP.sub(_MARKUP_START, text)
+    if _EMPHASIS_MARK.search(text):
+        text = "\n".join(map(_emphasize, text.split("\n")))
+    first, *others = marks_to_markdown(_escape(text, "".join(markup))).replace(_STAR, "*").split(_MARKUP_START)
+    return first + "".join(piece + after for piece, after in zip(markup, others, strict=True))
+
+
+def _cell(text: str) -> str:
+    if not _SUSPECT.search(text):
+        return text.strip()
+    return inline(text.strip().replace("\n", verbatim("<br>"))).replace("|", "\\|")
+
+
+def _longest_backticks(text: str) -> int:
+    return max(map(len, _BACKTICKS.findall(text)), default=0)
+
+
+def _emphasize(line: str) -> str:
+    """Replace the marks of emphasis with `_STAR`, where a renderer recognizes stars."""
+    stretches = list(_stretches(line))
+    parts = [" "]
+    for index, (stars, text) in enumerate(stretches, start=1):
+        after = stretches[index][1][0] if index < len(stretches) else " "
+        parts.append(_enclose(text, stars, parts[-1][-1], after) if stars else text)
+    return "".join(parts[1:])
+
+
+def _stretches(line: str) -> Iterator[tuple[str, str]]:
+    """Yield each stretch of one emphasis: its stars, and its text with the other marks."""
+    runs = list(marked_runs(line))
+    stars = [_STAR * (2 * marks.is_bold + marks.is_italic) for marks, _ in runs]
+    for index in range(1, len(runs) - 1):
+        if runs[index][1].isspace() and stars[index - 1] == stars[index + 1]:
+            stars[index] = stars[index - 1]
+    for emphasis, group in groupby(zip(stars, runs, strict=True), key=lambda run: run[0]):
+        yield emphasis, "".join(Marks(marks.script, marks.is_struck).wrap(text) for _, (marks, text) in group)
+
+
+def _enclose(text: str, stars: str, before: str, after: str) -> str:
+    """Put stars around a text. Space stays outside them, and so does punctuation that touches a word outside."""
+    start = len(text) - len(text.lstrip())
+    end = len(text.rstrip())
+    if start == 0 and before == _STAR:  # two runs of stars would merge
+        start = len(text) - len("".join(text.split(maxsplit=1)[1:]))
+        if _MARK.search(text, 0, start):
+            return text
+    if start == 0 and not _is_boundary(before):
+        start = _punctuation_length(text)
+    if end == len(text) and not _is_boundary(after):
+        end -= _punctuation_length(text[::-1])
+    if start >= end:
+        return text
+    padded = before + text + after
+    for outside, inside in ((padded[start], text[start]), (padded[end + 1], text[end - 1])):
+        if not inside.isalnum() and not _is_boundary(outside):
+            return text
+    return text[:start] + stars + text[start:end] + stars + text[end:]
+
+
+def _punctuation_length(text: str) -> int:
+    punctuation = _PUNCTUATION.match(text)
+    return punctuation.end() if punctuation else 0
+
+
+def _is_boundary(character: str) -> bool:
+    """True for what every version of CommonMark counts as space or punctuation. They differ on symbols such as €."""
+    if character.isspace() or character in string.punctuation or _MARK.match(character):
+        return True
+    return unicodedata.category(character).startswith("P")
+
+
+def _escape(text: str, markup: str) -> str:
+    """Escape the signs that are markup where they stand. `markup` is the finished Markdown within the text."""
+    has_marks = _MARK.search(text) is not None
+    paired = _paired_delimiters(text)
+    is_needed = {
+        "`": text.count("`") > 1 or "`" in markup,
+        "]": "[" in text,
+        "!": "[" in markup,
+        "(": "[^" in markup,
+    }
+    last_tag_end = len(text) if has_marks or "\n" in text else text.rfind(">")
+    indent = len(text) - len(text.lstrip())
+    has_tildes = text.count("~~") > 1 or Marks(is_struck=True).opening in text
+
+    def escape(found: re.Match[str]) -> str:
+        sign = found[0][0]
+        if sign in "*_":
+            is_markup = sign in paired and any(_roles(found))
+        elif sign == "~":
+            is_markup = has_tildes and (has_marks or len(found[0]) > 1)
+        elif sign == "<":  # at the start, even an unfinished tag begins a block of HTML
+            is_markup = found.start() < last_tag_end or found.start() == indent
+        elif sign == "&":
+            entity = _ENTITY.match(text, found.start())
+            is_markup = entity is None or entity[1] in html5
+        else:
+            is_markup = is_needed.get(sign, True)
+        return f"\\{sign}" * len(found[0]) if is_markup else found[0]
+
+    return _SIGN.sub(escape, text)
+
+
+def _paired_delimiters(text: str) -> set[str]:
+    """Return which of ``*`` and ``_`` could emphasize a part of the text."""
+    paired = {"*"} if _STAR in text else set()
+    opened = set()
+    for run in _DELIMITER_RUN.finditer(text):
+        sign = run[0][0]
+        can_open, can_close = _roles(run)
+        if can_close and sign in opened:
+            paired.add(sign)
+        if can_open:
+            opened.add(sign)
+    return paired
+
+
+def _roles(run: re.Match[str]) -> tuple[bool, bool]:
+    """Return whether a run of stars or underscores may open emphasis, and whether it may close it."""
+    before = run.string[run.start() - 1] if run.start() else " "
+    after = run.string[run.end() : run.end() + 1] or " "
+    is_underscore = run[0][0] == "_"
+    can_open = not after.isspace() and not (before.isalnum() and (is_underscore or _is_boundary(after)))
+    can_close = not before.isspace() and not (after.isalnum() and (is_underscore or _is_boundary(before)))
+    return can_open, can_close
