@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from parsegate.name_clashes import exit_on_name_clash
+from parsegate.windows import exit_on_windows
 
+exit_on_windows()
 exit_on_name_clash()
 
 import click
