@@ -5,6 +5,8 @@
 #
 # PYTHON names another interpreter than python3 (see also prefer_optimised). What pip and apt-get read from the
 # environment is left as it is.
+#
+# scripts/demo and scripts/test --quick also run on macOS, so they may use only bash 3.2 and POSIX tools.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 venv=$root/.venv
@@ -13,6 +15,8 @@ program=${program:-scripts/$(basename "$0")}
 # Packages are installed uncompiled. Where nothing compiled is kept, as in many containers, each process would start a
 # second later, and hold ten megabytes more.
 unset PYTHONDONTWRITEBYTECODE
+# Before bash 4.4, `set -u` takes an empty array for an unset variable.
+[ "${BASH_VERSINFO[0]}" -ge 5 ] || set +u
 
 say() { echo "$program: $*" >&2; }
 fail() { say "$*"; exit 1; }
@@ -42,13 +46,16 @@ interpreter_identity() { "$1" -I -S -c 'import sys; print(sys.version.replace("\
 
 find_python() {
   local wished=${PYTHON:-python3} answer
-  command -v "$wished" >/dev/null || fail "$wished is missing; install it with: apt-get install python3 python3-venv"
+  if ! command -v "$wished" >/dev/null; then
+    command -v apt-get >/dev/null || fail "$wished is missing; install Python 3.11 or newer"
+    fail "$wished is missing; install it with: apt-get install python3 python3-venv"
+  fi
   answer=$("$wished" -I -S -c '
 import sys
 print("%d.%d" % sys.version_info[:2], int(sys.version_info >= (3, 11)), getattr(sys, "_base_executable", "") or sys.executable)
 ') || fail "$wished does not run"
   read -r python_version new_enough python <<<"$answer"
-  [ "$new_enough" = 1 ] || fail "Python 3.11 or newer is needed, and $wished is $python_version; select a newer one with PYTHON=python3.12 $program"
+  [ "$new_enough" = 1 ] || fail "Python 3.11 or newer is needed, and $wished is $python_version; install a newer one, and select it as in: PYTHON=python3.12 $program"
   [ -n "${PYTHON:-}" ] || prefer_optimised /usr/bin/python3
   python_identity=$(interpreter_identity "$python") || fail "$python does not run"
 }
@@ -77,6 +84,7 @@ ensurepip_package() {
 
 ensure_ensurepip() {
   has_ensurepip && return
+  command -v apt-get >/dev/null || fail "$python cannot make a virtual environment; install its modules venv and ensurepip"
   install_packages "$(ensurepip_package)"
   has_ensurepip || fail "$python has no ensurepip, although $(ensurepip_package) is installed"
 }
@@ -122,7 +130,7 @@ last_complaint() { { grep -E "$1" "$2" || cat "$2"; } | tail -n 1; }
 
 # --- The environment
 
-digest() { cat "$@" | sha256sum | cut -c 1-32; }
+digest() { "$python" -I -S -c 'import hashlib, sys; print(hashlib.sha256(sys.stdin.buffer.read()).hexdigest()[:32])' <"$1"; }
 
 # What .venv must be like: the place and the interpreter, the lock and the project. One line each, first the level.
 wanted_setup() { # LEVEL

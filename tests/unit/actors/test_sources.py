@@ -76,11 +76,12 @@ def read_file(source: str, root: Path) -> bytes:
         return b"".join(read_source(source, allowed=AllowedPaths([root]), http=http))
 
 
-def test_non_regular_file_is_rejected_without_blocking(tmp_path: Path) -> None:
+def test_non_regular_file_is_rejected_without_blocking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Reading a pipe that has no writer would block the thread forever."""
     os.mkfifo(tmp_path / "pipe")
+    monkeypatch.chdir(tmp_path)  # On macOS, the whole path is too long for a socket.
     with socket.socket(socket.AF_UNIX) as listening:
-        listening.bind(str(tmp_path / "socket"))
+        listening.bind("socket")
         for name in ("pipe", "socket", "n" * 300):
             with pytest.raises(RequestRejected, match="regular"):
                 read_file((tmp_path / name).as_uri(), tmp_path)
@@ -88,6 +89,7 @@ def test_non_regular_file_is_rejected_without_blocking(tmp_path: Path) -> None:
         read_file(f"{tmp_path.as_uri()}/a%00.pdf", tmp_path)
 
 
+@pytest.mark.skipif(not Path("/proc/self/mem").exists(), reason="needs Linux's /proc")
 def test_disk_read_error_is_retryable() -> None:
     """/proc/self/mem fails on its first byte, like a broken disk."""
     with pytest.raises(SourceUnavailable):

@@ -58,6 +58,16 @@ def ordinary_user(tmp_path: Path) -> str:
     return f"{tools}:{os.environ['PATH']}"
 
 
+@pytest.fixture
+def posix_tools(tmp_path: Path) -> str:
+    """A PATH with bash and a few POSIX tools, but without nproc, sha256sum or apt-get, as on macOS."""
+    tools = tmp_path / "posix"
+    tools.mkdir()
+    for name in ("bash", "basename", "dirname", "grep", "head", "mkdir", "rm", "sed", "tail"):
+        (tools / name).symlink_to(shutil.which(name))
+    return str(tools)
+
+
 def test_every_script_is_valid_bash_and_executable() -> None:
     checked = {script: subprocess.run(["bash", "-n", ROOT / script]) for script in [*SCRIPTS, "scripts/lib.sh"]}
     assert [script for script, done in checked.items() if done.returncode != 0] == []
@@ -98,6 +108,12 @@ def test_missing_python_gives_a_one_line_error() -> None:
     done = library("find_python", PYTHON="python-of-nobody")
     assert (done.returncode, done.stdout) == (1, "")
     assert re.fullmatch("scripts/demo: .*python-of-nobody.*apt-get install python3 python3-venv\n", done.stderr)
+
+
+def test_apt_is_not_suggested_where_there_is_none(posix_tools: str) -> None:
+    done = library("find_python", PYTHON="python-of-nobody", PATH=posix_tools)
+    assert re.fullmatch(r"scripts/demo: .*python-of-nobody.*3\.11.*\n", done.stderr)
+    assert "apt" not in done.stderr
 
 
 def test_old_python_gives_a_one_line_error(tmp_path: Path) -> None:
@@ -332,3 +348,14 @@ def test_the_quick_tests_need_neither_servers_nor_root(checkout: Path, ordinary_
     done = library(f"'{checkout}/scripts/test' --quick", checkout, PATH=ordinary_user)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.split()[-1] == "--quick"
+
+
+@pytest.mark.parametrize(("command", "last_word"), [("demo", "demo"), ("test --quick", "--quick")])
+def test_the_demo_and_the_quick_tests_need_no_gnu_tools(
+    checkout: Path, posix_tools: str, command: str, last_word: str
+) -> None:
+    (checkout / "pytest.py").write_text("import sys\nprint(*sys.argv[1:])")
+    (checkout / ".venv/bin/parsegate").write_text('#!/bin/sh\necho "$@"\n')
+    done = library(f"'{checkout}'/scripts/{command}", checkout, PATH=posix_tools, PIP_NO_INDEX="1")
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.split()[-1] == last_word
