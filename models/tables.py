@@ -48,7 +48,10 @@ class Document(Base):
     The row remains after deletion as a tombstone, so that a redelivered message cannot submit it again.
 
     `request_sha256` is the submission's fingerprint. `raw_sha256` and `raw_bytes` are None until the file is in the
-    store. After a correction, `pending_bytes` counts towards the storage quota until then.
+    store. After a correction, `pending_bytes` counts towards the storage quota until then, and `pending_sha256` is the
+    upload's hash.
+
+    `has_automatic_tag` means that its jobs have the tag `local-only` only because `PUT /process` got a text file.
 
     `external_id` and `external_user_id` are the caller's ids if the UUID columns hold derived ones (`domain.ids`).
 
@@ -72,9 +75,16 @@ class Document(Base):
     external_user_id = TextField(null=True)
     metadata = JSONField(null=True)
     pending_bytes = BigIntegerField(default=0)
+    pending_sha256 = TextField(null=True)
     charset = TextField(null=True)
     user_name = TextField(null=True)
     user_email = TextField(null=True)
+    has_automatic_tag = BooleanField(default=False)
+
+    @property
+    def content_sha256(self) -> str | None:
+        """The hash of the document's file, even if it has yet to be moved into place. None before a URL is fetched."""
+        return self.raw_sha256 or self.pending_sha256
 
     @property
     def counted_bytes(self) -> int:

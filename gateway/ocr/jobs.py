@@ -31,6 +31,7 @@ from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import Bearer
 from models.jobs.duplicates import has_fresh_pages
 from models.jobs.idempotency import create_once, find_call_job
+from models.jobs.local_only import mark_tag_automatic
 from models.jobs.records import accept_submission, get_job, latest_job
 from models.jobs.redo import create_retry
 from models.jobs.snapshot import get_snapshot
@@ -45,9 +46,11 @@ class Work:
 
     Attributes:
         model: a tier or a `Model`.
+        is_model_automatic: the route chose the local parser, although the caller did not ask for it.
     """
 
     model: str
+    is_model_automatic: bool = False
     upload: Upload | None = None
     url: str | None = None
     filename: str | None = None
@@ -92,7 +95,7 @@ class OcrJobs(Service):
                     earlier, initiator=bearer.name, token=bearer.name, now=now, due_at=now + FIRST_CHECK_DELAY
                 )
                 return Submitted(get_job(retry.job_id), expects_local), True
-        job_id, is_new = self._create(call, submission, work.upload, user.name, bearer.name, first_id)
+        job_id, is_new = self._create(call, submission, work, user.name, bearer.name, first_id)
         return Submitted(get_job(job_id), expects_local), is_new
 
     def _expects_local(self, model: str) -> bool:
@@ -143,13 +146,14 @@ class OcrJobs(Service):
         self,
         call: str,
         submission: Submission,
-        upload: Upload | None,
+        work: Work,
         user_name: UserName | None,
         initiator: str,
         stale_id: UUID | None,
     ) -> tuple[UUID, bool]:
         now = self._clock()
         quotas = self._settings.storage_quotas
+        upload = work.upload
 
         def accept() -> UUID:
             if upload is not None:
@@ -161,6 +165,8 @@ class OcrJobs(Service):
                 ).job
             if user_name is not None:
                 record_user_name(job.document_id, user_name)
+            if work.is_model_automatic:
+                mark_tag_automatic(job.document_id)
             return job.job_id
 
         with nullcontext() if upload is None else upload.placing(self._store, submission, quotas):
@@ -195,6 +201,8 @@ def _call_hash(bearer: Bearer, submission: Submission, work: Work, expects_local
         submission.mode,
         expects_local,
     ]
+    if work.is_model_automatic:
+        identity.append("automatic")
     if work.upload is not None and work.upload.content.charset:
         identity.append(work.upload.content.charset)
     return sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()

@@ -25,7 +25,7 @@ from gateway.ocr.calls import ERRORS, HEADERS, OPTIONAL_HEADERS, Calls
 from gateway.ocr.file_types import without_open_webui_id
 from gateway.ocr.inline import DATA_URL, MAX_REST_BYTES, InlineFileSplitter
 from gateway.ocr.jobs import Submitted, Work
-from gateway.ocr.model_names import parse_model
+from gateway.ocr.model_names import MODEL_PARAMETERS, choose_model
 from gateway.ocr.pages import ResponseWriter
 from gateway.ocr.request import OcrDocument, OcrRequest, invalid, parse_request
 from gateway.ocr.responses import OcrResponse
@@ -53,7 +53,7 @@ class Ocr(Resource):
         "ocr",
         {200: ResponseSpec({JSON: OcrResponse}, HEADERS, OPTIONAL_HEADERS)},
         errors=(*ERRORS, 415),
-        parameters=USER_HEADERS,
+        parameters=[*MODEL_PARAMETERS, *USER_HEADERS],
         body={JSON: OcrRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -67,7 +67,7 @@ class Ocr(Resource):
         splitter = InlineFileSplitter()
         async with self._calls.permit(req):
             async with self._calls.uploads.receive_stream(req, self._inline_file(req, splitter)) as inline:
-                request, work = await run_in(self._pool, _read_request, splitter)
+                request, work = await run_in(self._pool, _read_request, req, splitter)
                 if splitter.has_file:
                     submitted = await self._submit_inline(req, request.document, work, inline)
                 else:
@@ -117,6 +117,6 @@ class Ocr(Resource):
         return await self._calls.jobs.submit(req, replace(work, upload=upload, filename=file.name))
 
 
-def _read_request(splitter: InlineFileSplitter) -> tuple[OcrRequest, Work]:
+def _read_request(req: falcon.asgi.Request, splitter: InlineFileSplitter) -> tuple[OcrRequest, Work]:
     request = parse_request(splitter.parse_rest())
-    return request, Work(model=parse_model(request.model), pages=request.page_numbers)
+    return request, Work(model=choose_model(req, request.model), pages=request.page_numbers)

@@ -7,15 +7,22 @@ from typing import Final, Literal
 
 import falcon.asgi
 
+from domain.job.price_fields import field_name
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.spelling import canonical_name
+from gateway.http.loose_fields import query_fields
 from gateway.http.problems import Problem
 from gateway.http.responses import ResponseModel
-from gateway.openapi.description import json_response
+from gateway.openapi.description import Parameter, json_response
 from gateway.resource import Resource, operation, requires
 from models.admin.tokens import TokenScope
 
 _MISTRAL_PREFIX: Final = "mistral-ocr"
+_HEADER: Final = Parameter("Parsegate-Model", str, "A tier or `local`. `GET /v1/models` lists them.", "header")
+_QUERY: Final = Parameter("model", str, "The same, for a client that cannot set a header.", "query")
+MODEL_PARAMETERS: Final = (_HEADER, _QUERY)
+_FIELD_NAMES: Final = frozenset({"model", "parsegate_model", "x_parsegate_model"})
+"""Each counts in the query and as a header. If one were ignored, a file that was meant to stay local would be sent."""
 
 
 class Model(StrEnum):
@@ -32,8 +39,25 @@ _DESCRIPTIONS: Final[dict[str, str]] = {
 }
 
 
-def parse_model(name: str | None) -> str:
-    """Return a tier or a `Model`. Raises a 422 `Problem` for any other name."""
+def choose_model(req: falcon.asgi.Request, in_body: str | None = None) -> str:
+    """Return the tier or `Model` that a request names in its body, header or query.
+
+    A name of Mistral's yields to any other, because its clients always send one.
+
+    Raises:
+        Problem: 422, a name is unknown, or two of them disagree.
+    """
+    # A header may be repeated, and `header_text` returns only one of its values.
+    headers = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in req.scope["headers"]]
+    names = [in_body, *(value for name, value in headers + query_fields(req) if field_name(name) in _FIELD_NAMES)]
+    models = {_parse_model(name) for name in names} - {Model.DEFAULT}
+    if len(models) > 1:
+        detail = f"The request names the models {' and '.join(sorted(models))}. Name only one."
+        raise Problem(422, "invalid_model", detail, members={"param": "model"})
+    return models.pop() if models else Model.DEFAULT
+
+
+def _parse_model(name: str | None) -> str:
     if not name or name.lower().startswith(_MISTRAL_PREFIX):
         return Model.DEFAULT
     model = str(canonical_name(name, _DESCRIPTIONS))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Final
 from urllib.parse import unquote
@@ -22,7 +23,7 @@ from gateway.ocr.calls import ERRORS, HEADERS, OPTIONAL_HEADERS, Calls
 from gateway.ocr.file_types import without_open_webui_id
 from gateway.ocr.images import relink
 from gateway.ocr.jobs import Work
-from gateway.ocr.model_names import Model, parse_model
+from gateway.ocr.model_names import MODEL_PARAMETERS, Model, choose_model
 from gateway.ocr.result import OcrResult, encode, paragraphs
 from gateway.ocr.users import USER_HEADERS
 from gateway.openapi.description import JSON, Parameter, ResponseSpec
@@ -32,7 +33,6 @@ from models.admin.tokens import TokenScope
 from parsegate_local.file_kind import MAX_TEXT_BYTES, text_too_large_error
 
 FILENAME: Final = Parameter("X-Filename", str, "The file's name, percent-encoded.", "header")
-MODEL: Final = Parameter("Parsegate-Model", str, "A tier or `local`, like `model` in `POST /v1/ocr`.", "header")
 
 
 class LoadedPageMetadata(ResponseModel):
@@ -62,7 +62,7 @@ class Process(Resource):
         "process",
         {200: ResponseSpec({JSON: list[LoadedPage]}, HEADERS, OPTIONAL_HEADERS)},
         errors=ERRORS,
-        parameters=[FILENAME, MODEL, *USER_HEADERS],
+        parameters=[FILENAME, *MODEL_PARAMETERS, *USER_HEADERS],
         body={"application/octet-stream": FILE},
     )
     async def on_put(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -72,7 +72,7 @@ class Process(Resource):
         disconnects and budgets are handled as in `POST /v1/ocr`. An error's `message` is for the person in the chat.
         """
         calls = self._calls
-        model = parse_model(header_text(req, MODEL.name))
+        model = choose_model(req)
         name = without_open_webui_id(unquote(header_text(req, FILENAME.name) or ""))
         charset = stated_charset(header_text(req, "Content-Type"))
         async with calls.permit(req):
@@ -84,7 +84,9 @@ class Process(Resource):
                 if file.is_text and upload.content.size > MAX_TEXT_BYTES:
                     too_large = text_too_large_error(upload.content.size)
                     raise Problem(422, too_large.reason, str(too_large))
-                work = Work(model=Model.LOCAL if file.is_text else model, upload=upload, filename=file.name)
+                work = Work(model=model, upload=upload, filename=file.name)
+                if file.is_text and model != Model.LOCAL:
+                    work = replace(work, model=Model.LOCAL, is_model_automatic=True)
                 submitted = await calls.jobs.submit(req, work)
             await calls.respond(req, resp, submitted, partial(_pieces, is_plain_text=file.kind == "text"))
 

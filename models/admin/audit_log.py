@@ -29,6 +29,7 @@ class ChangeKind(StrEnum):
     ENDPOINT_ENABLED = "endpoint.enabled"
     DELIVERY_RESENT = "delivery.sent_again"
     DOCUMENT_DELETED = "document.deleted"
+    DOCUMENT_LOCAL_ONLY = "document.local_only"
     RESTORED = "database.restored"
     ORPHAN_JOB = "provider.stray_job"
     DEAD_LETTER_REPLAYED = "dead_letter.replayed"

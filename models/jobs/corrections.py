@@ -71,7 +71,9 @@ def expect_new_file(document: Document, **columns: Any) -> None:
 def clear_pending_bytes(document: Document) -> None:
     """Call it in the transaction that records the document's new file."""
     if document.pending_bytes:
-        Document.update(pending_bytes=0).where(Document.document_id == document.document_id).execute()
+        Document.update(pending_bytes=0, pending_sha256=None).where(
+            Document.document_id == document.document_id
+        ).execute()
 
 
 def find_replaced_job(document_id: UUID, submission: Submission, content_sha256: str | None) -> Job | None:

@@ -2,25 +2,80 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 from uuid import UUID
 
-from peewee import fn
+from peewee import chunked, fn
 
 from domain.job import events
-from domain.job.states import WAITING, JobState
+from domain.job.local_only import has_local_only_tag
+from domain.job.states import FROM_PROVIDER, WAITING, JobState
+from domain.reach import Reach
 from domain.settings import Mode
+from models.admin.audit_log import ChangeKind, record_change
 from models.admin.runtime_settings import effective_mode, left_local_mode_at, mode_after_start
 from models.db.database import reading
 from models.lifecycle import Environment, apply
-from models.tables import Job
+from models.tables import Attempt, Document, Job
+
+IDS_PER_QUERY: Final = 1000
+"""Well below either database's limit on parameters."""
 
 
-def protect_document(document_id: UUID, *, now: datetime) -> None:
-    """Give every job of a locked document the tag. An upload that has begun cannot be taken back."""
+def is_protected(job: Job) -> bool:
+    """True if the job's document has the tag on request."""
+    return has_local_only_tag(job.tags) and not job.document.has_automatic_tag
+
+
+def protect_document(last: Job, *, initiator: str, now: datetime) -> None:
+    """Give the tag to the locked document of a latest job. An upload that has begun cannot be taken back."""
+    if is_protected(last):
+        return
+    document_id = last.document_id
     for job_id in list(Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).scalars()):
         apply(job_id, events.MarkedLocalOnly(), Environment(now))
+    Document.update(has_automatic_tag=False).where(Document.document_id == document_id).execute()
+    # Another tenant or a private user may have a document with the same id, so the entry names the job too.
+    subject = str(last.document.given_id)
+    record_change(ChangeKind.DOCUMENT_LOCAL_ONLY, subject, initiator=initiator, now=now, after=f"job {last.job_id}")
+
+
+def mark_tag_automatic(document_id: UUID) -> None:
+    """Record that a new document's tag was not requested. Call it in the transaction that creates the document."""
+    Document.update(has_automatic_tag=True).where(Document.document_id == document_id).execute()
+
+
+def find_by_content(hashes: Sequence[str], reach: Reach) -> list[Job]:
+    """The latest job of each document in reach that has one of these SHA-256 hashes and is not deleted."""
+    return _latest_jobs(fn.COALESCE(Document.raw_sha256, Document.pending_sha256).in_(hashes), reach)
+
+
+def find_by_id(document_ids: Sequence[UUID], reach: Reach) -> list[Job]:
+    """The latest job of each of these documents that is in reach and not deleted."""
+    return _latest_jobs(Document.document_id.in_(document_ids), reach)
+
+
+def _latest_jobs(condition: Any, reach: Reach) -> list[Job]:
+    # The reach is not part of the query, or the database might prefer the index of a user's documents.
+    query = Job.select(Job, Document).join(Document).where(condition, Document.deleted_at.is_null())
+    with reading():
+        latest = {job.document_id: job for job in query.order_by(Job.created_at, Job.job_id)}
+    return [job for job in latest.values() if reach.covers(job.tenant, job.document.user_id)]
+
+
+def uploaded_documents(document_ids: Sequence[UUID]) -> set[UUID]:
+    """Those of the documents whose upload to the provider has begun, or that have pages from the provider."""
+    upload = Attempt.select().where(Attempt.job == Job.job_id, Attempt.base_url.is_null(False))
+    has_provider_pages = Job.provenance.in_(list(FROM_PROVIDER)) | (Job.paid_pages > 0) | (Job.copied_pages > 0)
+    query = Job.select(Job.document).where(fn.EXISTS(upload) | has_provider_pages)
+    with reading():
+        return {
+            job.document_id
+            for some in chunked(document_ids, IDS_PER_QUERY)
+            for job in query.where(Job.document.in_(some))
+        }
 
 
 def is_local_only() -> Any:

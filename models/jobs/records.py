@@ -105,10 +105,11 @@ def accept_submission(
             last = _lock_latest_job(document_id, submission)
             repeated = _repeated_job(last, submission, content_sha256, corrects)
             if has_local_only_tag(submission.tags):
-                protect_document(document_id, now=now)
+                protect_document(last, initiator=initiator, now=now)
             if repeated is not None:
                 return Accepted(get_snapshot(repeated.job_id), created=False)
             counted_bytes = last.document.counted_bytes
+            document_columns["pending_sha256"] = content_sha256
             if content is not None:
                 document_columns["pending_bytes"] = content.size
             job = _correct(last, document_columns, job_columns, initiator=initiator, now=now, due_at=due_at)
@@ -135,6 +136,16 @@ def accept_changed_source(
             return get_snapshot(last.job_id)
         job_columns = _job_columns(submission, last.document_id) | {"token": last.token}
         return Snapshot(_correct(last, {}, job_columns, initiator=initiator, now=now, due_at=due_at))
+
+
+def request_local_only(document_id: UUID, initiator: str, now: datetime) -> Job | None:
+    """Give a document the tag `local-only`, and return its latest job. None if it was deleted."""
+    with transaction():
+        if lock_document(document_id).deleted_at is not None:
+            return None
+        [last] = _LATEST.rows(document_id)
+        protect_document(last, initiator=initiator, now=now)
+        return last
 
 
 def with_known_id(submission: Submission) -> Submission:

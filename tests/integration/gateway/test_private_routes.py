@@ -16,7 +16,7 @@ from gateway.app import routes
 from gateway.ocr import waiting
 from models.admin.tokens import TokenScope
 from models.money.usage import GroupBy
-from models.tables import TABLES, RejectedWebhook, UsageChange, UsageEntry
+from models.tables import TABLES, Document, RejectedWebhook, UsageChange, UsageEntry
 from tests.support.ocr import ocr_site
 from tests.support.private_users import ANYWHERE, Belongings, finish_work, set_daily_limit, start_work, user_of
 from tests.support.time_zone import noon_zone
@@ -98,6 +98,12 @@ def requests_without_path_ids(other, content):
     yield "POST", "/v1/quote", {"json": {"pages": 1, "user_id": "bob"}}, 403
     yield "POST", "/v1/documents", {"files": file, "data": {"user_id": "bob"}}, 403
     yield "POST", "/v1/batches", {"json": {"documents": [f"{ANYWHERE}/a.pdf"], "user_id": "bob"}}, 403
+    hashes = {"sha256": [document.raw_sha256 for document in Document.select() if document.raw_sha256]}
+    document_ids = [str(document.given_id) for document in Document.select()]
+    yield "POST", "/v1/local-only/search", {"json": hashes}, 200
+    yield "POST", "/v1/local-only", {"json": hashes | {"user_id": "bob"}}, 403
+    yield "POST", "/v1/local-only", {"json": hashes | {"tenant": "globex"}}, 403
+    yield "POST", "/v1/local-only", {"json": hashes | {"document_ids": document_ids}}, 200
     yield "POST", "/v1/files", {"files": file}, 200
     yield "POST", "/api/v1/beta/files", {"files": file, "data": {"purpose": "parse"}}, 200
     configuration = {"configuration": '{"tier": "cost_effective", "version": "latest"}'}

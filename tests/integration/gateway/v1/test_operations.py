@@ -33,6 +33,8 @@ ROUTES = {
     ("PUT", "/v1/mode"): TokenScope.ADMIN,
     ("DELETE", "/v1/mode"): TokenScope.ADMIN,
     ("POST", "/v1/quote"): TokenScope.READ,
+    ("POST", "/v1/local-only"): TokenScope.SUBMIT,
+    ("POST", "/v1/local-only/search"): TokenScope.READ,
     ("POST", "/v1/redo"): TokenScope.ADMIN,
     ("GET", "/v1/budget"): TokenScope.READ,
     ("PUT", "/v1/budget"): TokenScope.ADMIN,

@@ -1,0 +1,152 @@
+"""``POST /v1/local-only`` and its search: the tag `local-only` for files that the caller names by their hash."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+from uuid import uuid4
+
+import falcon.asgi
+from pydantic import BaseModel, Field, StringConstraints
+
+from domain.ids import CallerId, internal_id, private_id
+from domain.job.submission import ShortText, Submission
+from domain.reach import Reach
+from gateway.dependencies import Dependencies
+from gateway.http.auth import bearer_of
+from gateway.http.bodies import read_json, validate_object
+from gateway.http.responses import DocumentId, JobId, ResponseModel
+from gateway.http.threads import run_in
+from gateway.openapi.description import JSON, json_response
+from gateway.resource import Resource, operation, requires
+from gateway.v1.documents.submission import SubmissionValidator
+from models.admin.tokens import Bearer, TokenScope
+from models.jobs.local_only import find_by_content, find_by_id, is_protected, uploaded_documents
+from models.jobs.records import request_local_only
+from models.tables import Job
+
+MAX_VALUES: Final = 1000
+MAX_JSON_BYTES: Final = 2 * 1024 * 1024
+"""Enough for the longest ids, even if JSON escapes each of their characters."""
+USAGE: Final = 'Send JSON such as {"sha256": ["HEX"]}.'
+
+Sha256 = Annotated[str, StringConstraints(pattern="^[0-9a-fA-F]{64}$", to_lower=True)]
+
+
+class LocalOnlySearchRequest(BaseModel, extra="forbid"):
+    """The files to look for, by the SHA-256 of their bytes."""
+
+    sha256: list[Sha256] = Field(max_length=MAX_VALUES, fail_fast=True)
+
+
+class LocalOnlyRequest(BaseModel, extra="forbid"):
+    """The documents to tag. `user_id` and `tenant` have the same defaults and rules as in a submission."""
+
+    sha256: list[Sha256] = Field(
+        [], max_length=MAX_VALUES, fail_fast=True, description="Tag all of the user's documents with these bytes."
+    )
+    document_ids: list[CallerId] = Field(
+        [], max_length=MAX_VALUES, fail_fast=True, description="Also tag these, if the token may change them."
+    )
+    user_id: CallerId | None = None
+    tenant: ShortText | None = None
+
+
+class LocalOnlyDocument(ResponseModel):
+    """A document with the tag `local-only`, and its newest job."""
+
+    sha256: str | None = Field(description="Null if the document's URL has not been fetched.")
+    document_id: DocumentId
+    job_id: JobId
+
+
+class TaggedDocument(LocalOnlyDocument):
+    """A document with the tag `local-only`, its newest job, and whether the tag came too late."""
+
+    was_uploaded: bool = Field(description="An upload to the provider had begun, or pages came from the provider.")
+
+
+class LocalOnlySearchResponse(ResponseModel):
+    """The documents that were found."""
+
+    documents: list[LocalOnlyDocument]
+
+
+class LocalOnlyResponse(ResponseModel):
+    """The documents that were found. All of them have the tag now."""
+
+    documents: list[TaggedDocument]
+
+
+class LocalOnlySearch(Resource):
+    """``POST /v1/local-only/search``."""
+
+    @requires(TokenScope.READ)
+    @operation(
+        "searchLocalOnly",
+        {200: json_response(LocalOnlySearchResponse)},
+        errors=(415, 422),
+        body={JSON: LocalOnlySearchRequest},
+    )
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Find the `local-only` documents with given bytes.
+
+        The tag that `PUT /process` gives every text file does not count.
+        """
+        request = validate_object(LocalOnlySearchRequest, await read_json(req, MAX_JSON_BYTES, USAGE))
+        jobs = await run_in(self._pool, find_by_content, request.sha256, bearer_of(req).reach)
+        documents = [
+            LocalOnlyDocument(sha256=job.document.content_sha256, document_id=job.document.given_id, job_id=job.job_id)
+            for job in jobs
+            if is_protected(job)
+        ]
+        resp.media = LocalOnlySearchResponse(documents=documents)
+
+
+class LocalOnly(Resource):
+    """``POST /v1/local-only``."""
+
+    def __init__(self, dependencies: Dependencies) -> None:
+        super().__init__(dependencies)
+        self._validator = SubmissionValidator(dependencies.settings)
+
+    @requires(TokenScope.SUBMIT)
+    @operation(
+        "tagLocalOnly", {200: json_response(LocalOnlyResponse)}, errors=(415, 422), body={JSON: LocalOnlyRequest}
+    )
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
+        """Give existing documents the tag `local-only`.
+
+        No job of theirs is uploaded afterwards. The tag cannot be removed, and repeating the request is safe.
+        A new submission of the same bytes is protected only by a tag of its own.
+        """
+        request = validate_object(LocalOnlyRequest, await read_json(req, MAX_JSON_BYTES, USAGE))
+        fields = {"document_id": uuid4(), "user_id": request.user_id, "tenant": request.tenant}
+        owner = self._validator.validate(req, fields)
+        resp.media = await run_in(self._pool, self._tag, request, owner, bearer_of(req))
+
+    def _tag(self, request: LocalOnlyRequest, owner: Submission, bearer: Bearer) -> LocalOnlyResponse:
+        jobs = []
+        for job in _find(request, owner, bearer):
+            latest = job if is_protected(job) else request_local_only(job.document_id, bearer.name, self._clock())
+            if latest is not None:
+                jobs.append(latest)
+        uploaded = uploaded_documents([job.document_id for job in jobs])
+        documents = [
+            TaggedDocument(
+                sha256=job.document.content_sha256,
+                document_id=job.document.given_id,
+                job_id=job.job_id,
+                was_uploaded=job.document_id in uploaded,
+            )
+            for job in jobs
+        ]
+        return LocalOnlyResponse(documents=documents)
+
+
+def _find(request: LocalOnlyRequest, owner: Submission, bearer: Bearer) -> list[Job]:
+    """The newest job of each document that the request names and the token may change."""
+    document_ids = [internal_id(owner.tenant, given) for given in request.document_ids]
+    document_ids += [private_id(owner.tenant, owner.user_uuid, given) for given in request.document_ids]
+    listed = find_by_id(document_ids, Reach(bearer.reach.tenant, bearer.user_id))
+    with_content = find_by_content(request.sha256, Reach(owner.tenant, owner.user_uuid))
+    return list({job.document_id: job for job in [*with_content, *listed]}.values())
