@@ -8,6 +8,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from domain.system import boot_clock
+
 Clock = Callable[[], datetime]
 """Returns the current time as an aware UTC datetime."""
 
@@ -23,7 +25,7 @@ _UNITS: Final = {
 
 def boot_seconds() -> float:
     """Return the seconds since boot. Unlike `time.monotonic`, this includes time spent suspended."""
-    return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.clock_gettime(boot_clock())
 
 
 def parse_utc(text: str) -> datetime:

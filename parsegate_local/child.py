@@ -19,13 +19,13 @@ import socket
 import sys
 import threading
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import astuple
 from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages
+from domain.system import MemoryGauge, limit_address_space
 from parsegate_local.child_handle import LENGTH_PREFIX, STOP_SIGNALS, resource_limit_error, send_message, send_page
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
@@ -36,6 +36,9 @@ NICENESS: Final = 10
 """Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
 ALLOCATIONS_PER_COLLECTION: Final = 50_000
 """A page has an object for each glyph. At the default of 700, looking for cycles takes a fifth of the time."""
+MEMORY_CHECK_INTERVAL_S: Final = 0.05
+"""Where the system enforces no limit. A decoder can fill about 100 MB in this time."""
+_CHUNK_BYTES: Final = 1024 * 1024
 
 
 def main(arguments: list[str]) -> None:
@@ -49,9 +52,9 @@ def main(arguments: list[str]) -> None:
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     os.nice(NICENESS)
     gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
-    threading.Thread(target=_exit_on_disconnect, args=(parent,), daemon=True).start()
-    with suppress(ValueError, OSError):  # not supported on every system
-        resource.setrlimit(resource.RLIMIT_AS, (memory_bytes, memory_bytes))
+    memory = MemoryGauge()
+    check_interval_s = None if limit_address_space(memory_bytes) else MEMORY_CHECK_INTERVAL_S
+    threading.Thread(target=_guard, args=(memory, memory_bytes, check_interval_s), daemon=True).start()
     # From here on, errors travel over the socket. Tesseract's remarks would only corrupt the parent's log.
     with open(os.devnull, "wb") as nowhere:
         os.dup2(nowhere.fileno(), sys.stderr.fileno())
@@ -63,21 +66,19 @@ def main(arguments: list[str]) -> None:
         with io.BufferedReader(_DescriptorReader(descriptors[0])) as content:
             body = parent.recv(LENGTH_PREFIX.unpack(header)[0], socket.MSG_WAITALL)
             response = _handle_task(parent, json.loads(body), content)
-        send_message(parent, {**response, "retires": _resident_bytes() > max_resident_bytes})
+        send_message(parent, {**response, "retires": memory.resident_bytes() > max_resident_bytes})
 
 
-def _resident_bytes() -> int:
-    """Return the current resident memory. ``ru_maxrss`` would not do, because it is inherited across fork and exec."""
-    with open("/proc/self/statm", encoding="ascii") as status:
-        return int(status.read().split()[1]) * resource.getpagesize()
+def _guard(memory: MemoryGauge, memory_bytes: int, check_interval_s: float | None) -> None:
+    """End this process and its programs once the parent is gone, or it has too much memory.
 
-
-def _exit_on_disconnect(parent: socket.socket) -> None:
-    """Exit as soon as the parent's socket closes. This works during a parse, because the readers release the GIL."""
-    poller = select.poll()
-    poller.register(parent, 0)
-    poller.poll()
-    os._exit(0)
+    This works during a parse, because the readers release the GIL.
+    """
+    while memory.resident_bytes() <= memory_bytes:
+        has_parent_ended, _, _ = select.select([sys.stdin], [], [], check_interval_s)
+        if has_parent_ended:
+            break
+    os.killpg(os.getpid(), signal.SIGKILL)
 
 
 def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
@@ -172,9 +173,10 @@ class _DescriptorReader(io.RawIOBase):
         return self._position
 
     def readinto(self, buffer: Any, /) -> int:
-        size = os.preadv(self._descriptor, [buffer], self._position)
-        self._position += size
-        return size
+        chunk = os.pread(self._descriptor, min(len(buffer), _CHUNK_BYTES), self._position)
+        buffer[: len(chunk)] = chunk
+        self._position += len(chunk)
+        return len(chunk)
 
     def close(self) -> None:
         if not self.closed:

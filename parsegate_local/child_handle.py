@@ -2,7 +2,8 @@
 
 Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
 Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
-its pages, and sends each parsed page. A child exits as soon as the socket closes, however its parent ended.
+its pages, and sends each parsed page. Its standard input is a pipe that closes however the parent ends. The child then
+exits, with any program that it has started.
 A child that shares a long PDF also asks questions, each of which the parent answers; see `parsegate_local.sharing`.
 """
 
@@ -19,18 +20,18 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
 from domain.errors import DocumentRefused, StoreUnavailable
+from domain.system import group_usage
 from parsegate_local.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 START_TIMEOUT_S: Final = 60.0
 STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
-"""Only the parent handles these, even if they go to the whole process group. A child exits when its parent does."""
+"""Only the parent handles these, even if they go to every process of a service. A child exits when its parent does."""
 MAX_RESPONSE_BYTES: Final = 16 * 1024 * 1024
 """Enough for thousands of pages. Storing and serving a result keeps several copies of it in memory."""
 RESPONSE_BYTES_PER_PAGE: Final = 48 * 1024
@@ -85,7 +86,9 @@ class Child:
 
     def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
         self._socket, child_socket = socket.socketpair()
-        self.is_usable, self._stall_s = False, stall_s
+        self._memory_bytes = memory_bytes
+        self._stall_s = stall_s
+        self.is_usable = False
         self.has_parsed = False
         arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
         command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
@@ -94,13 +97,13 @@ class Child:
         try:
             with child_socket, _stop_signals_blocked():
                 self._process = subprocess.Popen(  # noqa: S603 - this program itself
-                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.DEVNULL, env=environment
+                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.PIPE, env=environment, process_group=0
                 )
         except OSError as error:
             self._socket.close()
             raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
         try:
-            self._receive(MAX_RESPONSE_BYTES, _Watch(self._process.pid, stall_s, time.monotonic() + START_TIMEOUT_S))
+            self._receive(MAX_RESPONSE_BYTES, self._watch(time.monotonic() + START_TIMEOUT_S))
         except (OSError, ChildDied):
             self.close()
             raise StoreUnavailable(
@@ -130,7 +133,8 @@ class Child:
             ChildDied: the child exited, was stuck or missed the deadline.
         """
         self.is_usable = False
-        body, watch = json.dumps(task).encode(), _Watch(self._process.pid, self._stall_s, deadline, on_wait)
+        body = json.dumps(task).encode()
+        watch = self._watch(deadline, on_wait)
         step: list[int] = []
         announced: set[int] = set()
         pages: list[list[Any]] = []
@@ -160,12 +164,20 @@ class Child:
         return {"pages": pages, **response}
 
     def kill(self) -> None:
-        self._process.kill()
+        """End the child, and any program that it has started."""
+        if self._process.returncode is None:  # Afterwards, another process may have its id.
+            with suppress(ProcessLookupError, PermissionError):  # macOS refuses if all of them have ended.
+                os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
 
     def close(self) -> None:
         self.kill()
         self._socket.close()
+        assert self._process.stdin is not None
+        self._process.stdin.close()
+
+    def _watch(self, deadline: float, on_wait: Callable[[], None] = lambda: None) -> _Watch:
+        return _Watch(self._process.pid, self._memory_bytes, self._stall_s, deadline, on_wait)
 
     def _receive(self, max_bytes: int, watch: _Watch) -> dict[str, Any]:
         (length,) = LENGTH_PREFIX.unpack(self._read(LENGTH_PREFIX.size, watch))
@@ -198,38 +210,36 @@ def _stop_signals_blocked() -> Iterator[None]:
 
 
 class _Watch:
-    """Watches a working child for a missed deadline, and for a hang that its own CPU timer would never end."""
+    """Watches a working child for what its own limits may miss: a deadline, a hang, or too much memory."""
 
-    def __init__(self, pid: int, stall_s: float, deadline: float, on_wait: Callable[[], None] = lambda: None) -> None:
+    def __init__(
+        self, pid: int, memory_bytes: int, stall_s: float, deadline: float, on_wait: Callable[[], None]
+    ) -> None:
         self._pid = pid
+        self._memory_bytes = memory_bytes
         self._stall_s = stall_s
         self._deadline = deadline
         self._on_wait = on_wait
         self._look_at, self._idle_s = time.monotonic() + _POLL_S, 0.0
-        self._cpu_ticks: list[str] = []
+        self._progress: list[object] = []
         self.received_bytes = 0
 
     def check(self) -> float:
-        """Return the seconds until the next check. Raise `TimeoutError` if the child should be stopped."""
+        """Return the seconds until the next check. Raise `ChildDied` if the child should be stopped."""
         now = time.monotonic()
         if now >= self._look_at:
+            usage = group_usage(self._pid)
+            if any(process.resident_bytes > self._memory_bytes for process in usage):
+                raise ChildDied
             # Idle time is counted in looks, so a pause of the whole machine is not held against the child.
-            ticks = _cpu_ticks(self._pid)
-            self._idle_s = self._idle_s + _POLL_S if ticks == self._cpu_ticks else 0.0
-            self._cpu_ticks, self._look_at = ticks, now + _POLL_S
+            progress = [self.received_bytes, *(process.cpu for process in usage)]
+            self._idle_s = self._idle_s + _POLL_S if progress == self._progress else 0.0
+            self._progress = progress
+            self._look_at = now + _POLL_S
             self._on_wait()
         if now >= self._deadline or self._idle_s >= self._stall_s:
-            raise TimeoutError
+            raise ChildDied
         return min(self._look_at, self._deadline) - now
-
-
-def _cpu_ticks(pid: int) -> list[str]:
-    """Return the CPU counters of a child, and of the OCR program that it may be waiting for."""
-    ticks = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]
-    with suppress(OSError):  # the program has just ended, or the kernel does not list children
-        for program in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
-            ticks += _cpu_ticks(int(program))
-    return ticks
 
 
 def _max_response_bytes(pages: int) -> int:

@@ -13,7 +13,6 @@ import io
 import json
 import logging
 import math
-import os
 import shutil
 import threading
 import time
@@ -27,6 +26,7 @@ from typing import IO, Any, BinaryIO, Final
 from domain.errors import DocumentRefused, ParsegateError, RequestRejected, StoreUnavailable, Waiting
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from domain.system import usable_cores
 from parsegate_local.child_handle import Child, ChildDied, resource_limit_error
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
 from parsegate_local.sharing import Abandoned, Cores, SharedDocument
@@ -93,7 +93,7 @@ class ParserPool:
         self._parse_s, self._count_s, self._stall_s, self._wait_s = parse_s, count_s, stall_s, wait_s
         self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
         self._parse_permits, self._last_parse_at = threading.BoundedSemaphore(max_children), time.monotonic()
-        self._cores = Cores(min(max_cores, max_children, len(os.sched_getaffinity(0))))
+        self._cores = Cores(min(max_cores, max_children, usable_cores()))
         self._lock = threading.Lock()
         self._idle: list[Child] = []
         self._children: set[Child] = set()

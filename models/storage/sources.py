@@ -20,6 +20,7 @@ from domain.config.sources import PRIVATE_FILES, SECRET_KEY_FILE, TOKEN_FILE
 from domain.config.trial_locations import TRIAL_FOLDER, trial_file
 from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
+from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
@@ -137,7 +138,7 @@ def _read_file(source: str, allowed: AllowedPaths) -> Iterator[bytes]:
         # FIFO from blocking until it has a writer.
         descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
         with os.fdopen(descriptor, "rb") as file:
-            allowed.check(Path(os.readlink(f"/proc/self/fd/{descriptor}")), given_path)
+            allowed.check(real_path_of(descriptor, path), given_path)
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 raise RequestRejected(f"{given_path} is not a regular file.", reason="source_refused")
             while chunk := file.read(CHUNK_BYTES):

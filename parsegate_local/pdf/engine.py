@@ -9,14 +9,16 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cached_property, partial
 from pathlib import Path
-from tempfile import TemporaryDirectory, TemporaryFile
+from tempfile import TemporaryDirectory
 from typing import Any, BinaryIO, Final
 
 from liteparse import LiteParse, ParseError
 from liteparse import ParsedPage as Layout
+
+from domain.system import path_to_reopen
 
 OCR_DPI: Final = 300
 POINTS_PER_INCH: Final = 72
@@ -83,16 +85,19 @@ def open_engine(content: BinaryIO, *, has_form: bool) -> Iterator[Engine]:
 
 
 def _link_to(content: BinaryIO, stack: ExitStack) -> Path:
-    """Give a PDF the name that liteparse needs. It is only a link, so a killed child leaves no document behind."""
-    try:
-        target = Path(f"/proc/self/fd/{content.fileno()}")
-        target.open("rb").close()
-    except OSError:  # it is in memory, or on a file system that cannot open it again
-        copy = stack.enter_context(TemporaryFile())  # noqa: SIM115 - the stack closes it
+    """Give a PDF the name that liteparse needs. If possible it is a link, so that a crash leaves no document behind."""
+    path = Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
+    target = None
+    with suppress(OSError):  # It is in memory.
+        target = path_to_reopen(content.fileno())
+    if target is None:
+        copy = stack.enter_context(path.open("wb"))
+        target = path_to_reopen(copy.fileno())
+        if target is not None:
+            path.unlink()
         content.seek(0)
         shutil.copyfileobj(content, copy)
         copy.flush()
-        target = Path(f"/proc/self/fd/{copy.fileno()}")
-    path = Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
-    path.symlink_to(target)
+    if target is not None:
+        path.symlink_to(target)
     return path

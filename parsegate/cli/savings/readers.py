@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import math
-import os
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
@@ -15,6 +14,7 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, SpinnerColumn, TextColumn, TimeElapsedColumn
 
+from domain.system import usable_cores
 from parsegate_local.pool import ParserPool
 
 MAX_READERS: Final = 4
@@ -38,7 +38,7 @@ class Readers:
     """
 
     def __init__(self, *, logs_progress: bool = True) -> None:
-        self._count = min(len(os.sched_getaffinity(0)), MAX_READERS)
+        self._count = min(usable_cores(), MAX_READERS)
         self._threads = ThreadPoolExecutor(self._count)
         self._logs_progress = logs_progress
         self._deadline = math.inf

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import html
 import io
 import os
@@ -11,7 +10,6 @@ import resource
 import signal
 import subprocess
 from collections.abc import Sequence
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -23,7 +21,6 @@ from parsegate_local.pdf.writing_systems import is_east_asian
 CPU_LIMIT_S: Final = 45
 """The sandbox's timer does not count another process, so each run has a limit of the same length."""
 OVER_LIMIT: Final = "It exceeded the memory or time limit."
-_PR_SET_PDEATHSIG: Final = 1
 _OPTIONS: Final = ("tessedit_create_hocr=1", "tessedit_create_txt=1", "preserve_interword_spaces=1")
 """hOCR has the lines, boxes and confidences. Only the plain text, which follows it, shows where there are spaces."""
 _END_OF_HOCR: Final = "\n  </div>\n"
@@ -54,12 +51,12 @@ def run_program(
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
             env={**os.environ, "OMP_THREAD_LIMIT": "1"},
-            preexec_fn=partial(_confine, ctypes.CDLL(None)),
+            preexec_fn=_limit_time,
             check=False,
         )
     except OSError as error:
         raise OcrFailed(f"{program} could not be started: {error.strerror}.") from error
-    if done.returncode == -signal.SIGKILL:
+    if -done.returncode in {signal.SIGKILL, signal.SIGXCPU}:
         raise OcrFailed(OVER_LIMIT)
     if done.returncode:
         raise OcrFailed(f"Check the language data in {folder}.")
@@ -72,9 +69,8 @@ def used_cpu_s() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def _confine(libc: ctypes.CDLL) -> None:
-    """Make the new process end with its parent, or at the time limit. It inherits the memory limit."""
-    libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+def _limit_time() -> None:
+    """Make the new process end at the time limit. It inherits the other limits, and ends with its parent's group."""
     resource.setrlimit(resource.RLIMIT_CPU, (CPU_LIMIT_S, CPU_LIMIT_S))
 
 
