@@ -68,12 +68,12 @@ def test_parse_gives_the_same_results(start_program, documents, tmp_path):
             assert pool.parse(io.BytesIO(path.read_bytes()), path.name).pages[0].markdown in result.read_text()
 
 
-def test_up_parses_a_file_source(start_program, documents, tmp_path):
-    up = start_program("up", "--port", "0", environment={"PARSEGATE_SOURCE_ROOTS": str(documents)})
+def test_up(start_program, documents, tmp_path):
+    up = start_program("up", "--port", "0")
     url = up.wait_for(r"ready on (http://\S+)")[1]
     token = (tmp_path / "parsegate-data" / "admin-token").read_text().strip()
     with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}, timeout=30) as http:
-        job = http.post("/v1/documents", json={"source_url": (documents / NAMES[0]).as_uri()})
+        job = http.post("/v1/documents", files={"file": (NAMES[0], (documents / NAMES[0]).read_bytes())})
         assert job.status_code == 202, job.text
         until(lambda: http.get(job.headers["Location"]).json()["state"] == "completed", 60)
     assert up.stop() == 0, up.output
