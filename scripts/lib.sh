@@ -153,9 +153,8 @@ is_set_up() { # LEVEL
 # Whether .venv, whoever made it, can be built upon: whole, of this interpreter, and not moved here from elsewhere.
 is_usable() {
   [ ! -e "$venv/unfinished" ] && [ "$(interpreter_identity "$venv/bin/python")" = "$python_identity" ] || return 1
-  local interpreter=
-  [ -f "$venv/bin/pip" ] && read -r interpreter <"$venv/bin/pip"
-  case "$interpreter" in "#!$venv/bin/"*) ;; *) return 1 ;; esac
+  # pip's script names its interpreter after "#!". A long path follows "exec", and one with a space is in quotes.
+  grep -qsF -e "#!$venv/bin/" -e "exec' $venv/bin/" -e "exec' \"$venv/bin/" "$venv/bin/pip" || return 1
   "$venv/bin/python" -I -m pip --version >/dev/null 2>&1
 }
 

@@ -98,6 +98,14 @@ def test_a_moved_checkout_asks_for_a_new_set_up(checkout: Path) -> None:
     assert library("find_python; is_usable", moved).returncode != 0
 
 
+def test_an_environment_whose_path_has_a_space_is_kept_until_it_is_moved(tmp_path: Path) -> None:
+    place = tmp_path / "My Projects"
+    shutil.copytree(ROOT / "scripts", place / "scripts")
+    subprocess.run([sys.executable, "-m", "venv", place / ".venv"], check=True)
+    assert library("find_python; is_usable", place).returncode == 0
+    assert library("find_python; is_usable", place.rename(tmp_path / "Your Projects")).returncode != 0
+
+
 @pytest.mark.parametrize("lost", [".venv/bin/python", ".venv/bin/parsegate", ".venv/parsegate-setup"])
 def test_a_half_made_environment_asks_for_a_new_set_up(checkout: Path, lost: str) -> None:
     (checkout / lost).unlink()
