@@ -22,6 +22,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from parsegate_local.pdf.tessdata import installed_languages
 from tests import tiers
 from tests.offline import sitecustomize
 from tests.support.decoy import decoy_server
@@ -57,6 +58,7 @@ def pytest_configure(config: pytest.Config) -> None:
         _keep_subprocesses_offline()
         third_party.hide_proxies()
         _trust_one_authority(config)
+        _limit_ocr_to_english(config)
         _clean_up_temp_files(config)
     interrupted_at = [-ONE_SIGNAL_S]
 
@@ -93,6 +95,16 @@ def _trust_one_authority(config: pytest.Config) -> None:
     authority.write_text(Path(certifi.where()).read_text().partition(end)[0] + end)
     os.environ.setdefault(third_party.ORIGINAL_CERTIFICATES, os.environ.get("SSL_CERT_FILE", ""))
     os.environ["SSL_CERT_FILE"] = str(authority)
+
+
+def _limit_ocr_to_english(config: pytest.Config) -> None:
+    """Hide the machine's other languages, because OCR tries every one that is installed. A test can add its own."""
+    folder = TemporaryDirectory(prefix="parsegate-languages-")
+    config.add_cleanup(folder.cleanup)
+    Path(folder.name).chmod(0o755)  # some tests run the program as another user
+    english = installed_languages().folder / "eng.traineddata"
+    Path(folder.name, english.name).symlink_to(english.resolve())
+    os.environ["TESSDATA_PREFIX"] = folder.name
 
 
 def _clean_up_temp_files(config: pytest.Config) -> None:

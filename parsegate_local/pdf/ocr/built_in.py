@@ -17,13 +17,11 @@ from PIL import Image
 from parsegate_local.pdf.engine import OCR_DPI, POINTS_PER_INCH, open_engine
 from parsegate_local.pdf.geometry import around
 from parsegate_local.pdf.ocr.languages import is_right_to_left
-from parsegate_local.pdf.ocr.reading import OcrFailed, ReadLine, ReadWord
+from parsegate_local.pdf.ocr.reading import OcrFailed, ReadLine, ReadWord, stands_on_end
 
 _PIXELS_PER_POINT: Final = OCR_DPI / POINTS_PER_INCH
 _COLUMN_GAP_HEIGHTS: Final = 1.5
 """A gap wider than this many times the text's height ends a line, because another column may follow."""
-_MIN_SIDEWAYS_CHARACTERS: Final = 4
-"""A shorter word can be higher than it is wide while it stands upright."""
 
 
 def run_built_in(picture: Image.Image, folder: Path, languages: Sequence[str]) -> list[ReadLine]:
@@ -74,7 +72,7 @@ def _split_at_gaps(row: list[ReadWord]) -> list[list[ReadWord]]:
 def _line(phrases: list[ReadWord]) -> ReadLine:
     box = around(phrases)
     longest = max(phrases, key=lambda phrase: len(phrase.text))
-    is_sideways = len(longest.text) >= _MIN_SIDEWAYS_CHARACTERS and longest.height > longest.width
+    is_sideways = stands_on_end(longest, longest.text)
     words = [word for phrase in phrases for word in _words(phrase)]
     if is_right_to_left(longest.text):
         words.reverse()

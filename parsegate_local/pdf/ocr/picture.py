@@ -162,7 +162,7 @@ def _otsu_threshold(counts: list[int]) -> int:
 
 
 def find_tilt(ink: Image.Image) -> tuple[float, bool]:
-    """Return the degrees that make the text level or upright, and whether its lines plainly run across."""
+    """Return the degrees that make the text level or upright, and whether the ink plainly lies in rows."""
     left, top, right, bottom = ink.getbbox() or (0, 0, 1, 1)
     small = ink.crop((left, top, right, bottom)).reduce(math.ceil(min(right - left, bottom - top) / _TILT_PICTURE_PX))
     small = small.crop((0, 0, min(small.width, 2 * _TILT_PICTURE_PX), min(small.height, 2 * _TILT_PICTURE_PX)))

@@ -19,6 +19,8 @@ _MIN_LINE_GAIN: Final = 2
 """The worth of five sure characters. Fewer turn up in any figure."""
 _MIN_LEGIBLE_CHARACTERS: Final = 10
 """A photo of anything has a few shapes that resemble letters."""
+_MIN_SIDEWAYS_CHARACTERS: Final = 4
+"""A shorter text can be higher than it is wide while it stands upright."""
 
 
 class OcrFailed(Exception):
@@ -146,6 +148,11 @@ class Reading:
     def is_legible(self) -> bool:
         """Whether OCR found words that it is sure of, and not just shapes that resemble letters."""
         return self.confidence >= MIN_LEGIBLE_CONFIDENCE and self.sure_characters >= _MIN_LEGIBLE_CHARACTERS
+
+
+def stands_on_end(box: Box, text: str) -> bool:
+    """Whether the text in a box runs up or down. Tesseract reads such text, often without saying that it did."""
+    return len(text) >= _MIN_SIDEWAYS_CHARACTERS and box.height > box.width
 
 
 def _place_of(line: ReadLine, lines: list[ReadLine]) -> int:

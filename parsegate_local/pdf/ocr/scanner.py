@@ -14,7 +14,7 @@ from parsegate_local.pdf.ocr.built_in import run_built_in
 from parsegate_local.pdf.ocr.languages import candidates, guess_language
 from parsegate_local.pdf.ocr.leaders import restore_leaders
 from parsegate_local.pdf.ocr.picture import cuts, stacked, turned
-from parsegate_local.pdf.ocr.reading import MIN_LEGIBLE_CONFIDENCE, OcrFailed, Reading, ReadLine
+from parsegate_local.pdf.ocr.reading import MIN_LEGIBLE_CONFIDENCE, OcrFailed, Reading, ReadLine, stands_on_end
 from parsegate_local.pdf.ocr.tesseract import CPU_LIMIT_S, OVER_LIMIT, run_program, used_cpu_s
 from parsegate_local.pdf.ocr.view import View, views_of
 from parsegate_local.pdf.tessdata import DEFAULT_LANGUAGE, choose_languages, find_program
@@ -40,6 +40,8 @@ _MAX_PHOTO_CONFIDENCE: Final = 0.3
 """Made to read a photo as one block of text, the engine reports about 0.2."""
 _MIN_CONFIDENCE_GAIN: Final = 0.02
 """Two languages of one script differ by less on a text without accents."""
+_SIDEWAYS_WEIGHT: Final = 0.5
+"""The engine can read a page on its side, but not its layout. Only vertical text, as in Japanese, should stay so."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +55,16 @@ class Scan:
     def is_full_of_lines(self) -> bool:
         """Whether the engine found several long lines, as it does in a page of any script, but not in a photo."""
         return sum(line.width >= _LONG_LINE_HEIGHTS * line.height for line in self.reading.lines) >= _MIN_LONG_LINES
+
+    @property
+    def runs_across(self) -> bool:
+        """Whether the text is known not to lie on its side. For illegible text, the ink and the engine must agree.
+
+        The ink alone misleads where there are few lines, because the letters then alternate more sharply.
+        """
+        if self.reading.is_sideways:
+            return False
+        return self.reading.is_legible or (self.view.has_rows_of_ink and self.is_full_of_lines)
 
 
 class Scanner:
@@ -88,7 +100,7 @@ class Scanner:
                 if may_be_photo and not scans and reading.confidence < _MAX_PHOTO_CONFIDENCE:
                     return Scan(view, Reading([], self._current))
             scans.append(self._scan_either_way_up(view, reading))
-            if _is_upright_text(scans[-1].reading):
+            if scans[-1].runs_across:
                 break
         best = self._improved(max(scans, key=_rank))
         if best.reading.is_legible:
@@ -96,16 +108,20 @@ class Scanner:
         return best
 
     def _scan_either_way_up(self, view: View, reading: Reading) -> Scan:
+        scan = Scan(view, reading)
         if reading.is_sideways and reading.is_legible:
-            return Scan(view, reading)
-        scan = self._in_the_language_of_its_words(Scan(view, reading))
+            return scan
+        if not self._program and not reading.is_legible:
+            # The built-in engine drops most words that are upside down, which leaves no lines for a sample.
+            turned_view = view.upside_down()
+            scan = max(scan, Scan(turned_view, self._read(turned_view.even, self._current)), key=_rank)
+        scan = self._in_the_language_of_its_words(scan)
         if not self._is_worth_sampling(scan.reading):
             return scan
         languages, is_upside_down = self._try_on_sample(scan)
         if languages == scan.reading.languages and not is_upside_down:
             return scan
-        if is_upside_down:
-            view = view.upside_down()
+        view = scan.view.upside_down() if is_upside_down else scan.view
         other = Scan(view, self._read_mixed(view, languages, scan.reading.languages))
         if other.reading.confidence < scan.reading.confidence + _MIN_CONFIDENCE_GAIN:
             return scan
@@ -195,16 +211,14 @@ class Scanner:
                 found = run_built_in(strip, self.languages.folder, languages)
             for line in found:
                 line.move_down(top)
+                line.is_sideways |= stands_on_end(line, line.text)
                 restore_leaders(line)
             lines += found
         return Reading(lines, languages)
 
 
-def _is_upright_text(reading: Reading) -> bool:
-    return reading.confidence >= MIN_LEGIBLE_CONFIDENCE and not reading.is_sideways
-
-
-def _rank(scan: Scan) -> tuple[bool, bool, float]:
-    """Order the views of a picture. Text stays sideways only if that alone is legible, as in vertical Japanese."""
+def _rank(scan: Scan) -> tuple[float, float]:
+    """Order the views of a picture by how much of each was read, and then by how surely."""
     reading = scan.reading
-    return _is_upright_text(reading), reading.is_legible or not reading.is_sideways, reading.confidence
+    weight = _SIDEWAYS_WEIGHT if reading.is_sideways else 1
+    return weight * reading.sure_characters, reading.confidence

@@ -42,6 +42,7 @@ class View:
         uneven: with its own shades, if those matter. Evening out spoils light text on a dark area.
         pieces: where it seems to have text.
         text_height: in pixels of the original.
+        has_rows_of_ink: ink and paper alternate much more sharply from top to bottom than from left to right.
     """
 
     even: Image.Image
@@ -49,6 +50,7 @@ class View:
     pieces: list[Box]
     text_height: float
     is_on_its_side: bool
+    has_rows_of_ink: bool = False
 
     def upside_down(self) -> View:
         """Return the view turned by 180 degrees."""
@@ -90,15 +92,14 @@ class View:
 
 
 def views_of(original: Image.Image) -> Iterator[View]:
-    """Yield a grey picture levelled and, unless its lines plainly run across, also on its side."""
+    """Yield a grey picture levelled, and then on its side."""
     original = pictures.dark_on_light(original)
     paper = pictures.paper_map(original)
     even = pictures.evened(original, paper)
     uneven = original if pictures.is_uneven(paper) else None
-    tilt, is_plainly_across = pictures.find_tilt(pictures.ink_of(even))
-    yield _view(even, uneven, tilt, is_on_its_side=False)
-    if not is_plainly_across:
-        yield _view(even, uneven, tilt, is_on_its_side=True)
+    tilt, has_rows_of_ink = pictures.find_tilt(pictures.ink_of(even))
+    yield replace(_view(even, uneven, tilt, is_on_its_side=False), has_rows_of_ink=has_rows_of_ink)
+    yield _view(even, uneven, tilt, is_on_its_side=True)
 
 
 def _view(even: Image.Image, uneven: Image.Image | None, tilt: float, *, is_on_its_side: bool) -> View:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from PIL import Image, ImageDraw, ImageFilter, ImageFont, ImageOps
 
-from bench.scan_pages import noise, shadow
+from bench.scan_pages import TEXTS, noise, shadow
 from domain.errors import DocumentRefused
 from parsegate_local.page_image import draw_page
 from parsegate_local.pdf.geometry import Box
@@ -26,7 +26,7 @@ from parsegate_local.pdf.ocr.scanner import Scan
 from parsegate_local.pdf.ocr.view import View
 from parsegate_local.pdf.tessdata import installed_languages
 from parsegate_local.pool import ParserPool
-from tests.support.samples.local_parsing import one_page, parse, refused
+from tests.support.samples.local_parsing import SENTENCE, one_page, parse, refused, scan
 from tests.support.samples.scans import HEIC, encoded, photo, scanned_pdf
 from tests.support.waiting import until
 
@@ -34,7 +34,7 @@ ENGLISH = ("The water will be shut off on 14 March from nine", "until noon, so p
 GERMAN = ("Die Kosten für die Prüfung der Türen trägt", "der Eigentümer, und sie sind nicht hoch.")
 RUSSIAN = ("Ремонт стоит 1280 рублей и оплачивается", "собственником здания до конца года.")
 CHINESE = ("本楼将于三月十四日上午九点停水，维修费", "用共计1280元，由业主承担。")
-SYSTEM_FOLDER = installed_languages().folder
+SYSTEM_FOLDER = (installed_languages().folder / "eng.traineddata").resolve().parent
 
 
 @pytest.fixture(autouse=True)
@@ -87,6 +87,25 @@ def test_a_scanned_pdf_is_straightened_and_evened_too() -> None:
 def test_without_the_program_the_built_in_engine_reads(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     assert read(shaded(tilted(photo(*ENGLISH), 2))) == ("\n".join(ENGLISH), ())
+
+
+@pytest.fixture(params=["program", "built-in"])
+def engine(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.param == "built-in":
+        monkeypatch.setenv("PATH", str(tmp_path))
+
+
+@pytest.mark.usefixtures("engine")
+@pytest.mark.parametrize("degrees", [90, 180, 270])
+def test_one_turned_line_is_read(degrees: int) -> None:
+    assert read(tilted(scan(), degrees)) == (SENTENCE, ())
+
+
+@pytest.mark.usefixtures("engine")
+@pytest.mark.parametrize("degrees", [90, 180, 270])
+def test_a_turned_page_is_read_in_order(degrees: int) -> None:
+    lines = [line.strip() for line in TEXTS["eng"].splitlines()[5:]]
+    assert read(tilted(photo(*lines), degrees)) == ("\n".join(lines), ())
 
 
 def table() -> Image.Image:
