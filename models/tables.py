@@ -248,6 +248,8 @@ class Job(Base):
     """Equal for duplicates."""
     retired_key = TextField(null=True)
     """Replaces the work key of a job with `disable_cache`, whose `offer` names the pages that it retires."""
+    shared_key = TextField(null=True)
+    """For a private job, the work key of its user's jobs that are not private."""
     leader_job_id = UUIDField(null=True, column_name="twin_of")
     """The running duplicate that this job waits for."""
     offer = JSONField(null=True)

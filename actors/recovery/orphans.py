@@ -24,7 +24,7 @@ from domain.money.amounts import ZERO
 from llamaparse.provider import JobStatus, ProviderJob, Tags
 from models.db.database import transaction
 from models.jobs import attempts, records
-from models.jobs.duplicates import job_fingerprint, work_key_of
+from models.jobs.duplicates import job_fingerprint, work_keys_of
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
 from models.lifecycle import Outcome
 from models.recovery.orphans import Orphan, record_orphan
@@ -106,7 +106,7 @@ def adopt_unknown(context: Context, job_id: UUID, provider_job: ProviderJob) -> 
         if count is not None:
             price = reservation_for(job, page_limits_of(context, job), count)
             priced = replace(empty, amount=price.amount, page_price=price.page_price)
-        work_key = work_key_of(job, context.settings, upload_name)
+        work_key = work_keys_of(job, context.settings, upload_name).own
         outcome = _adopt(context, snapshot, provider_job, priced, work_key)
         if outcome.refusal is not None:
             outcome = _adopt(context, snapshot, provider_job, empty, work_key)

@@ -25,7 +25,7 @@ from domain.ratelimit.parser_bulkhead import retry_delay_s
 from domain.settings import Mode
 from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
-from models.jobs.duplicates import retired_key_of, work_key_of
+from models.jobs.duplicates import work_keys_of
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
@@ -82,15 +82,16 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
     check_options(job.tier, job.options, prices.tiers)
     count = _count_pages(context, job)
     limits = plan_pages(count, pricing_terms(job.tier, job.options, prices))
-    upload_name = context.upload_name_of(job.document)
+    keys = work_keys_of(job, context.settings, context.upload_name_of(job.document))
     is_local = context.mode_of(job) is Mode.MOCK
     pricing = events.Pricing(
         pages=limits.wanted,
         pages_guessed=count.guessed,
         page_count=asdict(count) if count.guessed else None,
         estimate=limits.amount(limits.minimum),
-        work_key=work_key_of(job, context.settings, upload_name),
-        retired_key=None if is_local else retired_key_of(job, context.settings, upload_name),
+        work_key=keys.own,
+        retired_key=None if is_local else keys.retired,
+        shared_key=keys.shared,
     )
 
     def with_free_pages(waiting: Snapshot) -> Snapshot | None:

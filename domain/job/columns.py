@@ -39,6 +39,7 @@ class JobColumns(TypedDict, total=False):
     waits_for: str | None
     work_key: str | None
     retired_key: str | None
+    shared_key: str | None
     has_old_work_key: bool
     leader_job_id: UUID | None
     reused_from: UUID | None

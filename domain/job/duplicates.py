@@ -7,12 +7,14 @@ import re
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
 from hashlib import sha256
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from domain.job.provider_options import to_provider_options
+from domain.job.rows import JobRow
+from domain.job.states import JobState
 from domain.job.submission import extension
-from domain.settings import Settings
+from domain.settings import Routing, Settings
 
 _DEFAULT_VERSIONS: Final = (None, "latest")
 """They mean the same as omitting the option. The official SDK always sends a version."""
@@ -21,6 +23,27 @@ _USUAL_SPELLINGS: Final = {"jpeg": "jpg", "tif": "tiff", "heif": "heic", "htm": 
 _GLOB_CONDITIONS: Final = ("filename_match_glob", "filename_match_glob_list")
 _SIMPLE_GLOB: Final = re.compile(r"[\w .*?-]+")
 """Without brackets, braces, slashes or escapes, on which dialects differ."""
+
+
+class WorkKeys(NamedTuple):
+    """The keys under which a request meets other jobs. All come from the name under which its file is uploaded.
+
+    Attributes:
+        own: equal for duplicates. None with `disable_cache`.
+        retired: with `disable_cache`, the key of the results that the request retires.
+        shared: for a private request, the key of its user's jobs from a token that is not private.
+    """
+
+    own: str | None = None
+    retired: str | None = None
+    shared: str | None = None
+
+
+def suits_routing(job: JobRow, routing: Routing) -> bool:
+    """True if a job can answer a repeated request that now has this routing. The provider's result suits any."""
+    if routing is Routing.AUTO or job.routing != Routing.AUTO:
+        return True
+    return job.state == JobState.COMPLETED and not job.local_pages
 
 
 def disables_cache(options: Mapping[str, Any]) -> bool:
@@ -129,3 +152,22 @@ def work_key_for(
     is_shared = settings.reuse_across_tenants and private_user is None
     scope = None if is_shared else owner(tenant, private_user)
     return work_key(content_sha256, filename, tier, options, base_url=settings.base_url, tenant=scope)
+
+
+def work_keys_for(
+    settings: Settings,
+    content_sha256: str,
+    upload_name: str,
+    tier: str,
+    options: Mapping[str, Any],
+    tenant: str,
+    private_user: UUID | None,
+) -> WorkKeys:
+    """All keys of a request. The arguments are those of `work_key_for`."""
+    cached_options = {**options, "disable_cache": False}
+    own = work_key_for(settings, content_sha256, upload_name, tier, cached_options, tenant, private_user)
+    if disables_cache(options):
+        return WorkKeys(retired=own)
+    if private_user is None:
+        return WorkKeys(own)
+    return WorkKeys(own, shared=work_key_for(settings, content_sha256, upload_name, tier, options, tenant))

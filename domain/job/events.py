@@ -19,7 +19,7 @@ from domain.money.settlement import DriftKind
 class Pricing:
     """The job's columns that result from counting its pages. `estimate` is the smallest reservation it can use.
 
-    A job with `disable_cache` has no `work_key`. Its `retired_key` is that of the results which it replaces.
+    `domain.job.duplicates.WorkKeys` explains the keys.
     """
 
     pages: int
@@ -28,6 +28,7 @@ class Pricing:
     estimate: Millicredits
     work_key: str | None
     retired_key: str | None = None
+    shared_key: str | None = None
 
 
 @dataclass(frozen=True)

@@ -565,6 +565,7 @@ def _set_pricing(change: Change, pricing: events.Pricing) -> None:
         "estimate": pricing.estimate,
         "work_key": pricing.work_key,
         "retired_key": pricing.retired_key,
+        "shared_key": pricing.shared_key,
     }
     _retire_earlier_parses(change)
 

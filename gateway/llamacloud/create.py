@@ -15,9 +15,11 @@ from pydantic import ConfigDict, Field
 from typing_extensions import TypedDict
 
 from domain.errors import RequestRejected
+from domain.job.duplicates import suits_routing
 from domain.job.submission import Submission
 from domain.money.pricing import OPTIONS_SCHEMA, TIERS
 from domain.result.reader_format import ReaderFormat
+from domain.settings import Routing
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json_body
@@ -132,8 +134,9 @@ class JobCreator(Service):
         call = await self._identify_call(
             req, request | reader_format.changes(), "" if upload is None else _upload_fingerprint(upload)
         )
+        routing = self._settings.routing
         # The reader does not mark its retries, so any repeated call may be one.
-        call = replace(call, is_retry=True, stale_job_id=await run_in(self._pool, _find_stale_job, call))
+        call = replace(call, is_retry=True, stale_job_id=await run_in(self._pool, _find_stale_job, call, routing))
         if upload is None:
             return await self._create_from_url(req, call, request["source_url"], fields, extras)
         return await self._create_from_upload(req, call, upload, fields, extras)
@@ -171,12 +174,11 @@ class JobCreator(Service):
         elapsed = timedelta(seconds=self._dependencies.monotonic() - req.context.started)
         arrived_at = await run_in(self._pool, self._clock) - elapsed
         call = _Call(sha256(text.encode()).hexdigest(), bearer.name, is_retry, arrived_at)
+        if not is_retry:
+            return call
         # A job that failed long ago belongs to an earlier, identical call.
-        return (
-            replace(call, stale_job_id=await run_in(self._pool, _find_stale_job, call, RETRY_WINDOW))
-            if is_retry
-            else call
-        )
+        stale_job_id = await run_in(self._pool, _find_stale_job, call, self._settings.routing, RETRY_WINDOW)
+        return replace(call, stale_job_id=stale_job_id)
 
     async def _check_budget(
         self, req: falcon.asgi.Request, call: _Call, submission: Submission, upload: Upload | None
@@ -250,15 +252,15 @@ def _upload_fingerprint(upload: Upload) -> str:
     return f"{upload.content.sha256} {upload.filename or DEFAULT_FILENAME}"
 
 
-def _find_stale_job(call: _Call, min_age: timedelta = timedelta()) -> UUID | None:
+def _find_stale_job(call: _Call, routing: Routing, min_age: timedelta = timedelta()) -> UUID | None:
     """Return the job of an earlier identical call if it must not be reused.
 
-    That is a job the reader has finished with, or one that is deleted or has no result and that ended at least
-    `min_age` before this call arrived.
+    That is a job the reader has finished with, one that does not suit the routing in effect, or one that is deleted or
+    has no result and that ended at least `min_age` before this call arrived.
     """
     job_id = find_call_job(call.sha256, call.arrived_at)
     job = None if job_id is None else get_job(job_id)
-    if job is not None and job.reader_finished:
+    if job is not None and (job.reader_finished or not suits_routing(job, routing)):
         return job_id
     if job is None or (job.document.deleted_at is None and job.state not in WITHOUT_RESULT):
         return None

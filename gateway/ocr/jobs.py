@@ -11,6 +11,7 @@ from uuid import UUID, uuid4
 
 import falcon.asgi
 
+from domain.job.duplicates import suits_routing
 from domain.job.local_only import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
@@ -86,7 +87,7 @@ class OcrJobs(Service):
         call = _call_hash(bearer, submission, work, expects_local)
         first_id = find_call_job(call, now)
         earlier = None if first_id is None else _latest_job_for_same_file(get_job(first_id))
-        if earlier is not None:
+        if earlier is not None and suits_routing(earlier, submission.effective_routing):
             if self._answers_repeat(earlier, work, expects_local, now):
                 return Submitted(earlier, expects_local), False
             if work.upload is not None and earlier.state != JobState.COMPLETED:

@@ -12,7 +12,7 @@ from uuid import UUID
 from peewee import JOIN, OP, SQL, Expression, Select, fn
 
 from domain.job.coverage import needed_pages, offer_of
-from domain.job.duplicates import disables_cache, owner, submission_tag, work_key_for
+from domain.job.duplicates import WorkKeys, owner, submission_tag, work_keys_for
 from domain.job.events import SharingEnded
 from domain.job.offers import Parse
 from domain.job.plan import KnownPages
@@ -58,23 +58,12 @@ class Duplicates(NamedTuple):
     may_have_abandoned: bool = False
 
 
-def work_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
-    """A job's work key; None if reuse is off or the document is not fetched yet."""
-    document = job.document
-    if document.raw_sha256 is None:
-        return None
-    return work_key_for(
-        settings, document.raw_sha256, upload_name, job.tier, job.options, job.tenant, _private_user(job)
-    )
-
-
-def retired_key_of(job: Job, settings: Settings, upload_name: str) -> str | None:
-    """The work key whose results a job with `disable_cache` retires; None for any other job."""
+def work_keys_of(job: Job, settings: Settings, upload_name: str) -> WorkKeys:
+    """A job's keys. It has none if reuse is off or the document is not fetched yet."""
     sha256 = job.document.raw_sha256
-    if sha256 is None or not disables_cache(job.options):
-        return None
-    options = {**job.options, "disable_cache": False}
-    return work_key_for(settings, sha256, upload_name, job.tier, options, job.tenant, _private_user(job))
+    if sha256 is None:
+        return WorkKeys()
+    return work_keys_for(settings, sha256, upload_name, job.tier, job.options, job.tenant, _private_user(job))
 
 
 def job_fingerprint(job: Job) -> str | None:
@@ -126,7 +115,8 @@ def _job_and_attempt(row: Sequence[Any]) -> tuple[Job, Attempt | None]:
 def _shared_jobs_of_same_user(job: Job, settings: Settings) -> Sequence[Job]:
     """The jobs with pages for a private job that its user submitted with a token that is not private."""
     document = job.document
-    shared_key = work_key_for(settings, str(document.raw_sha256), document.filename, job.tier, job.options, job.tenant)
+    # A job that an earlier release has priced lacks the key. Most files are uploaded under their own name.
+    shared_key = job.shared_key or work_keys_of(job, settings, document.filename).shared
     is_own = (Document.user_id == document.user_id) & (Job.tenant == job.tenant)
     query = Job.select().join(Document).where(_is_about(Job, shared_key), _offer_key(Job) > _NO_OFFER, is_own)
     with reading():

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from domain.job.coverage import coverage_of
 from domain.job.documents import PageCount
-from domain.job.duplicates import work_key_for
+from domain.job.duplicates import work_keys_for
 from domain.job.page_ranges import billable_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.plan import Plan, plan
@@ -36,9 +36,10 @@ def plan_submission(
     """Where the pages would come from. `buy` is open-ended if the count is an estimate.
 
     Args:
-        private_user: as for `work_key_for`.
+        private_user: as for `work_keys_for`.
         easy: the pages that routing would keep local.
     """
+    keys = work_keys_for(settings, sha256, filename, tier, options, tenant, private_user)
     job = Job(
         job_id=UUID(int=0),
         document=Document(user_id=private_user, raw_sha256=sha256, filename=filename),
@@ -51,6 +52,7 @@ def plan_submission(
         pages_guessed=count.guessed,
         page_count=asdict(count) if count.guessed else None,
         local_pages=len(easy),
-        work_key=work_key_for(settings, sha256, filename, tier, options, tenant, private_user),
+        work_key=keys.own,
+        shared_key=keys.shared,
     )
     return plan(coverage_of(job), find_duplicates(job, settings, now).known, easy=easy)

@@ -52,12 +52,13 @@ def test_private_jobs_share_pages_only_within_their_user(office, user):
     assert office.paid_pages() == 3 * PAGES
 
 
-def test_private_token_reuses_what_its_user_bought_with_another_token(office, user):
+@pytest.mark.parametrize("name", ["letter.pdf", "Report v1.2"])
+def test_private_token_reuses_what_its_user_bought_with_another_token(office, user, name):
     content = office.pdf(PAGES)
-    first = user("alice", is_private=False).parse(content)
+    first = user("alice", is_private=False).parse(content, name)
     alice = user("alice")
-    assert alice.api.post("/v1/quote", files={"file": ("a.pdf", content)}).json()["credits"] == 0
-    again = alice.parse(content)
+    assert alice.api.post("/v1/quote", files={"file": (name, content)}).json()["credits"] == 0
+    again = alice.parse(content, name)
     assert (again["credits"], again["reused_from"]) == (0, first["job_id"])
     for other in (user("bob"), user("alice", tenant="globex")):
         assert other.parse(content)["credits"] == PRICE
