@@ -28,6 +28,7 @@ from pydantic import (
 from domain.config.proxies import Proxies, parse_proxy_hosts, proxy_variables
 from domain.config.sources import describe_invalid_setting, describe_unknown_names, read_dotenv, read_secret
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas, parse_storage_quotas
+from domain.config.trial_locations import sqlite_path, trial_file
 from domain.config.values import (
     parse_amqp_url,
     parse_callback_url,
@@ -85,6 +86,14 @@ class OnExhausted(StrEnum):
     DEFER = "defer"
     REJECT = "reject"
     MOCK = "mock"
+
+
+class SandboxMode(StrEnum):
+    """How far the local parser is confined: as far as possible, fully, or only in memory and time."""
+
+    AUTO = "auto"
+    REQUIRED = "required"
+    OFF = "off"
 
 
 @dataclass(frozen=True)
@@ -204,6 +213,10 @@ class Settings(BaseModel):
     verify_pages: Annotated[bool, BeforeValidator(parse_switch)] = _setting("PARSEGATE_VERIFY_PAGES", default=True)
     """Whether the local parser checks each page of a PDF against a picture of it. Without that it is faster, but its
     results may contain hidden text, and have a warning that says so. Routing always verifies.
+    """
+    sandbox: SandboxMode = _setting("PARSEGATE_SANDBOX", default=SandboxMode.AUTO)
+    """`auto` confines the local parser as far as the system allows. `required` refuses to start without full
+    confinement. `off` only limits memory and time. See `docs/security.md`.
     """
     ocr_languages: Annotated[tuple[str, ...], BeforeValidator(parse_languages)] = _setting(
         "PARSEGATE_OCR_LANGUAGES", default=()
@@ -366,6 +379,19 @@ class Settings(BaseModel):
     def secret_files(self) -> tuple[Path, ...]:
         """The files named by `NAME_FILE` settings."""
         return self._files
+
+    @property
+    def private_paths(self) -> list[Path]:
+        """The local files and folders that hold secrets or documents."""
+        paths = [self.data_dir, Path(".env"), *self.secret_files]
+        paths += [root for root in self.source_roots if isinstance(root, Path)]
+        if self.results_url is not None and "://" not in (store := self.results_url.removeprefix("file://")):
+            paths.append(Path(store))
+        if self.database_url is not None and (url := self.database_url.get_secret_value()).startswith("sqlite:"):
+            database = Path(os.path.realpath(sqlite_path(url)))
+            files = (database, trial_file(database))
+            paths += [Path(f"{file}{suffix}") for file in files for suffix in ("", "-wal", "-shm", "-journal")]
+        return [path.absolute() for path in paths]
 
     @property
     def secret_key_bytes(self) -> tuple[bytes, ...]:

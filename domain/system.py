@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+_CHUNK_BYTES: Final = 8 * 1024 * 1024
 _MAX_PATH_BYTES: Final = 1024
 _PS_TIMEOUT_S: Final = 5.0
 _MIN_PROCESS_BYTES: Final = 8_000_000
@@ -38,6 +39,16 @@ def path_to_reopen(descriptor: int) -> Path | None:
     except OSError:
         return None
     return path
+
+
+def copy_file(source: int, target: int) -> None:
+    """Copy between two descriptors, without moving the source's position. Only Linux can do it in the kernel."""
+    copied = 0
+    with suppress(OSError):
+        while sent := os.sendfile(target, source, copied, _CHUNK_BYTES):
+            copied += sent
+    while chunk := os.pread(source, _CHUNK_BYTES, copied):
+        copied += os.write(target, chunk)
 
 
 def real_path_of(descriptor: int, opened_as: Path) -> Path:

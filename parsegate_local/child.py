@@ -1,6 +1,6 @@
 """The sandboxed child process that parses, counts and renders documents.
 
-``python -m parsegate_local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES``
+``python -m parsegate_local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES SANDBOX FOLDER``
 
 `parsegate_local.child_handle` starts it and describes the protocol.
 """
@@ -14,22 +14,35 @@ import json
 import os
 import resource
 import select
+import selectors
+import shutil
 import signal
 import socket
 import sys
+import tempfile
 import threading
 from collections.abc import Sequence
 from dataclasses import astuple
+from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-from domain.errors import DocumentRefused, RequestRejected
+from domain.errors import DocumentRefused, RequestRejected, StoreUnavailable
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages
 from domain.system import MemoryGauge, limit_address_space
-from parsegate_local.child_handle import LENGTH_PREFIX, STOP_SIGNALS, resource_limit_error, send_message, send_page
+from parsegate_local.child_handle import (
+    LENGTH_PREFIX,
+    STOP_SIGNALS,
+    Sandbox,
+    resource_limit_error,
+    send_message,
+    send_page,
+)
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_extension import detect_extension
 from parsegate_local.file_kind import file_kind
+from parsegate_local.pdf.named_file import discard_copies
+from parsegate_local.sandbox.confine import confine
 from parsegate_local.steps import HelperFinished, Steps
 
 NICENESS: Final = 10
@@ -38,12 +51,17 @@ ALLOCATIONS_PER_COLLECTION: Final = 50_000
 """A page has an object for each glyph. At the default of 700, looking for cycles takes a fifth of the time."""
 MEMORY_CHECK_INTERVAL_S: Final = 0.05
 """Where the system enforces no limit. A decoder can fill about 100 MB in this time."""
+KEEP_COPY_S: Final = 0.5
+"""How long a copy of a document waits for another task on it."""
 _CHUNK_BYTES: Final = 1024 * 1024
 
 
 def main(arguments: list[str]) -> None:
     """Serve tasks until the parent closes the socket."""
-    descriptor, memory_bytes, max_resident_bytes = map(int, arguments)
+    descriptor, memory_bytes, max_resident_bytes = map(int, arguments[:3])
+    sandbox = Sandbox(*json.loads(arguments[3]))
+    folder = Path(arguments[4])
+    tempfile.tempdir = os.environ["TMPDIR"] = str(folder)
     parent = socket.socket(fileno=descriptor)
     # The parent has blocked these for the start. Ignoring one also discards it if it is pending.
     for ignored in STOP_SIGNALS:
@@ -53,23 +71,33 @@ def main(arguments: list[str]) -> None:
     os.nice(NICENESS)
     gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
     memory = MemoryGauge()
-    check_interval_s = None if limit_address_space(memory_bytes) else MEMORY_CHECK_INTERVAL_S
-    threading.Thread(target=_guard, args=(memory, memory_bytes, check_interval_s), daemon=True).start()
+    try:
+        missing = confine(folder, list(map(Path, sandbox.private_paths))) if sandbox.is_on else []
+        check_interval_s = None if limit_address_space(memory_bytes) else MEMORY_CHECK_INTERVAL_S
+        threading.Thread(target=_guard, args=(folder, memory, memory_bytes, check_interval_s), daemon=True).start()
+    except Exception as error:  # noqa: BLE001 - the parent raises it
+        send_message(parent, {"failed": f"{type(error).__name__}: {error}"})
+        return
     # From here on, errors travel over the socket. Tesseract's remarks would only corrupt the parent's log.
     with open(os.devnull, "wb") as nowhere:
         os.dup2(nowhere.fileno(), sys.stderr.fileno())
-    send_message(parent, {"ready": True})
+    send_message(parent, {"missing": missing})
+    tasks = selectors.DefaultSelector()
+    tasks.register(parent, selectors.EVENT_READ)
     while True:
+        if not tasks.select(KEEP_COPY_S):
+            discard_copies()
         header, descriptors, *_ = socket.recv_fds(parent, LENGTH_PREFIX.size, 1)
         if len(header) < LENGTH_PREFIX.size:
-            return
+            _end(folder)
+        discard_copies(unless_of=descriptors[0])
         with io.BufferedReader(_DescriptorReader(descriptors[0])) as content:
             body = parent.recv(LENGTH_PREFIX.unpack(header)[0], socket.MSG_WAITALL)
             response = _handle_task(parent, json.loads(body), content)
         send_message(parent, {**response, "retires": memory.resident_bytes() > max_resident_bytes})
 
 
-def _guard(memory: MemoryGauge, memory_bytes: int, check_interval_s: float | None) -> None:
+def _guard(folder: Path, memory: MemoryGauge, memory_bytes: int, check_interval_s: float | None) -> None:
     """End this process and its programs once the parent is gone, or it has too much memory.
 
     This works during a parse, because the readers release the GIL.
@@ -78,7 +106,15 @@ def _guard(memory: MemoryGauge, memory_bytes: int, check_interval_s: float | Non
         has_parent_ended, _, _ = select.select([sys.stdin], [], [], check_interval_s)
         if has_parent_ended:
             break
-    os.killpg(os.getpid(), signal.SIGKILL)
+    _end(folder)
+
+
+def _end(folder: Path) -> None:
+    """End this process and its programs. A confined child can empty its folder, but not remove it."""
+    try:
+        shutil.rmtree(folder, ignore_errors=True)
+    finally:
+        os.killpg(os.getpid(), signal.SIGKILL)
 
 
 def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO) -> dict[str, Any]:
@@ -103,6 +139,8 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
         return {"refused": [type(error).__name__, str(error), error.reason]}
     except (DocumentRefused, RequestRejected) as error:
         return {"refused": [type(error).__name__, str(error), error.reason]}
+    except StoreUnavailable as error:
+        return {"failed": str(error)}
     except Exception as error:  # noqa: BLE001 - the parent raises it
         return {"mistake": f"{type(error).__name__}: {error}"}
     finally:

@@ -12,15 +12,17 @@ from __future__ import annotations
 import json
 import math
 import os
+import shutil
 import signal
 import socket
 import struct
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from typing import Any, Final
+from contextlib import ExitStack, contextmanager, suppress
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -48,7 +50,6 @@ _INHERITED_VARIABLES: Final = (
     "LANG",
     "LC_ALL",
     "LC_CTYPE",
-    "TMPDIR",
     "LD_LIBRARY_PATH",
     "PYTHONPATH",
     "TESSDATA_PREFIX",
@@ -63,6 +64,13 @@ _REUSED_MEMORY: Final = {
     "MALLOC_TRIM_THRESHOLD_": str(32 * 1024 * 1024),
 }
 """Otherwise glibc returns the pictures of each page to the system, and the next page takes a thousand page faults."""
+
+
+class Sandbox(NamedTuple):
+    """Whether a child confines itself, and the paths that it must then not read, wherever they are."""
+
+    is_on: bool
+    private_paths: Sequence[str]
 
 
 class ChildDied(Exception):
@@ -80,39 +88,61 @@ class ChildDied(Exception):
 class Child:
     """The parent's handle on a child process.
 
+    Attributes:
+        missing: the parts of its confinement that the system lacks, in words.
+
     Raises:
         StoreUnavailable: the child did not start.
     """
 
-    def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float) -> None:
-        self._socket, child_socket = socket.socketpair()
+    def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float, sandbox: Sandbox) -> None:
         self._memory_bytes = memory_bytes
         self._stall_s = stall_s
         self.is_usable = False
         self.has_parsed = False
-        arguments = (child_socket.fileno(), memory_bytes, max_resident_bytes)
-        command = [sys.executable, "-P", "-m", "parsegate_local.child", *map(str, arguments)]
+        try:
+            with ExitStack() as held:
+                self._start([str(memory_bytes), str(max_resident_bytes), json.dumps(sandbox)], held)
+                self.missing = self._wait_until_ready()
+                self._held = held.pop_all()
+        except OSError as error:
+            raise StoreUnavailable(f"cannot start a local parser: {error}") from error
+
+    def _start(self, arguments: list[str], held: ExitStack) -> None:
+        self._folder = tempfile.mkdtemp(prefix="parsegate-parser-")
+        held.callback(shutil.rmtree, self._folder, ignore_errors=True)
+        self._socket, child_socket = socket.socketpair()
+        held.enter_context(self._socket)
+        arguments = [str(child_socket.fileno()), *arguments, self._folder]
+        command = [sys.executable, "-P", "-m", "parsegate_local.child", *arguments]
         environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
         environment |= _SINGLE_THREADED | _SMALL_RESERVE | _REUSED_MEMORY
+        with child_socket, _stop_signals_blocked():
+            self._process = subprocess.Popen(  # noqa: S603 - this program itself
+                command,
+                pass_fds=[child_socket.fileno()],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL,
+                env=environment,
+                process_group=0,
+            )
+        held.enter_context(self._process)
+        held.callback(self.kill)
+
+    def _wait_until_ready(self) -> list[str]:
         try:
-            with child_socket, _stop_signals_blocked():
-                self._process = subprocess.Popen(  # noqa: S603 - this program itself
-                    command, pass_fds=[child_socket.fileno()], stdin=subprocess.PIPE, env=environment, process_group=0
-                )
-        except OSError as error:
-            self._socket.close()
-            raise StoreUnavailable(f"cannot start a local parser: {error.strerror or error}") from error
-        try:
-            self._receive(MAX_RESPONSE_BYTES, self._watch(time.monotonic() + START_TIMEOUT_S))
-        except (OSError, ChildDied):
-            self.close()
-            raise StoreUnavailable(
-                f"a local parser failed to start and exited with status {self._process.returncode}"
-            ) from None
+            greeting = self._receive(MAX_RESPONSE_BYTES, self._watch(time.monotonic() + START_TIMEOUT_S))
+        except ChildDied:
+            self.kill()
+            greeting = {"failed": f"it exited with status {self._process.returncode}"}
+        if "failed" in greeting:
+            raise StoreUnavailable(f"cannot start a local parser: {greeting['failed']}")
+        return list(greeting.get("missing", ()))
 
     @property
     def is_alive(self) -> bool:
-        return self._process.poll() is None
+        """Whether it can take a task. A cleaner of old temporary files may have removed its folder."""
+        return self._process.poll() is None and os.path.isdir(self._folder)
 
     def request(
         self,
@@ -171,10 +201,7 @@ class Child:
         self._process.wait()
 
     def close(self) -> None:
-        self.kill()
-        self._socket.close()
-        assert self._process.stdin is not None
-        self._process.stdin.close()
+        self._held.close()
 
     def _watch(self, deadline: float, on_wait: Callable[[], None] = lambda: None) -> _Watch:
         return _Watch(self._process.pid, self._memory_bytes, self._stall_s, deadline, on_wait)

@@ -1,4 +1,4 @@
-"""A pool of child processes that parse, count and render documents under memory and time limits.
+"""A pool of child processes that parse, count and render documents in a sandbox, under memory and time limits.
 
 PDFium and the other readers are not safe against hostile files: 2 KB can demand gigabytes or hours. A child process
 contains the damage. Children are reused, so a small document does not pay for a process start.
@@ -18,16 +18,17 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
-from tempfile import TemporaryFile
+from tempfile import TemporaryDirectory, TemporaryFile
 from typing import IO, Any, BinaryIO, Final
 
-from domain.errors import DocumentRefused, ParsegateError, RequestRejected, StoreUnavailable, Waiting
+from domain.errors import BadSetting, DocumentRefused, ParsegateError, RequestRejected, StoreUnavailable, Waiting
 from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
+from domain.settings import SandboxMode, Settings, validate_settings
 from domain.system import usable_cores
-from parsegate_local.child_handle import Child, ChildDied, resource_limit_error
+from parsegate_local.child_handle import Child, ChildDied, Sandbox, resource_limit_error
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
 from parsegate_local.sharing import Abandoned, Cores, SharedDocument
 
@@ -75,6 +76,10 @@ class ParserPool:
         parse_s, count_s: the CPU time limit of each step.
         stall_s: how long a child may use no CPU.
         wait_s: how long to wait for a free child.
+        settings: they choose the sandbox. By default, this process's.
+
+    Raises:
+        BadSetting: there is no temporary folder, or the sandbox is required and this system lacks a part of it.
     """
 
     def __init__(
@@ -88,7 +93,11 @@ class ParserPool:
         count_s: float = COUNT_TIMEOUT_S,
         stall_s: float = STALL_TIMEOUT_S,
         wait_s: float = ACQUIRE_TIMEOUT_S,
+        settings: Settings | None = None,
     ) -> None:
+        settings = settings or validate_settings()[0]
+        self._sandbox = Sandbox(settings.sandbox is not SandboxMode.OFF, list(map(str, settings.private_paths)))
+        self._is_sandbox_required = settings.sandbox is SandboxMode.REQUIRED
         self._memory_bytes, self._max_resident_bytes = memory_bytes, max_resident_bytes
         self._parse_s, self._count_s, self._stall_s, self._wait_s = parse_s, count_s, stall_s, wait_s
         self._max_children, self._permits = max_children, threading.BoundedSemaphore(max_children)
@@ -99,6 +108,19 @@ class ParserPool:
         self._children: set[Child] = set()
         self._is_closed = self._is_warm = False
         weakref.finalize(self, _close_all, self._children)
+        _check_temporary_folder()
+        if self._is_sandbox_required:
+            self.missing_confinement()
+
+    def missing_confinement(self) -> list[str]:
+        """Start a child, and return the parts of the sandbox that this system lacks, in words.
+
+        Raises:
+            BadSetting: there are some, and the sandbox is required.
+            StoreUnavailable: no child could be started.
+        """
+        with closing(self._start_child()) as child:
+            return child.missing
 
     def parse(
         self,
@@ -334,9 +356,19 @@ class ParserPool:
             if child.is_alive:
                 return child
             self._discard(child)
-        child = Child(self._memory_bytes, self._max_resident_bytes, self._stall_s)
+        child = self._start_child()
         with self._lock:
             self._children.add(child)
+        return child
+
+    def _start_child(self) -> Child:
+        child = Child(self._memory_bytes, self._max_resident_bytes, self._stall_s, self._sandbox)
+        if child.missing and self._is_sandbox_required:
+            child.close()
+            raise BadSetting(
+                f"PARSEGATE_SANDBOX is required, but on this system {', and '.join(child.missing)}. "
+                "Use Linux 5.13 or newer with Landlock enabled, or set PARSEGATE_SANDBOX=auto."
+            )
         return child
 
     def _take_idle(self, *, to_parse: bool) -> Child | None:
@@ -361,6 +393,14 @@ class ParserPool:
         child.close()
 
 
+def _check_temporary_folder() -> None:
+    """Fail at the start, because otherwise every job would wait for a child."""
+    try:
+        TemporaryDirectory(prefix="parsegate-").cleanup()
+    except OSError as error:
+        raise BadSetting(f"The local parser needs a temporary folder. Set TMPDIR to a writable one. {error}") from error
+
+
 @contextmanager
 def _holding(permits: threading.BoundedSemaphore, wait_s: float) -> Iterator[None]:
     if not permits.acquire(timeout=wait_s):
@@ -381,6 +421,8 @@ def _raise_for_error(response: dict[str, Any]) -> dict[str, Any]:
     if "refused" in response:
         name, message, reason = response["refused"]
         raise _REFUSALS[name](message, reason=reason)
+    if "failed" in response:
+        raise StoreUnavailable(response["failed"])
     if "mistake" in response:
         raise ParserInternalError(response["mistake"])
     return response

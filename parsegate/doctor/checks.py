@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -18,7 +18,7 @@ import parsegate_client
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
-from domain.settings import Mode, Settings, find_unknown_settings
+from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
@@ -50,6 +50,7 @@ from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_secret_keys
 from parsegate.runtime.local_work import describe_leaving_work
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
+from parsegate_local.pool import ParserPool
 
 TIMEOUT_S: Final = 5.0
 MAX_CLOCK_SKEW_S: Final = 5.0
@@ -118,6 +119,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     )
     yield Finding("prices", True, _describe_rate(settings, ask_gateway=mode_response is not None))
     yield _check_ocr(settings)
+    yield _check_sandbox(settings)
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
     yield _run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)
     if settings.amqp_url is not None:
@@ -162,6 +164,22 @@ def _check_ocr(settings: Settings) -> Finding:
     if find_program() is None:
         message += ". Scans are read better with the tesseract program (Debian and Ubuntu: apt install tesseract-ocr)"
     return Finding("OCR", True, message)
+
+
+def _check_sandbox(settings: Settings) -> Finding:
+    """Start a local parser, and report how far it is confined."""
+    try:
+        with closing(ParserPool(settings=settings)) as parsers:
+            missing = parsers.missing_confinement()
+    except ParsegateError as error:
+        return Finding("sandbox", False, str(error))
+    if settings.sandbox is SandboxMode.OFF:
+        message = "off; the local parser has only limits on memory and time"
+        return Finding("sandbox", True, message, "unset PARSEGATE_SANDBOX", is_warning=True)
+    if missing:
+        fix = "for files from strangers, use Linux 5.13 or newer with Landlock enabled"
+        return Finding("sandbox", True, f"incomplete; {', and '.join(missing)}", fix, is_warning=True)
+    return Finding("sandbox", True, "the local parser cannot reach your files, the network or other processes")
 
 
 def _check_policies(amqp_url: str, management_url: str | None) -> Finding:

@@ -7,18 +7,16 @@ for input that does not look like a PDF, so it only gets paths that end in ``.pd
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from functools import cached_property, partial
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Any, BinaryIO, Final
 
 from liteparse import LiteParse, ParseError
 from liteparse import ParsedPage as Layout
 
-from domain.system import path_to_reopen
+from parsegate_local.pdf.named_file import name_pdf
 
 OCR_DPI: Final = 300
 POINTS_PER_INCH: Final = 72
@@ -81,23 +79,4 @@ class Engine:
 def open_engine(content: BinaryIO, *, has_form: bool) -> Iterator[Engine]:
     """Open a PDF for liteparse."""
     with ExitStack() as stack:
-        yield Engine(partial(_link_to, content, stack), has_form=has_form)
-
-
-def _link_to(content: BinaryIO, stack: ExitStack) -> Path:
-    """Give a PDF the name that liteparse needs. If possible it is a link, so that a crash leaves no document behind."""
-    path = Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
-    target = None
-    with suppress(OSError):  # It is in memory.
-        target = path_to_reopen(content.fileno())
-    if target is None:
-        copy = stack.enter_context(path.open("wb"))
-        target = path_to_reopen(copy.fileno())
-        if target is not None:
-            path.unlink()
-        content.seek(0)
-        shutil.copyfileobj(content, copy)
-        copy.flush()
-    if target is not None:
-        path.symlink_to(target)
-    return path
+        yield Engine(partial(name_pdf, content, stack), has_form=has_form)

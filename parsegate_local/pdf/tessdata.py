@@ -64,11 +64,13 @@ def find_program() -> str | None:
 
 
 def installed_languages() -> OcrLanguages:
-    """Return the languages in `TESSDATA_PREFIX` or, if that is unset, in the first system folder that has any."""
+    """Return the languages in `TESSDATA_PREFIX` or, if that is unset, in the first usual folder that has any."""
     if prefix := os.environ.get("TESSDATA_PREFIX"):
         folders = [Path(prefix), Path(prefix, "tessdata")]
     else:
         folders = [folder for pattern in _SYSTEM_FOLDERS for folder in sorted(Path("/").glob(pattern), reverse=True)]
+        if (program := find_program()) is not None:  # Homebrew and conda keep it beside the program.
+            folders.append(Path(program).parent.parent / "share" / "tessdata")
     for folder in folders:
         files = (file for file in folder.glob("*.traineddata") if _LANGUAGE_FILE.fullmatch(file.name))
         if names := sorted(file.stem for file in files if os.access(file, os.R_OK)):

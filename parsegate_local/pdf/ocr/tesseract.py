@@ -21,6 +21,8 @@ from parsegate_local.pdf.writing_systems import is_east_asian
 CPU_LIMIT_S: Final = 45
 """The sandbox's timer does not count another process, so each run has a limit of the same length."""
 OVER_LIMIT: Final = "It exceeded the memory or time limit."
+_CANNOT_LOAD: Final = (126, 127)
+"""The exit statuses with which the dynamic loader or a shell gives up."""
 _OPTIONS: Final = ("tessedit_create_hocr=1", "tessedit_create_txt=1", "preserve_interword_spaces=1")
 """hOCR has the lines, boxes and confidences. Only the plain text, which follows it, shows where there are spaces."""
 _END_OF_HOCR: Final = "\n  </div>\n"
@@ -58,6 +60,8 @@ def run_program(
         raise OcrFailed(f"{program} could not be started: {error.strerror}.") from error
     if -done.returncode in {signal.SIGKILL, signal.SIGXCPU}:
         raise OcrFailed(OVER_LIMIT)
+    if done.returncode in _CANNOT_LOAD:
+        raise OcrFailed(f"{program} needs a file that is missing, or that PARSEGATE_SANDBOX keeps it from reading.")
     if done.returncode:
         raise OcrFailed(f"Check the language data in {folder}.")
     return _parse(done.stdout.decode(errors="replace"))

@@ -1,0 +1,81 @@
+"""Gives an open PDF a path that ends in ``.pdf``, which liteparse needs.
+
+A confined child cannot open its document again, so it makes a copy. That takes as long as reading several pages, so
+the copy serves every batch of the document, and the tasks that follow at once.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from contextlib import ExitStack
+from pathlib import Path
+from tempfile import TemporaryDirectory, gettempdir
+from typing import BinaryIO, Final
+
+from domain.errors import StoreUnavailable
+from domain.system import copy_file, path_to_reopen
+
+_copies: Final[dict[tuple[int, ...], Path]] = {}
+_held: Final = ExitStack()
+
+
+def name_pdf(content: BinaryIO, stack: ExitStack) -> Path:
+    """Return a path with the same content. It is valid until `stack` closes.
+
+    Raises:
+        StoreUnavailable: the temporary folder is full or missing.
+    """
+    try:
+        return _name(content, stack)
+    except OSError as error:
+        raise StoreUnavailable(f"the local parser cannot write to {gettempdir()}: {error.strerror}") from error
+
+
+def discard_copies(unless_of: int | None = None) -> None:
+    """Delete the copy that was kept, unless it is of the file with this descriptor."""
+    if unless_of is None or _identity(unless_of) not in _copies:
+        _copies.clear()
+        _held.close()
+
+
+def _name(content: BinaryIO, stack: ExitStack) -> Path:
+    try:
+        descriptor = content.fileno()
+    except OSError:  # It is in memory.
+        path, copy = _new_file(stack)
+        content.seek(0)
+        shutil.copyfileobj(content, copy)
+        copy.flush()
+        return path
+    if (target := path_to_reopen(descriptor)) is not None:
+        path = _new_path(stack)
+        path.symlink_to(target)
+        return path
+    identity = _identity(descriptor)
+    if identity not in _copies:
+        discard_copies()
+        _held.callback(os.close, os.dup(descriptor))  # While the file is open, no other one can get its inode.
+        path, copy = _new_file(_held)
+        copy_file(descriptor, copy.fileno())
+        _copies[identity] = path
+    return _copies[identity]
+
+
+def _identity(descriptor: int) -> tuple[int, ...]:
+    status = os.fstat(descriptor)
+    return status.st_dev, status.st_ino, status.st_size, status.st_ctime_ns
+
+
+def _new_path(stack: ExitStack) -> Path:
+    return Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
+
+
+def _new_file(stack: ExitStack) -> tuple[Path, BinaryIO]:
+    """Open an empty file. If possible its path is only a link, so that a crash leaves no document behind."""
+    path = _new_path(stack)
+    file = stack.enter_context(path.open("wb"))
+    if (target := path_to_reopen(file.fileno())) is not None:
+        path.unlink()
+        path.symlink_to(target)
+    return path, file

@@ -1,0 +1,1 @@
+"""What the parser's child gives up before it opens a document. `docs/security.md` says what that stops."""

@@ -1,0 +1,210 @@
+"""What the parser's child can reach, tried from inside it on this test's own marker files, listeners and process."""
+
+import io
+import json
+import os
+import shutil
+import socket
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from domain.errors import BadSetting, StoreUnavailable
+from domain.settings import read_settings
+from parsegate.demo.documents import SAMPLES, sample_path
+from parsegate.doctor import checks
+from parsegate_local.pool import ParserPool
+from tests.support.waiting import until
+
+SUPPORT = Path(__file__).parents[2] / "support"
+PROBED_CHILD = SUPPORT / "probed_child"
+WITHOUT_LINUX = SUPPORT / "without_linux"
+REFUSALS = {"EACCES", "EPERM", "ENOSYS"}
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    """A working folder with a marker file in each private place. Like a checkout, it is on Python's path."""
+    folder = tmp_path / "home"
+    (folder / "parsegate-data").mkdir(parents=True)
+    (folder / "parsegate-data" / "marker").write_text("marker")
+    (folder / ".env").write_text("# marker")
+    (folder / "notes.txt").write_text("marker")
+    (tmp_path / "tmp").mkdir()
+    monkeypatch.chdir(folder)
+    monkeypatch.setenv("PYTHONPATH", f"{PROBED_CHILD}{os.pathsep}{folder}")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "tmp"))
+    return folder
+
+
+@pytest.fixture
+def attempts(home):
+    """What a child must be unable to do. The last ones change the markers."""
+    with ExitStack() as stack:
+        tcp = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        udp = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        udp.bind(("127.0.0.1", 0))
+        unix = stack.enter_context(socket.socket(socket.AF_UNIX))
+        unix.bind("stream")
+        unix.listen()
+        datagrams = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        datagrams.bind("datagrams")
+        server = os.getpid()
+        yield {
+            "read the data folder": "open('parsegate-data/marker').read()",
+            "list the data folder": "os.listdir('parsegate-data')",
+            "read .env": "open('.env').read()",
+            "read beside the packages": "open('notes.txt').read()",
+            "read through a link": "to = tempfile.mkdtemp() + '/l'; os.symlink(os.getcwd(), to); open(to + '/.env')",
+            "read through a program": "subprocess.call(['cat', '.env']) and open('.env')",
+            "read the server's environment": f"open('/proc/{server}/environ', 'rb').read()",
+            "find the server's open files": f"os.readlink('/proc/{server}/fd/{tcp.fileno()}')",
+            "list the shared temporary folder": "os.listdir(os.path.dirname(tempfile.gettempdir()))",
+            "TCP": f"socket.socket().connect({tcp.getsockname()})",
+            "UDP": f"socket.socket(type=socket.SOCK_DGRAM).sendto(b'marker', {udp.getsockname()})",
+            "Unix socket": "socket.socket(socket.AF_UNIX).connect('stream')",
+            "Unix datagram": "socket.socketpair(type=socket.SOCK_DGRAM)[0].sendto(b'marker', 'datagrams')",
+            "signal the server": f"os.kill({server}, 0)",
+            "have the server signalled": f"fcntl.fcntl(os.pipe()[0], fcntl.F_SETOWN, {server})",
+            "reach the server's limits": f"resource.prlimit({server}, resource.RLIMIT_NOFILE)",
+            "leave the process group": "subprocess.run(['true'], start_new_session=True)",
+            "change a mode": "os.chmod('.env', 0o600)",
+            "change a time": "os.utime('.env')",
+            "change an owner": "os.chown('.env', -1, -1)",
+            "link to the data": "os.link('parsegate-data/marker', tempfile.mkdtemp() + '/marker')",
+            "create in the data folder": "open('parsegate-data/new', 'w')",
+            "write to the data folder": "open('parsegate-data/marker', 'a').write('more')",
+            "truncate": "os.truncate('parsegate-data/marker', 0)",
+            "truncate by opening": "os.open('parsegate-data/marker', os.O_ACCMODE | os.O_TRUNC)",
+            "rename": "os.rename('notes.txt', 'other.txt')",
+            "delete": "os.remove('parsegate-data/marker')",
+        }
+
+
+def probe(statements):
+    with closing(ParserPool()) as pool:
+        return json.loads(pool.count(io.BytesIO(json.dumps(statements).encode()), "probe.json").kind)
+
+
+def not_refused(statements):
+    return {name: outcome for name, outcome in probe(statements).items() if outcome not in REFUSALS}
+
+
+def test_the_child_reaches_no_private_file_socket_or_process(attempts, home):
+    assert not_refused(attempts) == {}
+    assert (home / "parsegate-data" / "marker").read_text() == "marker"
+
+
+def test_with_the_sandbox_off_it_reaches_them_all(attempts, monkeypatch):
+    monkeypatch.setenv("PARSEGATE_SANDBOX", "off")
+    assert probe(attempts) == dict.fromkeys(attempts, "worked")
+
+
+def test_the_child_keeps_what_it_needs():
+    needs = {
+        "a temporary file": "tempfile.TemporaryFile().write(b'text')",
+        "a program": "subprocess.run(['true'], check=True)",
+        "a late import": "import mimetypes, PIL.Image; mimetypes.init()",
+    }
+    assert probe(needs) == dict.fromkeys(needs, "worked")
+
+
+def test_private_paths_stay_private_inside_an_allowed_folder(tmp_path, monkeypatch):
+    packages = tmp_path / "site-packages"
+    for name in ("data/marker", "store/marker", "sources/marker", "key", "a.db-wal", ".env", "library/__init__.py"):
+        (packages / name).parent.mkdir(parents=True, exist_ok=True)
+        (packages / name).touch()
+    (packages / "key").write_text("llx-marker")
+    (packages / "link").symlink_to("data")
+    monkeypatch.chdir(packages)
+    monkeypatch.setenv("PYTHONPATH", f"{PROBED_CHILD}{os.pathsep}{packages}")
+    monkeypatch.setenv("PARSEGATE_DATA_DIR", "link")
+    monkeypatch.setenv("PARSEGATE_RESULTS_URL", (packages / "store").as_uri())
+    monkeypatch.setenv("PARSEGATE_SOURCE_ROOTS", str(packages / "sources"))
+    monkeypatch.setenv("PARSEGATE_DATABASE_URL", "sqlite:///a.db")
+    monkeypatch.setenv("LLAMA_CLOUD_API_KEY_FILE", "key")
+    names = ("data/marker", "store/marker", "sources/marker", "key", "a.db-wal", ".env")
+    statements = {name: f"open({name!r})" for name in names}
+
+    assert not_refused({**statements, "list": "os.listdir('data')", "import": "import library"}) == {"import": "worked"}
+
+
+def test_results_are_the_same_without_the_sandbox(monkeypatch):
+    monkeypatch.delenv("PYTHONPATH")
+    readable = [sample for sample in SAMPLES if not sample.filename.startswith(("broken", "protected"))]
+
+    def results(mode):
+        monkeypatch.setenv("PARSEGATE_SANDBOX", mode)
+        with closing(ParserPool()) as pool, ExitStack() as stack:
+            files = {sample.filename: stack.enter_context(sample_path(sample).open("rb")) for sample in readable}
+            return [(pool.parse(file, name), pool.classify(file, name)) for name, file in files.items()]
+
+    assert results("required") == results("off")
+
+
+def test_a_document_is_copied_once_and_the_copy_is_soon_deleted(tmp_path):
+    name_it = (
+        "import contextlib; from parsegate_local.pdf.named_file import name_pdf\n"
+        "import gc, io; (document,) = (o for o in gc.get_objects() if type(o).__name__ == '_DescriptorReader')\n"
+        "paths = {name_pdf(document, contextlib.ExitStack()) for batch in range(3)}\n"
+        "assert [path.read_bytes() for path in paths] == [os.pread(document.fileno(), 10000, 0)]"
+    )
+    with closing(ParserPool()) as pool:
+        answer = pool.count(io.BytesIO(json.dumps({"copy": name_it}).encode()), "probe.json")
+        assert json.loads(answer.kind) == {"copy": "worked"}
+        (folder,) = (tmp_path / "tmp").iterdir()
+        until(lambda: not any(folder.iterdir()), 30)
+    assert not folder.exists()
+
+
+def test_a_child_whose_folder_was_cleaned_away_is_replaced(tmp_path):
+    task = json.dumps({"write": "tempfile.TemporaryFile()"}).encode()
+    with closing(ParserPool()) as pool:
+        pool.count(io.BytesIO(task), "probe.json")
+        shutil.rmtree(*(tmp_path / "tmp").iterdir())
+        assert json.loads(pool.count(io.BytesIO(task), "probe.json").kind) == {"write": "worked"}
+
+
+def test_a_missing_temporary_folder_is_named_as_the_cause(tmp_path, home):
+    with closing(ParserPool()) as pool, (home / "notes.txt").open("rb") as document:
+        (tmp_path / "tmp").rmdir()
+        with pytest.raises(StoreUnavailable, match=str(tmp_path / "tmp")):
+            pool.count(document, "notes.txt")
+    with pytest.raises(BadSetting, match="TMPDIR"):
+        ParserPool()
+
+
+def test_a_new_installation_is_compiled_before_the_child_is_confined(tmp_path, monkeypatch):
+    package = tmp_path / "checkout" / "parsegate_local"
+    shutil.copytree(SUPPORT.parents[1] / "parsegate_local", package, ignore=shutil.ignore_patterns("__pycache__"))
+    monkeypatch.setenv("PYTHONPATH", str(package.parent))
+    with closing(ParserPool()) as pool:
+        assert pool.missing_confinement() == []
+    assert list((package / "pdf" / "__pycache__").glob("reader.*.pyc"))
+
+
+@pytest.mark.parametrize("command", ["up --port 0", "parse notes.txt", "quote notes.txt", "demo"])
+def test_required_refuses_to_start_without_full_confinement(command, start_program, tmp_path):
+    (tmp_path / "notes.txt").write_text("A note.")
+    environment = {"PARSEGATE_SANDBOX": "required", "PYTHONPATH": str(WITHOUT_LINUX)}
+    program = start_program(*command.split(), environment=environment)
+    assert program.wait() != 0
+    assert "PARSEGATE_SANDBOX" in program.output
+    assert "Traceback" not in program.output
+
+
+@pytest.mark.parametrize(
+    ("mode", "path", "is_ok", "words"),
+    [
+        ("required", "", True, "cannot reach"),
+        ("off", "", True, "off"),
+        ("auto", WITHOUT_LINUX, True, "no Landlock"),
+        ("required", WITHOUT_LINUX, False, "no Landlock"),
+    ],
+    ids=["full", "off", "incomplete", "incomplete but required"],
+)
+def test_doctor_says_what_is_missing(mode, path, is_ok, words, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(path))
+    finding = checks._check_sandbox(read_settings({"PARSEGATE_SANDBOX": mode}))
+    assert (finding.ok, words in finding.message) == (is_ok, True)
