@@ -24,8 +24,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, Final, NamedTuple
 
-import msgspec
-
 from domain.errors import DocumentRefused, StoreUnavailable
 from domain.system import group_usage
 from parsegate_local.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
@@ -44,6 +42,7 @@ RESPONSE_BYTES_PER_TEXT_BYTE: Final = 7
 
 _POLL_S: Final = 1.0
 _CHUNK_BYTES: Final = 1024 * 1024
+_PIECE_CHARACTERS: Final = 1024 * 1024
 _INHERITED_VARIABLES: Final = (
     "PATH",
     "HOME",
@@ -168,6 +167,7 @@ class Child:
         step: list[int] = []
         announced: set[int] = set()
         pages: list[list[Any]] = []
+        pieces: dict[int, list[str]] = {}
         text_allowance = _text_allowance(descriptor) if task["do"] == "parse" else 0
         try:
             self._socket.settimeout(self._stall_s)
@@ -176,7 +176,11 @@ class Child:
             while True:
                 max_bytes = _max_response_bytes(len(announced)) + text_allowance
                 response = self._receive(max_bytes - watch.received_bytes, watch)
-                if "page" in response:
+                if "piece" in response:
+                    pieces.setdefault(response["field"], []).append(response["piece"])
+                elif "page" in response:
+                    for index in list(pieces):
+                        response["page"][index] = "".join(pieces.pop(index))
                     pages.append(response["page"])
                 elif "step" in response:
                     announced.update(step := response["step"])
@@ -290,17 +294,20 @@ def resource_limit_error() -> DocumentRefused:
 
 def send_message(peer: socket.socket, message: Any) -> None:
     """Send a JSON value with its length."""
-    _send(peer, json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass"))
+    body = json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "surrogatepass")
+    peer.sendall(LENGTH_PREFIX.pack(len(body)))
+    peer.sendall(body)
 
 
 def send_page(peer: socket.socket, page: Sequence[Any]) -> None:
-    """Send a page's fields. For a long text with one emoji, `send_message` would take several times the memory."""
-    try:
-        _send(peer, msgspec.json.encode({"page": page}))
-    except UnicodeEncodeError:  # a lone surrogate
-        send_message(peer, {"page": page})
+    """Send a page's fields, each long text ahead of it in pieces.
 
-
-def _send(peer: socket.socket, body: bytes) -> None:
-    peer.sendall(LENGTH_PREFIX.pack(len(body)))
-    peer.sendall(body)
+    A text file is one page. As one message, it would take several times its size, and stall the parent's other threads.
+    """
+    fields = list(page)
+    for index, field in enumerate(page):
+        if isinstance(field, str) and len(field) > _PIECE_CHARACTERS:
+            for start in range(0, len(field), _PIECE_CHARACTERS):
+                send_message(peer, {"piece": field[start : start + _PIECE_CHARACTERS], "field": index})
+            fields[index] = ""
+    send_message(peer, {"page": fields})

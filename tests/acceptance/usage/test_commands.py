@@ -292,7 +292,7 @@ def test_doctor_passes_on_a_healthy_installation(start_program: Start, amqp_url:
     checks = {check["name"]: check["message"] for check in reported["checks"]}
     assert tuple(checks) == (
         *("settings", "secret key", "database", "connection", "timeouts", "ledger", "clocks", "documents"),
-        *("mode", "store", "prices", "OCR", "RabbitMQ", "workers", "policies", "provider"),
+        *("mode", "store", "prices", "OCR", "sandbox", "RabbitMQ", "workers", "policies", "provider"),
     )
     assert "'parsegate worker'" in checks["workers"]
     assert re.search(r"^RabbitMQ \d+\.\d+\S* at ", checks["RabbitMQ"])
