@@ -43,6 +43,7 @@ from parsegate_local.file_extension import detect_extension
 from parsegate_local.file_kind import file_kind
 from parsegate_local.pdf.named_file import discard_copies
 from parsegate_local.sandbox.confine import confine
+from parsegate_local.sandbox.imports import store_bytecode
 from parsegate_local.steps import HelperFinished, Steps
 
 NICENESS: Final = 10
@@ -68,6 +69,8 @@ def main(arguments: list[str]) -> None:
         signal.signal(ignored, signal.SIG_IGN)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    if sandbox.is_on:
+        store_bytecode()
     os.nice(NICENESS)
     gc.set_threshold(ALLOCATIONS_PER_COLLECTION)
     memory = MemoryGauge()

@@ -129,11 +129,13 @@ class Child:
         held.callback(self.kill)
 
     def _wait_until_ready(self) -> list[str]:
+        deadline = time.monotonic() + START_TIMEOUT_S
         try:
-            greeting = self._receive(MAX_RESPONSE_BYTES, self._watch(time.monotonic() + START_TIMEOUT_S))
+            greeting = self._receive(MAX_RESPONSE_BYTES, self._watch(deadline))
         except ChildDied:
             self.kill()
-            greeting = {"failed": f"it exited with status {self._process.returncode}"}
+            is_late = time.monotonic() >= deadline
+            greeting = {"failed": "it timed out" if is_late else f"it exited with status {self._process.returncode}"}
         if "failed" in greeting:
             raise StoreUnavailable(f"cannot start a local parser: {greeting['failed']}")
         return list(greeting.get("missing", ()))

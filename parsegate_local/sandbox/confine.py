@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from parsegate_local.sandbox import landlock, seccomp
-from parsegate_local.sandbox.imports import prepare_imports
+from parsegate_local.sandbox.imports import remember_modules
 from parsegate_local.sandbox.readable import listed_folders, readable_paths
 
 _PR_SET_NO_NEW_PRIVS: Final = 38
@@ -29,7 +29,7 @@ def confine(folder: Path, private: Sequence[Path]) -> list[str]:
     libc = ctypes.CDLL(None, use_errno=True)
     if not hasattr(libc, "prctl") or libc.prctl(*map(ctypes.c_ulong, (_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))):
         return [f"{_WITHOUT_LANDLOCK} (no Landlock)", f"{_WITHOUT_SECCOMP} (no seccomp)"]
-    prepare_imports()
+    remember_modules()
     readable = readable_paths(private)
     missing = []
     try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import compileall
 import importlib.util
 import os
 import struct
@@ -12,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 _PACKAGE: Final = Path(__file__).parents[1]
-_READERS: Final = ("liteparse", "pypdfium2", "PIL")
+_LIBRARIES: Final = ("liteparse", "pypdfium2", "PIL")
 """They stand for the other libraries, which some installers do not compile."""
 _BYTECODE_HEADER: Final = struct.Struct("<4xII")
 """The flags, and the time at which the source was changed (PEP 552)."""
@@ -25,16 +26,17 @@ for module in pkgutil.walk_packages(parsegate_local.__path__, "parsegate_local."
 """
 
 
-def prepare_imports() -> None:
-    """Do what an import needs more than reading for.
-
-    A confined child can store no bytecode, so in a new installation every child would compile the readers again.
-    It also cannot list a folder on `sys.path` that holds private files, but Python remembers each one's entries.
-    """
-    sources = [str(path) for path in _PACKAGE.rglob("*.py")]
-    sources += [spec.origin for spec in map(importlib.util.find_spec, _READERS) if spec and spec.origin]
-    if any(map(_needs_compiling, sources)):
+def store_bytecode() -> None:
+    """Compile the readers if they are new. A confined child cannot store bytecode, so each would do that again."""
+    for source in filter(_needs_compiling, map(str, _PACKAGE.rglob("*.py"))):
+        compileall.compile_file(source, quiet=2)
+    libraries = [spec.origin for spec in map(importlib.util.find_spec, _LIBRARIES) if spec and spec.origin]
+    if any(map(_needs_compiling, libraries)):
         subprocess.run([sys.executable, "-P", "-c", _IMPORT_ALL], stderr=subprocess.DEVNULL, check=False)  # noqa: S603
+
+
+def remember_modules() -> None:
+    """Have Python list each folder on `sys.path`. A confined child cannot list one that holds private files."""
     importlib.util.find_spec("a_module_that_no_folder_has")
 
 
