@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from itertools import groupby, pairwise
+from itertools import pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
-from parsegate_local.pdf.layout.lines import Line, are_level, bands, rows_of
+from parsegate_local.pdf.layout.lines import Line, are_level, bands
+from parsegate_local.pdf.layout.margin_columns import margin_columns as margin_columns
+from parsegate_local.pdf.writing_systems import is_east_asian
 
 _MARGIN_SHARE: Final = 0.125
 """Of the page's height. Headers and footers lie within a margin of about 3.5 cm."""
@@ -18,8 +20,6 @@ _MAX_MARGIN_ROWS: Final = 4
 """More rows without a gap are text that begins high on the page."""
 _MAX_FIGURES: Final = 1
 """The page's number. With more numbers standing alone, the rows may be a table."""
-_MIN_COLUMN_GAP_EM: Final = 2.0
-"""The left, middle and right parts of a header stand further apart than the words of one part."""
 _MIN_ORDERED_LINES: Final = 10
 """With fewer lines, the order of drawing has no middle to speak of."""
 _EDGE_DRAWN_PARTS: Final = 5
@@ -148,26 +148,6 @@ def _may_end_column(line: Line, body: list[Line]) -> bool:
     return 0 < len(later) < len(body) and line.right < around(later).left
 
 
-def margin_columns(lines: list[Line]) -> list[list[Line]]:
-    """Return the parts of a header or a footer, each with one line for each baseline. They raise no doubt."""
-    columns: list[list[Line]] = []
-    for line in sorted(lines, key=lambda line: line.left):
-        if columns and line.left - max(other.right for other in columns[-1]) < _MIN_COLUMN_GAP_EM * line.size:
-            columns[-1].append(line)
-        else:
-            columns.append([line])
-    if sum(len(column) > 1 for column in columns) > 1 and _is_drawn_across(columns):
-        return [rows_of(lines)]  # each value stays beside its label
-    return [rows_of(column) for column in columns]
-
-
-def _is_drawn_across(columns: list[list[Line]]) -> bool:
-    """Whether the file draws the lines row by row, and not one column after the other."""
-    column_of = {line: index for index, column in enumerate(columns) for line in column}
-    drawn = sorted(column_of, key=lambda line: line.first_drawn)
-    return len(list(groupby(drawn, key=column_of.get))) > len(columns)
-
-
 def _is_drawn_amid(rows: list[list[Line]], drawn: list[int]) -> bool:
     """Whether texts side by side are drawn far apart, one of them in the middle of the page's: they head columns."""
     lines = [line for row in rows for line in row]
@@ -187,8 +167,17 @@ def _count_set_apart(rows: list[list[Line]], is_in_margin: list[bool]) -> int:
             break
         size = min(line.size for line in (*rows[index], *rows[index + 1]))
         if _gap(rows[index], rows[index + 1]) >= _MIN_CLEARANCE_EM * size:
-            return 0 if _is_double_spaced(rows[index : index + 3]) else index + 1
+            is_text = _is_double_spaced(rows[index : index + 3]) or _is_typed_alike(rows[: index + 2])
+            return 0 if is_text else index + 1
     return 0
+
+
+def _is_typed_alike(rows: list[list[Line]]) -> bool:
+    """Whether rows are single lines in one monospaced type, like a listing with an empty line near the page's edge."""
+    lines = [line for row in rows for line in row]
+    if len(lines) > len(rows) or any(_FIGURE.fullmatch(line.text) or is_east_asian(line.text[-1]) for line in lines):
+        return False
+    return all(line.is_monospaced and abs(line.size - lines[0].size) < _SIZE_TOLERANCE_PT for line in lines)
 
 
 def _gap(first: list[Line], second: list[Line]) -> float:

@@ -83,3 +83,40 @@ def test_a_running_header_in_large_type_is_no_heading():
 def test_a_first_line_that_repeats_stays_in_its_sentence():
     pages = [text(60, 80, LEASE[:72]) + text(60, 97, f"owner of the {part}.") for part in ("house", "garage")]
     assert parse(pdf(*pages), "a.pdf").pages[0].markdown == f"{LEASE[:72].strip()} owner of the house."
+
+
+ADDRESS = ["Northlight Mutual, 4 Mill Lane,", "Leeds LS1 4AB"]
+LINK = ["https://www.example.org/rooms/rules-for-", "tenants.html"]
+
+
+def two_columns(top, texts, number):
+    """Drawn row by row."""
+    first = text(60, top, texts[0], size=9) + text(480, top, f"Page {number}", size=9)
+    return first + text(60, top + 11, texts[1], size=9) + text(480, top + 11, "Internal", size=9)
+
+
+FOOTERS = {
+    "two lines each": lambda top, texts, number: two_columns(top, texts, number),
+    "above a long line": lambda top, texts, number: (
+        two_columns(top, texts, number) + text(60, top + 22, LEASE[:120], size=9)
+    ),
+    "close beside it": lambda top, texts, number: (
+        text(60, top, texts[0], font="M", size=5)
+        + text(69 + 3 * len(texts[0]), top, f"{number} / 3", size=5)
+        + text(60, top + 6, texts[1], font="M", size=5)
+    ),
+    "before its last line": lambda top, texts, number: (
+        text(100, top, texts[0], size=9)
+        + text(60, top + 11, f"{number}", size=9)
+        + text(100, top + 11, texts[1], size=9)
+    ),
+}
+
+
+@pytest.mark.parametrize("top", [40, 750], ids=["header", "footer"])
+@pytest.mark.parametrize(("texts", "joint"), [(ADDRESS, " "), (LINK, "")], ids=["postal", "web"])
+@pytest.mark.parametrize("name", FOOTERS)
+def test_a_page_number_does_not_land_inside_a_wrapped_address(name, texts, joint, top):
+    content = pages_with(lambda number: FOOTERS[name](top, texts, number))
+    for page in parse(content, "a.pdf").pages:
+        assert joint.join(texts) in page.markdown.replace("\n", " ")

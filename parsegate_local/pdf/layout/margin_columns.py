@@ -1,0 +1,119 @@
+"""Put the lines of a header or a footer in reading order. They raise no doubt."""
+
+from __future__ import annotations
+
+import re
+from itertools import groupby
+from typing import Final
+
+from parsegate_local.pdf.geometry import around
+from parsegate_local.pdf.layout.lines import Line, are_level, level_groups, line_of, rows_of
+
+_MIN_COLUMN_GAP_EM: Final = 2.0
+"""The left, middle and right parts of a header stand further apart than the words of one part."""
+_MAX_MISALIGNMENT_EM: Final = 0.3
+"""Between the starts of lines that are meant to be aligned."""
+_MAX_LABEL_WORDS: Final = 4
+_LABEL: Final = re.compile(r"[^\d,/@|]+")
+"""The lines of an address have numbers, commas or slashes."""
+_PAGE_NUMBER: Final = re.compile(r"\W*(?:[^\W\d]{1,7}\.? )?\d{1,4}(?: ?(?:/|[^\W\d]{1,3}) ?\d{1,4})?\W*(?:Page)?")
+"""Such as "3", "- 3 -", "3/9" and "Page 3 of 9"."""
+
+Column = list[Line]
+
+
+def margin_columns(lines: list[Line]) -> list[Column]:
+    """Return the parts of a header or a footer, each with one line for each baseline.
+
+    Texts side by side are read one after the other, since either may wrap. Only labels are read across.
+    """
+    sections = _sections(_with_page_number_apart(lines))
+    return [rows_of(part) for section in sections for part in _with_labels_joined(_columns(section))]
+
+
+def _with_page_number_apart(lines: list[Line]) -> list[Line]:
+    """Free a page number that was taken for a list's marker, although it stands beside a later line of a text."""
+    numbered = [line for line in lines if line.marker.isdecimal()]
+    if len(numbered) != 1:
+        return lines
+    (line,) = numbered
+    number = line_of(word for word in line.words if word.left < line.text_left)
+    text = line_of(word for word in line.words if word.left >= line.text_left)
+    others = [other for other in lines if other is not line]
+    is_later_line = any(other.top < text.top and other.shares_column(text) for other in others)
+    if not is_later_line or any(other.shares_column(number) for other in others):
+        return lines
+    return [*others, number, text]
+
+
+def _sections(lines: list[Line]) -> list[list[Line]]:
+    """Cut above and below each row that runs across the gap between two columns."""
+    sections: list[list[Line]] = []
+    for row in level_groups(lines):
+        if sections and not _bridges(row, sections[-1]) and not _bridges(sections[-1], row):
+            sections[-1] += row
+        else:
+            sections.append(row)
+    return sections
+
+
+def _bridges(lines: list[Line], others: list[Line]) -> bool:
+    columns = [around(column) for column in _columns(others)]
+    return any(sum(map(line.shares_column, columns)) > 1 for line in lines)
+
+
+def _columns(lines: list[Line]) -> list[Column]:
+    """Divide lines at the gaps that run through all rows. A narrow gap divides only a text of several lines."""
+    stacks: list[Column] = []
+    for line in sorted(lines, key=lambda line: line.left):
+        if stacks and line.left < around(stacks[-1]).right:
+            stacks[-1].append(line)
+        else:
+            stacks.append([line])
+    columns: list[Column] = []
+    for stack in stacks:
+        if columns and _is_one_text(columns[-1], stack):
+            columns[-1] += stack
+        else:
+            columns.append(stack)
+    return columns
+
+
+def _is_one_text(left: Column, right: Column) -> bool:
+    if around(right).left - around(left).right >= _MIN_COLUMN_GAP_EM * right[0].size:
+        return False
+    fewer, more = sorted((left, right), key=lambda column: len(level_groups(column)))
+    if len(level_groups(more)) == 1:
+        return True
+    return len(level_groups(fewer)) == 1 and not any(_PAGE_NUMBER.fullmatch(line.text) for line in fewer)
+
+
+def _with_labels_joined(columns: list[Column]) -> list[list[Line]]:
+    """Join each column of labels with the columns of their values."""
+    groups: list[list[Column]] = []
+    for column in columns:
+        if groups and _has_values_of(groups[-1][0], column):
+            groups[-1].append(column)
+        else:
+            groups.append([column])
+    return [[line for column in group for line in column] for group in groups]
+
+
+def _has_values_of(labels: Column, values: Column) -> bool:
+    """Whether each line of `values` belongs to the label on its left. Without colons, it takes the look of a table."""
+    if min(len(labels), len(values)) < 2:
+        return False
+    if all(label.text.endswith(":") for label in labels):
+        return True
+    if not all(_LABEL.fullmatch(label.text) and len(label.words) <= _MAX_LABEL_WORDS for label in labels):
+        return False
+    are_paired = len(labels) == len(values) and all(any(are_level(a, b) for a in labels) for b in values)
+    left = around(values).left
+    are_aligned = all(value.left - left < _MAX_MISALIGNMENT_EM * value.size for value in values)
+    return are_paired and are_aligned and _is_drawn_across(labels, values)
+
+
+def _is_drawn_across(left: Column, right: Column) -> bool:
+    """Whether the file draws the lines row by row, and not one column after the other."""
+    drawn = sorted([*left, *right], key=lambda line: line.first_drawn)
+    return len(list(groupby(drawn, key=left.__contains__))) > 2
