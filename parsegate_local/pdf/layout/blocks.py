@@ -35,9 +35,14 @@ class Block:
 
 @dataclass(slots=True, eq=False)
 class Table(Box):
-    """Rows of cells, each cell with its lines. A merged cell's text is in its first place."""
+    """Rows of cells, each cell with its lines. A merged cell's text is in its first place.
+
+    Args:
+        rules: the places of its upright rules, if it has any.
+    """
 
     rows: list[list[list[Line]]]
+    rules: list[float] = field(default_factory=list)
 
     @property
     def lines(self) -> list[Line]:

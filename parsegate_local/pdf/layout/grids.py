@@ -151,7 +151,7 @@ def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> G
     if sum(bool(cell) for row in rows for cell in row) < _MIN_FILLED_CELLS or not (is_closed or is_framed):
         return None
     divided = divide_rows(rows)
-    table = Table(box.left, box.top, box.right, box.bottom, divided)
+    table = Table(box.left, box.top, box.right, box.bottom, divided, rules=xs)
     has_unruled_rows = len(divided) > len(rows) or any(map(_has_level_paragraphs, rows))
     return Grid(table, inside, is_verified=is_closed and has_all_rules and not has_gaps and not has_unruled_rows)
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from itertools import pairwise
+from itertools import groupby, pairwise, starmap
 from typing import Final
 
+from parsegate_local.pdf.addresses import is_new_address, must_continue
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
@@ -25,6 +26,15 @@ _SOLID_BULLETS: Final = "•●■▪◦"
 _MAX_CODE_CHARACTERS: Final = 200
 _MIN_CODE_SHARE: Final = 0.3
 """Of a typewritten page's lines that have the signs of code. Typed prose has them in far fewer."""
+_MIN_LISTING_STEPS: Final = 2
+"""In typed prose, a title above an indented paragraph looks like one step of a listing."""
+_MIN_TYPED_WIDTH_EM: Final = 24.0
+"""Forty letters. Typed prose has longer lines."""
+_MIN_UNPUNCTUATED_LINES: Final = 4
+"""So many lines of prose have the end of a sentence."""
+_FULL_STOP: Final = re.compile(r"[\w)][.!?][\"'”’)]?(?: |$)")
+_EMPTY_LINE_RATIO: Final = 1.6
+"""An empty line doubles the distance between its neighbours."""
 _MIN_CODE_PITCH_EM: Final = 1.5
 """A single line of code is set off from the paragraph above it."""
 _USUAL_PITCH_EM: Final = 1.4
@@ -74,6 +84,11 @@ def ends_clause(line: Line) -> bool:
     return ends_sentence(line) or _CLAUSE_END.search(line.text[-_END_CHARACTERS:]) is not None
 
 
+def begins_in_lower_case(line: Line) -> bool:
+    """Whether the line begins as the middle of a sentence does. An address has small letters anywhere."""
+    return line.text[0].islower() and not is_new_address(line.text)
+
+
 def list_marker(line: Line) -> str:
     """Return the bullet or number with which a line begins, if it has one."""
     first = line.marker or line.text.partition(" ")[0]
@@ -101,31 +116,62 @@ def column_blocks(rows: list[Line], *, is_typewritten: bool) -> list[Block]:
 
 
 def _code_and_prose(rows: list[Line], *, is_typewritten: bool) -> list[tuple[bool, list[Line]]]:
-    runs: list[list[Line]] = []
-    for row in rows:
-        if runs and runs[-1][-1].is_monospaced == row.is_monospaced:
-            runs[-1].append(row)
-        else:
-            runs.append([row])
-    parts: list[tuple[bool, list[Line]]] = []
-    for run in runs:
-        is_code = run[0].is_monospaced and _is_code(run, parts[-1][1][-1] if parts else None, is_typewritten)
-        if parts and not is_code and not parts[-1][0]:
-            parts[-1][1].extend(run)
-        else:
-            parts.append((is_code, run))
-    return parts
+    right = max(row.right for row in rows)
+    code: set[Line] = set()
+    before = None
+    for is_monospaced, group in groupby(rows, key=lambda row: row.is_monospaced):
+        run = list(group)
+        if is_monospaced:
+            code.update(_code_lines(run, before, right, is_typewritten=is_typewritten))
+        before = run[-1]
+    return [(is_code, list(lines)) for is_code, lines in groupby(rows, key=code.__contains__)]
 
 
-def _is_code(run: list[Line], before: Line | None, is_typewritten: bool) -> bool:
+def _code_lines(run: list[Line], before: Line | None, right: float, *, is_typewritten: bool) -> list[Line]:
+    """Return the lines of code among successive lines in a monospaced font."""
     signs = sum(_CODE.search(line.text[:_MAX_CODE_CHARACTERS]) is not None for line in run)
+    has_many_signs = len(run) > 1 and signs >= _MIN_CODE_SHARE * len(run)
     # Many East Asian fonts are monospaced, and so are no sign of code either.
-    if is_typewritten or any(is_east_asian(line.text[-1]) for line in run):
-        return len(run) > 1 and signs >= _MIN_CODE_SHARE * len(run)
-    if len(run) > 1:
-        return True
+    if any(is_east_asian(line.text[-1]) for line in run):
+        return run if has_many_signs else []
+    if is_typewritten:
+        if has_many_signs or _is_listing(run, right) or _has_no_sentence(run):
+            return run
+        return [line for passage in _passages(run) if _is_listing(passage, right) for line in passage]
     # One such line may be an address or a name that fills a line of its paragraph.
-    return signs > 0 and (before is None or run[0].baseline - before.baseline > _MIN_CODE_PITCH_EM * before.size)
+    is_set_off = before is None or run[0].baseline - before.baseline > _MIN_CODE_PITCH_EM * before.size
+    return run if len(run) > 1 or (signs and is_set_off) else []
+
+
+def _passages(lines: list[Line]) -> list[list[Line]]:
+    """Divide lines at the empty lines between them."""
+    tightest = min((_pitch_em(upper, lower) for upper, lower in pairwise(lines)), default=0.0)
+    passages = [[lines[0]]]
+    for upper, lower in pairwise(lines):
+        if _pitch_em(upper, lower) > _EMPTY_LINE_RATIO * tightest:
+            passages.append([])
+        passages[-1].append(lower)
+    return passages
+
+
+def _is_listing(lines: list[Line], right: float) -> bool:
+    """Whether lines often end where prose would not: early, and before a small letter or another indent."""
+    right = max(right, min(line.left + _MIN_TYPED_WIDTH_EM * line.size for line in lines))
+    steps = sum(
+        would_have_fitted(upper, lower, right)
+        and right - upper.right > _MIN_BREAK_SLACK * upper.width
+        and not (_FULL_STOP.search(upper.text) or is_number(list_marker(lower)) or _is_centred(upper, lower))
+        and (begins_in_lower_case(lower) or abs(upper.left - lower.left) > _MIN_INDENT_EM * upper.size)
+        for upper, lower in pairwise(lines)
+    )
+    return steps >= max(_MIN_LISTING_STEPS, _MIN_CODE_SHARE * len(lines))
+
+
+def _has_no_sentence(lines: list[Line]) -> bool:
+    """Whether many lines have no full stop, like those of a log. The centred lines of a title page have none either."""
+    if len(lines) < _MIN_UNPUNCTUATED_LINES or 2 * sum(starmap(_is_centred, pairwise(lines))) >= len(lines) - 1:
+        return False
+    return not any(_FULL_STOP.search(line.text) for line in lines)
 
 
 def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
@@ -153,10 +199,11 @@ def _is_beneath(upper: Line, lower: Line) -> bool:
 
 
 def _is_split_word(upper: Line, lower: Line) -> bool:
-    """Whether a word goes on after a hyphen. Before a capital, as in "E-Mail", it takes a long line."""
+    """Whether an address goes on, or a word after a hyphen. Before a capital, as in "E-Mail", it takes a long line."""
     goes_on = lower.text[0].islower() or (lower.text[0].isalpha() and upper.width > _MIN_FULL_WIDTH_EM * upper.size)
     is_hyphenated = upper.text.endswith("-") and upper.text[-2:-1].isalpha() and goes_on and not list_marker(lower)
-    return is_hyphenated and not lower.marker and _pitch_em(upper, lower) < _MAX_WRAP_PITCH_EM
+    is_split = is_hyphenated or must_continue(upper.text.rpartition(" ")[2], lower.text)
+    return is_split and not lower.marker and _pitch_em(upper, lower) < _MAX_WRAP_PITCH_EM
 
 
 def _pitch_em(upper: Line, lower: Line) -> float:
@@ -213,7 +260,7 @@ def _usual_pitch(line: Line, following: Line, wraps: list[tuple[Line, float]]) -
 def _divide_group(group: list[Line], rows: list[Line]) -> list[Block]:
     """Divide evenly spaced lines by their markers, indents and lengths."""
     right = _right_edge(group)
-    if not any(lower.text[0].islower() and not ends_sentence(upper) for upper, lower in pairwise(group)):
+    if not any(begins_in_lower_case(lower) and not ends_sentence(upper) for upper, lower in pairwise(group)):
         # No line shows how wide this text may be, so it has the column's width.
         right = max(right, _right_edge(rows))
     short = {
@@ -238,7 +285,7 @@ def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
     pairs = [
         (upper, lower)
         for upper, lower in pairwise(lines)
-        if not lower.text[0].islower() and upper.text[-1] not in _DASHES
+        if not begins_in_lower_case(lower) and upper.text[-1] not in _DASHES
     ]
     broken = {
         upper

@@ -11,6 +11,7 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.cells import cells_with_room, is_figure
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.paragraphs import ends_clause, have_one_size, list_marker, would_have_fitted
 from parsegate_local.pdf.layout.words import HYPHENS
@@ -25,6 +26,8 @@ _SENTENCE_MARKS: Final = frozenset("。．！？，、")
 
 def has_unsure_break(parts: Sequence[Block | Table], body: Box) -> bool:
     """Whether a break may lie inside a word, or a join between two. Lines outside `body` are not judged."""
+    if any(_may_divide_number(part) for part in parts if isinstance(part, Table)):
+        return True
     blocks = [part for part in parts if isinstance(part, Block) and part.kind is not Kind.CODE]
     blocks = [block for block in blocks if body.holds(block.lines[0])]
     lines = [line for block in blocks for line in block.lines]
@@ -37,6 +40,15 @@ def has_unsure_break(parts: Sequence[Block | Table], body: Box) -> bool:
         _may_divide_word(upper, lower, lines) if upper in block.breaks else _may_fuse_words(upper, lower, block, body)
         for block in blocks
         for upper, lower in pairwise(block.lines)
+    )
+
+
+def _may_divide_number(table: Table) -> bool:
+    """Whether two stacked numbers may be one, which a narrow cell has cut."""
+    return any(
+        is_figure(upper) and is_figure(lower) and len(upper.text) > len(lower.text) and room - upper.width < upper.size
+        for cell, room in cells_with_room(table)
+        for upper, lower in pairwise(cell)
     )
 
 

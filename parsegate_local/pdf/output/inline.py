@@ -6,9 +6,10 @@ import re
 from collections.abc import Collection
 from dataclasses import dataclass
 from itertools import groupby, pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
-from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
+from parsegate_local.inline_marks import Marks, Script, marks_to_plain
+from parsegate_local.pdf.addresses import must_continue
 from parsegate_local.pdf.layout.lines import Line, is_spaced
 from parsegate_local.pdf.layout.words import Word
 from parsegate_local.pdf.output.line_ends import Joiner, Joint, LineEnd
@@ -17,7 +18,6 @@ _WRAP: Final = "\r"
 """A line end that only wraps: a space in running text."""
 _CLOSE_WRAP: Final = "\v"
 """The same in a script without spaces."""
-_SPECIAL: Final = re.compile(r"[*`]|\\(?=\W|$)|(?<![^\W_])_|_(?![^\W_])|<(?=[A-Za-z/!?])|~(?=~)|&(?=#?\w+;)|\](?=\()")
 _SEPARATORS: Final = {Joint.SPACE: _WRAP, Joint.UNSPACED: _CLOSE_WRAP, Joint.NOTHING: "", Joint.SPLIT_WORD: ""}
 _MAX_FULL_SLACK: Final = 0.15
 """As a share of a line's width. A line that is cut inside a word leaves less room."""
@@ -31,6 +31,11 @@ _MAX_MARK_CHARACTERS: Final = 3
 """A part of a row this short may be a superscript itself, and so is measured against the whole row."""
 
 
+class _Emphasis(NamedTuple):
+    is_bold: bool = False
+    is_italic: bool = False
+
+
 @dataclass(slots=True)
 class _Piece:
     """A word or part of one, and what separates it from the piece before it."""
@@ -38,7 +43,7 @@ class _Piece:
     separator: str
     text: str
     marks: Marks
-    emphasis: str
+    emphasis: _Emphasis
 
 
 class RunningText:
@@ -49,7 +54,7 @@ class RunningText:
         right = max((line.right for line in lines), default=0.0)
         for upper, lower in pairwise(lines):
             following = _pieces_of(lower)
-            if upper in breaks and not upper.text.endswith(("-", "_", "://")):
+            if upper in breaks and not _is_cut_off(self._last_word(), lower):
                 following[0].separator = "\n"
             elif following[0].marks.script and not self._pieces[-1].marks.script:
                 following[0].separator = _WRAP
@@ -77,16 +82,17 @@ class RunningText:
             return text.replace(_WRAP, "\n").replace(_CLOSE_WRAP, "\n")
         return _unwrapped(text)
 
-    def markdown(self, *, with_emphasis: bool = True) -> str:
-        """Return it as inline Markdown."""
-        escaped = [
-            _Piece(piece.separator, _SPECIAL.sub(r"\\\g<0>", piece.text), piece.marks, piece.emphasis)
-            for piece in self._pieces
-            if piece.text
-        ]
-        if not with_emphasis:
-            return _unwrapped(marks_to_markdown(_written(escaped)))
-        return _unwrapped(marks_to_markdown(_emphasized(escaped)))
+    def marked(self, *, with_emphasis: bool = True) -> str:
+        """Return it unescaped and with its `Marks`, for `markdown_writer`."""
+        pieces = [piece for piece in self._pieces if piece.text]
+        return _unwrapped(_emphasized(pieces) if with_emphasis else _written(pieces))
+
+
+def _is_cut_off(word: str, following: Line) -> bool:
+    """Whether the last word of a line goes on in the next one, however much room the line has left."""
+    if word.endswith("-") and word[-2:-1].isalpha():
+        return following.text[0].islower()
+    return must_continue(word, following.text) or (word.endswith("_") and word[-2:-1].isalnum())
 
 
 def _unwrapped(text: str) -> str:
@@ -102,7 +108,8 @@ def _pieces_of(line: Line) -> list[_Piece]:
         if last is not None and last.text.endswith(("http:", "https:")) and word.text.startswith("//"):
             separator = ""  # LaTeX stretches an address there
         marks = Marks(_script(word, part_of.get(word, line)), word.is_struck)
-        pieces.append(_Piece(separator, word.text, marks, "*" * (2 * word.style.is_bold + word.style.is_italic)))
+        emphasis = _Emphasis(word.style.is_bold, word.style.is_italic)
+        pieces.append(_Piece(separator, word.text, marks, emphasis))
         last = word
     return pieces
 
@@ -128,7 +135,7 @@ def _written(pieces: list[_Piece]) -> str:
 
 
 def _emphasized(pieces: list[_Piece]) -> str:
-    """Emphasis covers whole words only. Markdown ignores stars between a letter and punctuation."""
+    """Like `_written`, with emphasis. It covers whole words only, so that no star divides a word."""
     words: list[list[_Piece]] = []
     for piece in pieces:
         if piece.separator not in {"", _CLOSE_WRAP} or not words:
@@ -137,14 +144,12 @@ def _emphasized(pieces: list[_Piece]) -> str:
     parts: list[str] = []
     for emphasis, group in groupby(words, key=_emphasis_of):
         stretch = [piece for word in group for piece in word]
-        separator = stretch[0].separator
-        text = _written(stretch).removeprefix(separator)
-        parts += (separator, "\n".join(f"{emphasis}{line}{emphasis}" for line in text.split("\n")))
+        parts.append(Marks(is_bold=emphasis.is_bold, is_italic=emphasis.is_italic).wrap(_written(stretch)))
     return "".join(parts)
 
 
-def _emphasis_of(word: list[_Piece]) -> str:
+def _emphasis_of(word: list[_Piece]) -> _Emphasis:
     if len(word) == 1:
         return word[0].emphasis
     styles = {piece.emphasis for piece in word if not piece.marks.script and any(map(str.isalnum, piece.text))}
-    return styles.pop() if len(styles) == 1 else ""
+    return styles.pop() if len(styles) == 1 else _Emphasis()

@@ -11,16 +11,18 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
-from parsegate_local.pdf.dictionary import is_word
-from parsegate_local.pdf.layout.lines import Line
-from parsegate_local.pdf.layout.words import HYPHENS
-from parsegate_local.pdf.output.addresses import (
+from parsegate_local.pdf.addresses import (
     Continuation,
     begins_address,
     continues_address,
     ends_with_file_name,
     is_address,
+    is_new_address,
+    must_continue,
 )
+from parsegate_local.pdf.dictionary import is_word
+from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.words import HYPHENS
 from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Hyphen, Vocabulary
 from parsegate_local.pdf.writing_systems import HANGUL, UNSPACED, is_east_asian, is_hangul, is_unspaced
@@ -80,6 +82,8 @@ class Joiner:
             return self._ask_file(end, guess=Joint.SPACE if before.endswith("–") else Joint.NOTHING)
         if is_east_asian(before[-1:]) or is_east_asian(after):
             return self._judge_east_asian(end)
+        if must_continue(before, after):
+            return Joint.NOTHING
         if is_address(before):
             return self._judge_address(end)
         if begins_address(before, after):
@@ -131,7 +135,7 @@ class Joiner:
             return Joint.SPACE if end.line.ends_with_space else self._guess(Joint.SPACE)
         # An address that fills its line may have been cut after any letter, even where it looks complete.
         may_be_cut = end.is_full and " " not in end.line.text and not end.line.ends_with_space
-        may_be_cut &= not ends_with_file_name(end.before)
+        may_be_cut &= not ends_with_file_name(end.before) and not is_new_address(end.after)
         if verdict is Continuation.NO and may_be_cut and end.before[-1].isalnum() and end.after[0].islower():
             return self._guess(Joint.SPACE)
         return Joint.NOTHING if verdict is Continuation.YES else Joint.SPACE

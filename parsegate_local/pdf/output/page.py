@@ -11,25 +11,24 @@ from typing import Any, Final
 
 from domain.job.documents import ParsedPage
 from domain.result.items import encode_page_items, table_item
-from parsegate_local.clean_text import escape_markdown_line, markdown_table
+from parsegate_local import markdown_writer
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.cells import cell_breaks
 from parsegate_local.pdf.layout.lines import Line, line_of
 from parsegate_local.pdf.layout.markers import is_bullet
-from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
+from parsegate_local.pdf.layout.paragraphs import list_marker
 from parsegate_local.pdf.output.inline import RunningText
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.lists import Entry, Lists
 
 _MARKDOWN_NUMBER: Final = re.compile(r"[0-9]{1,3}[.)]")
-_NUMBER_AT_START: Final = re.compile(r"^([0-9]{1,9})([.)])(?= )", re.M)
+_NUMBER_AT_START: Final = re.compile(r"[0-9]{1,9}[.)](?= )")
 """What Markdown takes for the beginning of a list's entry."""
 _MAX_CODE_COLUMNS: Final = 200
 """This bounds the spaces that one gap becomes, however small the font."""
 _MIN_EMPTY_LINE_RATIO: Final = 1.6
 """An empty line of code doubles the distance between its neighbours."""
-_MIN_PARAGRAPH_PITCH_EM: Final = 1.6
-"""The lines of one paragraph in a cell are closer together."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,20 +69,13 @@ def _note(text: str, lists: Lists) -> _Written:
     return _Written({"type": "text", "md": _paragraph_markdown(text, lists), "value": text, "bbox": []}, text)
 
 
-def _escaped(markdown: str) -> str:
-    """Escape what would begin another block, such as a dash or a number at the start of a line."""
-    lines = map(escape_markdown_line, markdown.split("\n"))
-    escaped = "\n".join(f"\\{line}" if line.startswith("- ") else line for line in lines)
-    return _NUMBER_AT_START.sub(r"\1\\\2", escaped)
-
-
-def _paragraph_markdown(markdown: str, lists: Lists) -> str:
-    """Escape a paragraph's Markdown. A number at the start needs no escape if it is rendered as it stands."""
-    number = _NUMBER_AT_START.match(markdown)
+def _paragraph_markdown(text: str, lists: Lists) -> str:
+    """Write a paragraph. A number at the start needs no escape if it is rendered as it stands."""
+    number = _NUMBER_AT_START.match(text)
     if number and lists.add(number[0], level=0):
-        return number[0] + _escaped(markdown[number.end() :])
+        return f"{number[0]} {markdown_writer.paragraph(text[number.end() :])}"
     lists.close()
-    return _escaped(markdown)
+    return markdown_writer.paragraph(text)
 
 
 def _write(part: Block | Table, joiner: Joiner, lists: Lists) -> _Written:
@@ -99,14 +91,14 @@ def _write(part: Block | Table, joiner: Joiner, lists: Lists) -> _Written:
 
 def _heading(block: Block, joiner: Joiner) -> _Written:
     text = RunningText(block.lines, joiner)
-    markdown = f"{'#' * block.level} {text.markdown(with_emphasis=False)}"
+    markdown = markdown_writer.heading(text.marked(with_emphasis=False), block.level)
     item = {"type": "heading", "md": markdown, "level": block.level, "value": text.plain(), "bbox": _boxes(block.lines)}
     return _Written(item, text.plain(keep_lines=True))
 
 
 def _paragraph(block: Block, joiner: Joiner, lists: Lists) -> _Written:
     text = RunningText(block.lines, joiner, block.breaks)
-    markdown = _paragraph_markdown(text.markdown(), lists)
+    markdown = _paragraph_markdown(text.marked(), lists)
     item = {"type": "text", "md": markdown, "value": text.plain(), "bbox": _boxes(block.lines)}
     return _Written(item, text.plain(keep_lines=True))
 
@@ -123,9 +115,9 @@ def _entry(block: Block, joiner: Joiner, lists: Lists) -> _Written:
     text = RunningText([rest, *others], joiner, breaks)
     entry = lists.add(marker if is_ordered else "-", block.level)
     if entry is None:
-        markdown = _escaped(f"{marker} {text.markdown()}")
+        markdown = markdown_writer.paragraph(f"{marker} {text.marked()}")
     else:
-        markdown = entry.prefix + _escaped(text.markdown()).replace("\n", "\n" + " " * len(entry.prefix))
+        markdown = entry.prefix + markdown_writer.paragraph(text.marked()).replace("\n", "\n" + " " * len(entry.prefix))
     value = text.plain() if entry else f"{marker} {text.plain()}"
     item = {"type": "text", "md": markdown, "value": value, "bbox": _boxes(block.lines)}
     return _Written(item, f"{marker} {text.plain(keep_lines=True)}", entry)
@@ -165,8 +157,7 @@ def _code(block: Block) -> _Written:
     for line, pitch in zip(block.lines[1:], pitches, strict=True):
         code += "\n\n" if pitch > _MIN_EMPTY_LINE_RATIO * min(pitches) else "\n"
         code += _code_line(line, left, column_width)
-    fence = "~~~" if "```" in code else "```"
-    item = {"type": "code", "md": f"{fence}\n{code}\n{fence}", "language": None, "value": code}
+    item = {"type": "code", "md": markdown_writer.code_block(code), "language": None, "value": code}
     return _Written({**item, "bbox": _boxes(block.lines)}, code)
 
 
@@ -182,24 +173,12 @@ def _code_line(line: Line, left: float, column_width: float) -> str:
 
 
 def _table(table: Table, joiner: Joiner) -> _Written:
-    cells = [[RunningText(cell, joiner, _cell_breaks(cell)) for cell in row] for row in table.rows]
+    breaks = cell_breaks(table)
+    cells = [[RunningText(cell, joiner, breaks) for cell in row] for row in table.rows]
     rows = [[cell.plain() for cell in row] for row in cells]
-    markdown = markdown_table([[cell.markdown(with_emphasis=False) for cell in row] for row in cells])
+    markdown = markdown_writer.table([[cell.marked(with_emphasis=False) for cell in row] for row in cells])
     text = "\n".join(" ".join(filter(None, row)) for row in rows)
     return _Written({**table_item(markdown, rows), "bbox": _boxes([table])}, text)
-
-
-def _cell_breaks(lines: list[Line]) -> set[Line]:
-    """A cell's list items and paragraphs each begin a line."""
-    return {
-        upper
-        for upper, lower in pairwise(lines)
-        if lower.marker or is_bullet(list_marker(lower)) or _is_new_paragraph(upper, lower)
-    }
-
-
-def _is_new_paragraph(upper: Line, lower: Line) -> bool:
-    return ends_sentence(upper) and lower.baseline - upper.baseline > _MIN_PARAGRAPH_PITCH_EM * upper.size
 
 
 def _boxes(lines: Sequence[Box]) -> list[dict[str, float]]:

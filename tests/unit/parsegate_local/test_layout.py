@@ -166,7 +166,7 @@ def test_a_header_of_boxes_is_not_read_across():
 
 def test_a_blank_in_a_sentence_is_kept():
     drawing = text(60, 200, "Pay within", font="M", size=10) + box(123, 201, 34, 0.5) + text(160, 200, "days.")
-    assert blocks(drawing) == [r"Pay within \_\_\_\_ days."]
+    assert blocks(drawing) == ["Pay within ____ days."]
 
 
 def test_a_paragraph_runs_on_into_the_next_column_past_a_footnote():
