@@ -17,6 +17,7 @@ from bench.kit import Table, is_full
 from bench.typeset import programs
 from bench.typeset.compare import Comparison, compare
 from bench.typeset.languages import LANGUAGES, FontSet
+from bench.typeset.lined_pages import compose_lined
 from bench.typeset.pages import PROGRAMS, Page, compose
 from parsegate_local.classifier.pages import classify_pdf
 
@@ -25,6 +26,8 @@ MAX_WRONG_SHARE_PER_LANGUAGE: Final = 0.02
 MIN_PROSE_KEPT_SHARE: Final = 0.75
 MIN_ENGLISH_PROSE_KEPT_SHARE: Final = 0.9
 QUICK_PAGES: Final = 24
+PAGES_PER_LINED_PAGE: Final = 5
+"""For so many pages of the languages, one more has cells with several lines, a listing or addresses."""
 COLUMNS: Final = ("Language", "Pages", "Kept", "Kept, and differ", "Plain prose kept", "Wrong breaks", "Wrong headings")
 
 
@@ -118,19 +121,27 @@ class _Counts:
         )
 
     def cells(self) -> list[str]:
-        prose = f"{self.prose_kept / max(self.prose, 1):.0%} of {self.prose}"
+        prose = f"{self.prose_kept / self.prose:.0%} of {self.prose}" if self.prose else ""
         return list(map(str, (self.pages, self.kept, self.wrong, prose, self.wrong_breaks, self.wrong_headings)))
+
+
+def _route_and_report(pages: Sequence[Page], folder: Path, say: Callable[[str], None]) -> list[Outcome]:
+    outcomes = []
+    for outcome in route(pages, folder):
+        outcomes.append(outcome)
+        for difference in outcome.differences:
+            say(f"{outcome.place}, {outcome.page.design.font}: {difference}")
+    return outcomes
 
 
 def run(sample: Sample, folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """One round, whatever `rounds` is, because the result does not vary. Each difference is reported with `say`."""
     count = sample.count if is_full(seconds) else QUICK_PAGES
-    say(f"typesetting and routing {count:,} pages")
-    outcomes = []
-    for outcome in route(compose(count, sample.seed, sample.fonts), sample.folder or folder):
-        outcomes.append(outcome)
-        for difference in outcome.differences:
-            say(f"{outcome.place}, {outcome.page.design.font}: {difference}")
+    lined_count = count // PAGES_PER_LINED_PAGE
+    say(f"typesetting and routing {count + lined_count:,} pages")
+    folder = sample.folder or folder
+    outcomes = _route_and_report(compose(count, sample.seed, sample.fonts), folder, say)
+    lined = _Counts.of(_route_and_report(compose_lined(lined_count, sample.seed, sample.fonts), folder, say))
     counts = {
         language.name: _Counts.of([outcome for outcome in outcomes if outcome.page.language is language])
         for language in LANGUAGES
@@ -148,7 +159,12 @@ def run(sample: Sample, folder: Path, rounds: int, seconds: float, say: Callable
             f"{MIN_ENGLISH_PROSE_KEPT_SHARE:.0%} of it in English",
             english.prose_kept >= MIN_ENGLISH_PROSE_KEPT_SHARE * english.prose,
         ),
+        (
+            f"at most {MAX_WRONG_SHARE_PER_LANGUAGE:.0%} of those with cells, listings and addresses differ",
+            lined.wrong <= MAX_WRONG_SHARE_PER_LANGUAGE * lined.kept,
+        ),
     ]
     counts["All"] = total
+    counts["Cells, listings and addresses"] = lined
     data = {"seed": sample.seed, "fonts": sample.fonts, "counts": {name: vars(own) for name, own in counts.items()}}
     return Table("typeset", COLUMNS, [[name, *own.cells()] for name, own in counts.items()], data, targets=targets)

@@ -10,10 +10,13 @@ from typing import Final
 from bs4 import BeautifulSoup
 from markdown_it import MarkdownIt
 
-from bench.typeset.pages import BULLET, Grid, Page
+from bench.typeset.pages import BULLET, Grid, Listing, Page, Paragraph
 
 _MARKDOWN: Final = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 _BREAK: Final = "\ue000"
+_LINE_END: Final = "⏎"
+_CODE_SPACE: Final = "␣"
+"""In a cell and in a listing, line ends count as characters. So does each space of a listing."""
 _CONTEXT_CHARACTERS: Final = 14
 _SAME_CHARACTERS: Final = str.maketrans("\u2010", "-")
 """Chromium prints its own hyphens as U+2010."""
@@ -38,7 +41,7 @@ def compare(page: Page, markdown: str) -> Comparison:
     expected = _source_blocks(page)
     rendered = BeautifulSoup(_MARKDOWN.render(markdown), "html.parser")
     headings = [(int(tag.name[1]), tag.get_text()) for tag in rendered.select("h1, h2, h3, h4, h5, h6")]
-    true_headings = [(block.level, block.text) for block in page.blocks if not isinstance(block, Grid) and block.level]
+    true_headings = [(block.level, block.text) for block in page.blocks if isinstance(block, Paragraph) and block.level]
     found = _rendered_blocks(rendered)
     differences = _differences(expected, found, has_spaces=page.language.code not in {"zh", "ja"})
     return Comparison(
@@ -58,10 +61,16 @@ def _source_blocks(page: Page) -> list[str]:
     blocks: list[str] = []
     for block in page.blocks:
         if isinstance(block, Grid):
-            blocks += (cell for row in block.rows for cell in row)
+            blocks += (cell.replace("\n", _LINE_END) for row in block.rows for cell in row)
+        elif isinstance(block, Listing):
+            blocks.append(_with_visible_spaces(block.text))
         else:
-            blocks.append(f"{block.marker} {block.text}".strip())
+            blocks.append(f"{block.marker} {block.text}".strip().replace("\n", " "))
     return blocks
+
+
+def _with_visible_spaces(code: str) -> str:
+    return code.strip("\n").replace("\n", _LINE_END).replace(" ", _CODE_SPACE)
 
 
 def _rendered_blocks(rendered: BeautifulSoup) -> list[str]:
@@ -73,7 +82,9 @@ def _rendered_blocks(rendered: BeautifulSoup) -> list[str]:
     for tag in rendered.select("sup, sub, s"):
         tag.insert(0, f"<{tag.name}>")
     for tag in rendered.select("br"):
-        tag.replace_with(" ")
+        tag.replace_with(_LINE_END if tag.find_parent("table") else " ")
+    for tag in rendered.select("pre"):
+        tag.string = _with_visible_spaces(tag.get_text())
     for tag in rendered.select("p, li, td, th, pre, h1, h2, h3, h4, h5, h6"):
         tag.insert(0, _BREAK)
     blocks = rendered.get_text().translate(_SAME_CHARACTERS).split(_BREAK)

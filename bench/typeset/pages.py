@@ -12,6 +12,8 @@ from bench.typeset.languages import LANGUAGES, TEX_FONTS, TEX_PATTERNS, FontSet,
 
 PROGRAMS: Final = ("chromium", "libreoffice", "pdftex")
 BULLET: Final = "•"
+MAY_WRAP: Final = "\u200b"
+"""Marks a place inside an address where a line may end. It is not printed."""
 _SENTENCES_PER_PAGE: Final = 13
 """So many fit on a page in every style. None is used twice, which would show the parser how its words are spelled."""
 
@@ -28,7 +30,10 @@ class Span:
 
 @dataclass(frozen=True)
 class Paragraph:
-    """A paragraph, or with a `marker` a list item or clause. `level` is that of a heading, from 1."""
+    """A paragraph, or with a `marker` a list item or clause. `level` is that of a heading, from 1.
+
+    A newline in its text ends a line.
+    """
 
     spans: tuple[Span, ...]
     marker: str = ""
@@ -36,14 +41,29 @@ class Paragraph:
 
     @property
     def text(self) -> str:
-        return "".join(span.text for span in self.spans)
+        return "".join(span.text for span in self.spans).replace(MAY_WRAP, "")
 
 
 @dataclass(frozen=True)
 class Grid:
-    """A table with a rule around each cell."""
+    """A table with a rule around each cell. A newline ends a line of a cell.
+
+    Args:
+        column_width_mm: by default, the program chooses it.
+    """
 
     rows: tuple[tuple[str, ...], ...]
+    column_width_mm: int | None = None
+
+
+@dataclass(frozen=True)
+class Listing:
+    """Source code, in a monospaced font."""
+
+    text: str
+
+
+Block = Paragraph | Grid | Listing
 
 
 @dataclass(frozen=True)
@@ -74,27 +94,31 @@ class Design:
 
 @dataclass(frozen=True)
 class Page:
-    """One page to be typeset."""
+    """One page to be typeset. It `is_lined` if it comes from `lined_pages`."""
 
     language: Language
     program: str
     design: Design
-    blocks: tuple[Paragraph | Grid, ...]
+    blocks: tuple[Block, ...]
+    is_lined: bool = False
 
     @property
     def is_plain_prose(self) -> bool:
         """Whether it has only paragraphs and headings."""
-        return all(isinstance(block, Paragraph) and not block.marker for block in self.blocks)
+        return not self.is_lined and all(isinstance(block, Paragraph) and not block.marker for block in self.blocks)
 
 
 def compose(count: int, seed: int, fonts: FontSet, programs: Sequence[str] = PROGRAMS) -> list[Page]:
     """Return pages in each language in turn. A larger count begins with the pages of a smaller one."""
     # English has three turns, because most documents are in English.
     turns = (*LANGUAGES, LANGUAGES[0], LANGUAGES[0])
-    return [_page(Random(f"{seed}/{index}"), turns[index % len(turns)], fonts, programs) for index in range(count)]
+    return [
+        compose_page(Random(f"{seed}/{index}"), turns[index % len(turns)], fonts, programs) for index in range(count)
+    ]
 
 
-def _page(random: Random, language: Language, fonts: FontSet, programs: Sequence[str]) -> Page:
+def compose_page(random: Random, language: Language, fonts: FontSet, programs: Sequence[str]) -> Page:
+    """Return one page, with its program, design and text chosen at random."""
     program = random.choice([name for name in programs if name != "pdftex" or language.code in TEX_PATTERNS])
     design = Design(
         font=random.choice(TEX_FONTS[fonts] if program == "pdftex" else language.fonts[fonts]),

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.typeset.languages import TEX_PATTERNS
-from bench.typeset.pages import Grid, Page, Paragraph
+from bench.typeset.pages import MAY_WRAP, Block, Grid, Listing, Page
 
 _TIMEOUT_S: Final = 900
 _VOWELS: Final = "aeiouyäöüéèàóąęаеиоуыэюяαεηιουωάέήίόύώ"
@@ -18,6 +18,7 @@ _SYLLABLE_END: Final = re.compile(
     rf"(?<=\w\w)(?:(?<=[{_VOWELS}])|(?<=[{_VOWELS}][^{_VOWELS}]))(?=[^\W\d{_VOWELS}][{_VOWELS}]\w)"
 )
 _COLUMN_HEIGHT_MM: Final = 250
+_CODE_FONT: Final = "DejaVu Sans Mono"
 
 
 def _run(command: Sequence[str], folder: Path) -> None:
@@ -54,16 +55,20 @@ def _html_page(page: Page) -> str:
     return f'<section lang="{page.language.locale}" style="{style}">{blocks}</section>'
 
 
-def _html_block(block: Paragraph | Grid, page: Page) -> str:
+def _html_block(block: Block, page: Page) -> str:
     design = page.design
     if isinstance(block, Grid):
-        return "<table>{}</table>".format("".join("<tr><td>" + "<td>".join(map(escape, row)) for row in block.rows))
+        start = f'<td style="width:{block.column_width_mm}mm">' if block.column_width_mm else "<td>"
+        rows = ("".join(start + _html_text(cell) for cell in row) for row in block.rows)
+        return f"<table><tr>{'<tr>'.join(rows)}</table>"
+    if isinstance(block, Listing):
+        return f"<pre style=\"font-family:'{_CODE_FONT}'\">{escape(block.text)}</pre>"
     if block.level:
         size_pt = design.heading_size_pt(block.level)
         return f'<h{block.level} style="font-size:{size_pt}pt">{escape(block.text)}</h{block.level}>'
     text = ""
     for span in block.spans:
-        words = escape(_with_soft_hyphens(span.text) if design.is_hyphenated else span.text)
+        words = _html_text(_with_soft_hyphens(span.text) if design.is_hyphenated else span.text)
         tag = {"bold": "b", "italic": "i", "": "span"}[span.emphasis]
         text += f"<{tag}>{words}</{tag}>"
     if block.marker:
@@ -71,6 +76,10 @@ def _html_block(block: Paragraph | Grid, page: Page) -> str:
     else:
         style = "text-indent:2em" if design.is_indented else "margin-bottom:.8em"
     return f'<p style="{style}">{text}</p>'
+
+
+def _html_text(text: str) -> str:
+    return escape(text).replace("\n", "<br>").replace(MAY_WRAP, "<wbr>")
 
 
 def _with_soft_hyphens(text: str) -> str:
@@ -89,6 +98,8 @@ def set_with_libreoffice(pages: Sequence[Page], target: Path) -> None:
         ' style:font-weight-asian="bold"/></style:style>'
         '<style:style style:name="italic" style:family="text"><style:text-properties fo:font-style="italic"'
         ' style:font-style-asian="italic"/></style:style>'
+        '<style:style style:name="code" style:family="text"><style:text-properties'
+        f' fo:font-family="{_CODE_FONT}"/></style:style>'
         '<style:style style:name="cell" style:family="table-cell"><style:table-cell-properties'
         ' fo:border="0.5pt solid #000000" fo:padding="4pt"/></style:style>'
         '<style:style style:name="new-page" style:family="paragraph"><style:paragraph-properties'
@@ -151,20 +162,31 @@ def _odf_page(page: Page, name: str) -> str:
     return f'<text:p text:style-name="new-page"/>{section}'
 
 
-def _odf_block(block: Paragraph | Grid, name: str) -> str:
+def _odf_block(block: Block, name: str) -> str:
     if isinstance(block, Grid):
         start = f'<table:table-cell table:style-name="cell"><text:p text:style-name="{name}-cell">'
-        rows = ("".join(f"{start}{escape(text)}</text:p></table:table-cell>" for text in row) for row in block.rows)
+        rows = ("".join(f"{start}{_odf_text(text)}</text:p></table:table-cell>" for text in row) for row in block.rows)
         columns = f'<table:table-column table:number-columns-repeated="{len(block.rows[0])}"/>'
         content = "".join(f"<table:table-row>{row}</table:table-row>" for row in rows)
         return f"<table:table>{columns}{content}</table:table><text:p/>"
+    if isinstance(block, Listing):
+        code = _odf_text(block.text).replace(" ", "<text:s/>")
+        return f'<text:p text:style-name="{name}-cell"><text:span text:style-name="code">{code}</text:span></text:p>'
     text = "".join(
-        f'<text:span text:style-name="{span.emphasis}">{escape(span.text)}</text:span>' for span in block.spans
+        f'<text:span text:style-name="{span.emphasis}">{_odf_text(span.text)}</text:span>' for span in block.spans
     )
     if block.marker:
         return f'<text:p text:style-name="{name}-item">{block.marker}<text:tab/>{text}</text:p>'
+    if "\n" in block.text:
+        # LibreOffice would stretch each line of a justified address across the page.
+        return f'<text:p text:style-name="{name}-cell">{text}</text:p>'
     kind = f"h{block.level}" if block.level else "body"
     return f'<text:p text:style-name="{name}-{kind}">{text}</text:p>'
+
+
+def _odf_text(text: str) -> str:
+    """LibreOffice ends a line after a slash by itself."""
+    return escape(text).replace("\n", "<text:line-break/>").replace(MAY_WRAP, "")
 
 
 def set_with_pdftex(pages: Sequence[Page], target: Path) -> None:
@@ -200,10 +222,13 @@ def _tex_page(page: Page) -> str:
     return rf"\noindent\hfil\begin{{minipage}}{{{width_mm}mm}}{body}\end{{minipage}}\newpage"
 
 
-def _tex_block(block: Paragraph | Grid, page: Page) -> str:
+def _tex_block(block: Block, page: Page) -> str:
     if isinstance(block, Grid):
         rows = "".join(" & ".join(map(_tex_text, row)) + r"\\\hline " for row in block.rows)
-        return rf"\medskip\noindent\begin{{tabular}}{{|l|r|r|r|}}\hline {rows}\end{{tabular}}\medskip"
+        columns = f"p{{{block.column_width_mm}mm}}|" * len(block.rows[0]) if block.column_width_mm else "l|r|r|r|"
+        return rf"\medskip\noindent\begin{{tabular}}{{|{columns}}}\hline {rows}\end{{tabular}}\medskip"
+    if isinstance(block, Listing):
+        return f"\\begin{{verbatim}}\n{block.text}\n\\end{{verbatim}}"
     if block.level:
         size_pt = page.design.heading_size_pt(block.level)
         font = rf"\fontsize{{{size_pt}}}{{{1.2 * size_pt:.1f}}}\bfseries"
@@ -216,7 +241,8 @@ def _tex_block(block: Paragraph | Grid, page: Page) -> str:
 
 
 def _tex_text(text: str) -> str:
-    return re.sub(r"[$%&#_]", r"\\\g<0>", text)
+    escaped = re.sub(r"[$%&#_]", r"\\\g<0>", text)
+    return escaped.replace("\n", r"\newline ").replace(MAY_WRAP, r"\allowbreak{}")
 
 
 SETTERS: Final[Mapping[str, Callable[[Sequence[Page], Path], None]]] = {
