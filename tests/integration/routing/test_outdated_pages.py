@@ -15,7 +15,7 @@ from parsegate_local.pool import ParserPool
 from tests.integration.routing.test_routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 
-RELEASED_VERSIONS = (1, 2)
+RELEASED_VERSIONS = (1, 2, 3)
 WRONG = "speciWc"
 CACHED = ("cached", "table")
 
