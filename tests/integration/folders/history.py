@@ -1,0 +1,289 @@
+"""A user's steps with ``parse``. These invariants are checked after each step:
+
+1. After a successful run, each input's outputs are of its current bytes and the options in effect.
+2. No run destroys a user's edit, or a paid result unless its own input gets one that the user asked for.
+3. No page is billed while the server or the output folder has it.
+4. Bytes that the output folder or the server knows as local-only are never uploaded.
+5. Every file that is billed was in the quote.
+"""
+
+import hashlib
+import json
+import shutil
+from dataclasses import dataclass, field
+from pathlib import Path
+from uuid import uuid4
+
+from domain.settings import Routing
+from models.jobs.records import get_job
+from models.tables import Attempt
+from tests.integration.folders.outputs import EDIT, SUFFIXES, names, read_outputs, recorded
+from tests.integration.folders.site import stamp_text
+from tests.support.samples.mixed_pdfs import mixed_pdf
+
+RULE = {"filename_match_glob": "c*", "parsing_conf": {"tier": "agentic_plus"}}
+OPTIONS = {
+    "none": {},
+    "images": {"output_options": {"images_to_save": ["layout"]}},
+    "rule": {"processing_options": {"auto_mode_configuration": [RULE]}},
+}
+"""Routing is off with all but the first."""
+
+
+class Broken(AssertionError):
+    def __init__(self, invariant, detail):
+        super().__init__(f"Invariant {invariant} is broken: {detail}")
+        self.invariant = invariant
+
+
+def require(invariant, holds, detail):
+    if not holds:
+        raise Broken(invariant, detail)
+
+
+@dataclass(frozen=True)
+class Request:
+    """A command line. `setting` is PARSEGATE_ROUTING."""
+
+    path: str = "in"
+    output: str = "out"
+    tier: str = "cost_effective"
+    options: str = "none"
+    formats: tuple[str, ...] = ("markdown",)
+    routing: str | None = None
+    setting: str = "provider"
+    has_tag: bool = False
+
+    @property
+    def arguments(self):
+        arguments = [self.path, "-o", self.output, "--tier", self.tier, "--options", json.dumps(OPTIONS[self.options])]
+        arguments += [f"--format={kind}" for kind in self.formats]
+        if self.routing is not None:
+            arguments += ["--routing", self.routing]
+        if self.has_tag:
+            arguments += ["--tag", "local-only"]
+        return arguments
+
+    def stamp(self, filename):
+        has_rule = self.options == "rule" and filename.startswith("c")
+        return stamp_text(self.tier, self.options, "agentic_plus" if has_rule else self.tier)
+
+    def is_served_by(self, output, filename):
+        is_routed = (self.routing or self.setting) == "auto" and self.options == "none"
+        return output.stamp == self.stamp(filename) and (output.is_all_paid or is_routed)
+
+
+@dataclass
+class Run:
+    """What was true when a run started. Its jobs are judged by this, whenever they are billed."""
+
+    request: Request
+    inputs: dict[Path, str]
+    held: list[dict]
+    forbidden: set[str]
+    quoted: set[str] = field(default_factory=set)
+
+    def holds(self, document, filename):
+        """Whether one name had every wanted format of a result that serves the request."""
+
+        def serves(output):
+            is_whole = output is not None and not output.is_edited and output.has_images
+            return is_whole and output.document == document and self.request.is_served_by(output, filename)
+
+        return any(
+            serves(output)
+            and all(serves(outputs.get(path.with_suffix(SUFFIXES[kind]))) for kind in self.request.formats)
+            for outputs in self.held
+            for path, output in outputs.items()
+        )
+
+
+class History:
+    """Takes steps in the current directory. Each document has an easy page and a hard one."""
+
+    def __init__(self, site):
+        self.site = site
+        self.log = []
+        self._prefix = f"doc{uuid4().hex[:8]}"
+        self._documents = {}
+        self._runs = {}
+        self._paid_pages = {}
+        self._owners = {}
+        self._tagged = set()
+        self._sealed = set()
+        self._interrupted = None
+        site.set_key(True)
+        site.delete(site.jobs())
+        site.finish_jobs()
+        self._seen = len(site.provider_jobs())
+
+    def inputs(self, path=None):
+        """Return the document in each input file."""
+        folders = [Path(path)] if path else [Path("in"), Path("in2")]
+        files = (file for folder in folders for file in ([folder] if folder.is_file() else folder.glob("*.pdf")))
+        return {file.absolute(): self._document_in(file) for file in sorted(files)}
+
+    def write(self, path):
+        """Add or edit an input."""
+        document = f"{self._prefix}n{len(self._documents)}"
+        self.log.append(f"write({str(path)!r})  # {document}")
+        content = mixed_pdf("pT", document)
+        self._documents[hashlib.sha256(content).hexdigest()] = document
+        Path(path).parent.mkdir(exist_ok=True)
+        Path(path).write_bytes(content)
+
+    def copy(self, source, target):
+        self.log.append(f"copy({str(source)!r}, {str(target)!r})")
+        Path(target).parent.mkdir(exist_ok=True)
+        shutil.copy(source, target)
+
+    def rename(self, source, target):
+        self.log.append(f"rename({str(source)!r}, {str(target)!r})")
+        Path(target).parent.mkdir(exist_ok=True)
+        Path(source).replace(target)
+
+    def remove(self, path):
+        """Delete an input or an output."""
+        self.log.append(f"remove({str(path)!r})")
+        self._interrupted = None
+        Path(path).unlink()
+
+    def edit_output(self, path):
+        self.log.append(f"edit_output({str(path)!r})")
+        self._interrupted = None
+        with open(path, "ab") as file:
+            file.write(EDIT)
+
+    def set_key(self, has_key):
+        self.log.append(f"set_key({has_key})")
+        self.site.set_key(has_key)
+
+    def delete_at_server(self, choose=list):
+        jobs = choose(self.site.jobs())
+        self.log.append(f"delete_at_server()  # {[job['filename'] for job in jobs]}")
+        self.site.delete(jobs)
+        deleted = {job["document_id"] for job in jobs}
+        self._paid_pages = {page: owner for page, owner in self._paid_pages.items() if owner not in deleted}
+
+    def finish_jobs(self):
+        """Let the jobs of a killed run go on, as on a server that keeps running."""
+        self.log.append("finish_jobs()")
+        self.site.finish_jobs()
+        self._check_bills()
+
+    def redo(self):
+        self.log.append("redo()")
+        self.site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status()
+        self._runs |= {job["job_id"]: None for job in self.site.jobs() if job["job_id"] not in self._runs}
+        self.finish_jobs()
+
+    def parse(self, request=Request(), kill_at=None):
+        self.log.append(f"parse({request}, kill_at={kill_at})")
+        before = read_outputs(request.output)
+        run = self._start(request, before)
+        outcome = self.site.run("parse", *request.arguments, routing=Routing(request.setting), kill_at=kill_at)
+        self.log += [f"    # {line}" for line in outcome.output.splitlines()]
+        if "Quote" in outcome.output:
+            run.quoted = {self._document_in(Path(path)) for path in outcome.quoted}
+        jobs = self.site.jobs()
+        self._runs |= {job["job_id"]: run for job in jobs if job["job_id"] not in self._runs}
+        self._interrupted = run if outcome.status is None else None
+        if outcome.status is not None:
+            self._remember_tags(run, jobs)
+        self._check_bills()
+        after = read_outputs(request.output)
+        self._check_nothing_is_destroyed(run, before, after)
+        if outcome.status == 0:
+            self._check_outputs(run, after)
+        elif outcome.status is not None:
+            has_edit = any(output.is_edited for output in before.values())
+            is_local = any(self._is_local(request, path) for path in run.inputs)
+            require(1, has_edit or is_local, "the run failed without a cause")
+        return outcome
+
+    def _document_in(self, file):
+        return self._documents[hashlib.sha256(file.read_bytes()).hexdigest()]
+
+    def _start(self, request, outputs):
+        inputs = self.inputs(request.path)
+        held = [outputs]
+        if self._interrupted is not None and (self._interrupted.request, self._interrupted.inputs) == (request, inputs):
+            held += self._interrupted.held
+        tagged = {tagged for folder, tagged in self._tagged if folder == request.output}
+        forbidden = {document for path, document in inputs.items() if request.has_tag or {path, document} & tagged}
+        forbidden |= {self._document_of(job) for job in self.site.jobs() if "local-only" in job["tags"]}
+        return Run(request, inputs, held, forbidden)
+
+    def _document_of(self, job):
+        return self._documents[get_job(job["job_id"]).document.raw_sha256]
+
+    def _remember_tags(self, run, jobs):
+        folder = run.request.output
+        for path, document in run.inputs.items():
+            if run.request.has_tag or (folder, path) in self._tagged:
+                self._tagged |= {(folder, path), (folder, document)}
+        if run.request.has_tag:
+            self._sealed |= {job["document_id"] for job in jobs if self._document_of(job) in run.inputs.values()}
+
+    def _is_local(self, request, path):
+        """Whether the local parser may do. The record can protect more than the user's last tag demands."""
+        tagged = recorded(request.output, "SELECT source FROM local_only")
+        has_used_tag = any("has_tag=True" in line for line in self.log)
+        return not self.site.has_key or (has_used_tag and (bytes(path),) in tagged)
+
+    def _check_bills(self):
+        sent = self.site.provider_jobs()[self._seen :]
+        self._seen += len(sent)
+        jobs = {job["job_id"]: job for job in self.site.jobs()} if sent else {}
+        for provider_job in sent:
+            job = jobs[str(Attempt.get(Attempt.provider_job_id == provider_job.id).job_id)]
+            document = self._documents[provider_job.source.sha256]
+            what = f"{job['filename']} ({document})"
+            require(4, job["document_id"] not in self._sealed, f"an earlier job of {what} was uploaded")
+            run = self._runs[job["job_id"]]
+            if run is None:
+                continue
+            require(4, document not in run.forbidden, f"{what} was uploaded")
+            require(5, document in run.quoted, f"{what} was billed without a quote")
+            require(3, not run.holds(document, job["filename"]), f"{what} was billed, and the folder had it")
+            for page in provider_job.result.document.pages:
+                key = (document, run.request.stamp(job["filename"]), page.number)
+                require(3, key not in self._paid_pages, f"{what} was billed, and the server had it")
+                self._paid_pages[key] = job["document_id"]
+
+    def _check_outputs(self, run, outputs):
+        request = run.request
+        name_of = names(request.output)
+        for path, document in run.inputs.items():
+            for kind, suffix in SUFFIXES.items():
+                target = Path(f"{name_of[path]}{suffix}")
+                output = outputs.get(target)
+                if kind not in request.formats and (output is None or output.is_edited):
+                    continue
+                require(1, output is not None, f"{target} is missing")
+                require(1, output.document == document, f"{target} is of other bytes")
+                require(1, output.has_images, f"{target} lacks its images")
+                is_served = self._is_local(request, path) or request.is_served_by(output, path.name)
+                require(1, is_served, f"{target} is of other options")
+                self._owners.setdefault(target, set()).add(path)
+
+    def _check_nothing_is_destroyed(self, run, before, after):
+        others = {path: document for path, document in self.inputs().items() if path not in run.inputs}
+        input_of = {name: path for path, name in names(run.request.output).items()}
+        for target, old in before.items():
+            new = after.get(target)
+            if old.is_edited:
+                require(2, new is not None and new.content == old.content, f"the edit of {target} is gone")
+            is_there = new is not None and (new.document, new.stamp) == (old.document, old.stamp)
+            if old.stamp is None or (
+                is_there and new.is_all_paid >= old.is_all_paid and new.has_images >= old.has_images
+            ):
+                continue
+            owners = self._owners.get(target, ())
+            require(2, all(others.get(path) != old.document for path in owners), f"{target} was another input's")
+            path = input_of[target.with_suffix("")]
+            require(2, path in run.inputs, f"{target} was replaced, and its input was not named")
+            if run.inputs[path] == old.document and self._is_local(run.request, path):
+                # A killed run may be in the middle of replacing it with another paid result.
+                is_paid = self._interrupted is not None if new is None else new.stamp is not None
+                require(2, is_paid, f"the paid {target} gave way to the local parser")

@@ -1,0 +1,198 @@
+"""A real gateway and real actors in this process, for running ``parse`` many times a second.
+
+Jobs move only while ``parse`` polls or a test asks for it, so a history can be replayed.
+"""
+
+import logging
+import os
+import threading
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+import structlog
+from click.testing import CliRunner
+
+from actors.scheduler.loop import sweep
+from domain.job.states import FINAL
+from domain.settings import Mode, Routing
+from llamaparse.simulator import SimulatorSettings, serve
+from llamaparse.simulator.provider import jobs as provider_jobs
+from llamaparse.simulator.provider.auto_mode import page_tier
+from models.admin.tokens import TokenScope
+from models.tables import Job
+from parsegate.cli import cli
+from parsegate.cli.parse import runner
+from parsegate.cli.parse.manifest import Manifest
+from parsegate_client import Client
+from tests.support.database import state_of
+from tests.support.gateway_harness import RecordingPublisher, running_gateway
+from tests.support.world import world_of
+
+MAX_ROUNDS = 200
+
+
+class Killed(Exception):
+    """Raised by every write after the one at which a run is stopped, so that no clean-up happens either."""
+
+
+@dataclass
+class Outcome:
+    """What a command did. `status` is None if it was killed."""
+
+    status: int | None = None
+    output: str = ""
+    writes: int = 0
+    quoted: list[str] = field(default_factory=list)
+    """The paths of the files that were priced before anything was submitted."""
+    has_submitted: bool = False
+
+
+def stamp_text(tier, options, used_tier):
+    """The words by which a test tells the provider's pages from local ones, and one request's from another's."""
+    return f"Parsed on {tier} with {options} as {used_tier}"
+
+
+def _stamping(build_result):
+    def build(params, name, document):
+        options = "rule" if params.processing_options.auto_mode_configuration else "none"
+        options = "images" if params.output_options.images_to_save else options
+        pages = []
+        for page in document.pages:
+            stamp = f"\n\n{stamp_text(params.tier, options, page_tier(params, name, page))}."
+            pages.append(replace(page, text=page.text + stamp, markdown=page.markdown + stamp))
+        return build_result(params, name, replace(document, pages=tuple(pages)))
+
+    return build
+
+
+class Site:
+    """One installation, with a gateway for each value of PARSEGATE_ROUTING."""
+
+    def __init__(self, world, gateways):
+        self.world = world
+        self.gateways = gateways
+        self.token = gateways[Routing.PROVIDER].token(TokenScope.ADMIN)
+        self.http = gateways[Routing.PROVIDER].http
+        self.http.headers["Authorization"] = f"Bearer {self.token}"
+
+    @property
+    def has_key(self):
+        return self.world.mode is Mode.REAL
+
+    def set_key(self, has_key):
+        """Without a key, a server is in local mode."""
+        self.world.mode = Mode.REAL if has_key else Mode.MOCK
+        self.http.put("/v1/mode", json={"mode": self.world.mode.value}).raise_for_status()
+
+    def provider_jobs(self):
+        return list(self.world.simulator.simulator.jobs)
+
+    def jobs(self):
+        return self.http.get("/v1/documents", params={"limit": 1000}).json()["items"]
+
+    def delete(self, jobs):
+        for job in {job["document_id"]: job for job in jobs}.values():
+            self.http.delete(f"/v1/documents/{job['job_id']}").raise_for_status()
+
+    def finish_jobs(self):
+        for _ in range(MAX_ROUNDS):
+            self.world.drain()
+            if not Job.select().where(Job.state.not_in(list(FINAL))).exists():
+                return
+            self.world.settle_simulator()
+            self.world.ahead += timedelta(seconds=3)
+            sweep(self.world.services)
+        raise AssertionError("A job does not end.")
+
+    def run(self, *arguments, routing=Routing.PROVIDER, kill_at=None):
+        """Run a command. With `kill_at`, only that many of its writes to the folder or the server happen."""
+        outcome = Outcome()
+        environment = {"PARSEGATE_URL": self.gateways[routing].url, "PARSEGATE_TOKEN": self.token}
+        with pytest.MonkeyPatch.context() as patch:
+            self._watch(patch, outcome, kill_at)
+            done = CliRunner().invoke(cli, arguments, env=environment)
+            for thread in threading.enumerate():
+                if thread.name == "parse":
+                    thread.join()
+        outcome.output = done.output
+        if kill_at is not None and outcome.writes > kill_at:
+            return outcome
+        if done.exception is not None and not isinstance(done.exception, SystemExit):
+            raise done.exception
+        outcome.status = done.exit_code
+        return outcome
+
+    def _watch(self, patch, outcome, kill_at):
+        here = os.getcwd()
+
+        def write():
+            outcome.writes += 1
+            if kill_at is not None and outcome.writes > kill_at:
+                raise Killed
+
+        def before(owner, name, hook):
+            original = getattr(owner, name)
+
+            def hooked(*arguments, **named):
+                hook(*arguments, **named)
+                return original(*arguments, **named)
+
+            patch.setattr(owner, name, hooked)
+
+        def on_file(*paths, **_):
+            if str(paths[-1]).startswith(here) and ".parsegate/tmp" not in str(paths[-1]):
+                write()
+
+        def on_statement(_, statement, *values):
+            if not statement.startswith("SELECT"):
+                write()
+
+        def on_request(_, method, path, params=None, files=None, **named):
+            if path == "/v1/quote" and isinstance(files, list) and not outcome.has_submitted:
+                outcome.quoted += [file.name for _, (_, file) in files]
+            if path == "/v1/documents" and "document_id" not in params and "q" not in params:
+                self.finish_jobs()
+            if path == "/v1/local-only":
+                write()
+
+        def on_submit(*_, **__):
+            write()
+            outcome.has_submitted = True
+
+        for name in ("replace", "unlink", "link"):
+            before(os, name, on_file)
+        before(Manifest, "_run", on_statement)
+        before(Client, "request", on_request)
+        for name in ("submit", "retry", "cancel"):
+            before(Client, name, on_submit)
+        patch.setattr(runner, "THREADS", 1)
+        patch.setattr(runner, "MIN_POLL_S", 0.002)
+        patch.setattr(runner, "POLL_S_PER_JOB", 0)
+
+
+@contextmanager
+def running_site(folder: Path):
+    """The provider's cache is off, so that it hides no second bill."""
+    with ExitStack() as stack:
+        # The server's logs would mix with the command's output.
+        stack.callback(structlog.configure, **structlog.get_config())
+        structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+        patch = stack.enter_context(pytest.MonkeyPatch.context())
+        patch.setattr(provider_jobs, "_build_result", _stamping(provider_jobs._build_result))
+        simulator = serve(SimulatorSettings(latency_s=0, cache_hours=0, parse_limit="999/1", upload_limit="999/1"))
+        stack.callback(simulator.stop)
+        stack.enter_context(state_of("sqlite", folder))
+        world = stack.enter_context(world_of(simulator, folder))
+        gateways = {}
+        for routing in Routing:
+            gateway = running_gateway(
+                folder / "store",
+                settings=world.services.settings.model_copy(update={"routing": routing}),
+                publisher=lambda _: RecordingPublisher(world.queue, world.queue),
+                clock=world.now,
+            )
+            gateways[routing] = stack.enter_context(gateway)
+        yield Site(world, gateways)

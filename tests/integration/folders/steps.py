@@ -1,0 +1,142 @@
+"""Draws the steps of a history from a seed."""
+
+import random
+from contextlib import chdir
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.integration.folders.history import OPTIONS, History, Request
+from tests.integration.folders.outputs import read_outputs
+
+PATHS = [Path(folder, f"{name}.pdf") for folder in ("in", "in", "in2") for name in "abc"]
+MAX_WRITES = 30
+"""About as many as a run makes that replaces two results."""
+FLAGS = {
+    "path": ["in", "in", "in2"],
+    "output": ["out", "out", "out", "out2"],
+    "tier": ["cost_effective", "agentic"],
+    "options": ["none", *OPTIONS],
+    "formats": [("markdown",), ("json",), ("markdown", "json")],
+    "routing": [None, "auto", "provider"],
+    "setting": ["auto", "provider"],
+}
+
+
+class User:
+    """Changes one or two things at a time and runs the command again, as people do."""
+
+    def __init__(self, history, seed):
+        self.history = history
+        self.lots = random.Random(seed)
+        self.request = Request(**{name: self.lots.choice(FLAGS[name]) for name in ("options", "setting")})
+        self.has_tag = False
+        # Each history favours other steps. Otherwise the tag would soon make every input local.
+        steps = [self.write, self.copy, self.rename, self.swap, self.remove, self.edit_output, self.remove_output]
+        steps += [self.renumber, self.edit_and_copy, self.copy_to_other_folder]
+        steps += [self.change_flag] * 3 + [self.delete_at_server] * 2 + [self.add_tag, self.toggle_key, self.redo]
+        self.steps = self.lots.sample(steps, 8)
+
+    def act(self, runs):
+        self.history.write("in/a.pdf")
+        self.history.write("in/b.pdf")
+        for _ in range(runs):
+            self.parse()
+            for step in self.lots.choices(self.steps, k=self.lots.randint(1, 3)):
+                step()
+        self.history.finish_jobs()
+
+    def parse(self):
+        request = replace(self.request, has_tag=self.has_tag)
+        self.has_tag = False
+        if not self.history.inputs(request.path):
+            self.history.write(Path(request.path, "a.pdf"))
+        if self.lots.random() < (0.7 if request.has_tag else 0.1):
+            request = replace(request, path=str(self.an_input(request.path)))
+        if self.lots.random() < 0.3:
+            self.history.parse(request, kill_at=self.lots.randrange(MAX_WRITES))
+            self.lots.choice([self.history.finish_jobs, self.history.delete_at_server, lambda: None])()
+            if self.lots.random() < 0.4:
+                return
+        self.history.parse(request)
+
+    def an_input(self, folder=None):
+        return self.lots.choice(list(self.history.inputs(folder))).relative_to(Path.cwd())
+
+    def two_paths(self):
+        source = self.an_input()
+        return source, self.lots.choice([path for path in PATHS if path != source])
+
+    def write(self):
+        self.history.write(self.lots.choice(PATHS))
+
+    def copy(self):
+        self.history.copy(*self.two_paths())
+
+    def rename(self):
+        self.history.rename(*self.two_paths())
+
+    def swap(self):
+        first, second = self.two_paths()
+        if second.exists():
+            for source, target in ((first, "spare"), (second, first), ("spare", second)):
+                self.history.rename(source, target)
+
+    def renumber(self):
+        for source, target in (("b", "c"), ("a", "b")):
+            if Path(f"in/{source}.pdf").exists():
+                self.history.rename(f"in/{source}.pdf", f"in/{target}.pdf")
+        self.history.write("in/a.pdf")
+
+    def edit_and_copy(self):
+        source, target = self.two_paths()
+        self.history.write(source)
+        self.history.copy(source, target)
+
+    def copy_to_other_folder(self):
+        source = self.an_input()
+        other = "in2" if source.parent.name == "in" else "in"
+        self.history.copy(source, Path(other, source.name))
+        self.request = replace(self.request, path=other)
+
+    def remove(self):
+        if len(self.history.inputs()) > 1:
+            self.history.remove(self.an_input())
+
+    def edit_output(self):
+        if outputs := read_outputs(self.request.output):
+            self.history.edit_output(self.lots.choice(list(outputs)))
+
+    def remove_output(self):
+        folder = Path(self.request.output)
+        if paths := [*read_outputs(folder), *sorted(folder.glob("*_files/*"))[:1]]:
+            self.history.remove(self.lots.choice(paths))
+
+    def change_flag(self):
+        name = self.lots.choice(list(FLAGS))
+        self.request = replace(self.request, **{name: self.lots.choice(FLAGS[name])})
+
+    def delete_at_server(self):
+        share = self.lots.choice([0.5, 1])
+        self.history.delete_at_server(lambda jobs: [job for job in jobs if self.lots.random() < share])
+
+    def add_tag(self):
+        self.has_tag = True
+
+    def toggle_key(self):
+        self.history.set_key(not self.history.site.has_key)
+
+    def redo(self):
+        if self.history.site.has_key:
+            self.history.redo()
+
+
+def run_history(site, seed, runs):
+    """Raise `Broken`, with the steps so far as a note, if an invariant does not hold."""
+    with TemporaryDirectory(prefix="parsegate-history-") as folder, chdir(folder):
+        history = History(site)
+        try:
+            User(history, seed).act(runs)
+        except Exception as error:
+            error.add_note("\n".join([f"Seed {seed}, {runs} runs:", *history.log]))
+            raise
