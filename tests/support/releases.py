@@ -12,6 +12,8 @@ from tests.support.system.servers import ROOT
 
 def extract_release(commit, folder):
     """Put a commit's files into `folder`, and return the folder."""
+    if not (ROOT / ".git").exists():
+        pytest.skip(f"needs commit {commit}, and this copy of the project has no history")
     archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
         pytest.fail(f"This test needs commit {commit}. In a shallow clone, run `git fetch --unshallow`.")
