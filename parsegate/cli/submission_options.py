@@ -65,6 +65,12 @@ class Text(click.ParamType[str]):
 
 
 _TEXT: Final = Text()
+exclude_option: Final = click.option(
+    "--exclude",
+    metavar="PATTERN",
+    multiple=True,
+    help="Within a folder, leave out the files and folders that match, such as drafts or '*.log'. Can be repeated.",
+)
 _OPTIONS: Final = (
     click.option("--tier", type=Choice(list(TIERS)), help="The LlamaParse tier."),
     click.option(

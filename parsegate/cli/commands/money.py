@@ -28,6 +28,7 @@ from parsegate.cli.output import json_option, print_json, print_result
 from parsegate.cli.quote_notes import price_notes, rate_note
 from parsegate.cli.submission_options import (
     check_document_id,
+    exclude_option,
     form_fields,
     submission_options,
     without_page_selection,
@@ -40,10 +41,13 @@ GROUPINGS: Final = ("day", "month", "tenant", "user", "token", "tag", "tier", "p
 
 @click.command()
 @click.argument("paths", metavar="PATH...", nargs=-1, required=True)
+@exclude_option
 @submission_options
 @click.option("--offline", is_flag=True, help="Show the saving on each tier even if a server is running.")
 @json_option
-def quote(paths: Sequence[str], fields: Mapping[str, Any], offline: bool, as_json: bool) -> None:
+def quote(
+    paths: Sequence[str], exclude: Sequence[str], fields: Mapping[str, Any], offline: bool, as_json: bool
+) -> None:
     """Show what documents would cost, and what routing would save. Nothing is stored or billed.
 
     PATH is a file, a folder or a quoted pattern. No server, token, API key or budget is needed. For each tier, you get
@@ -64,28 +68,31 @@ def quote(paths: Sequence[str], fields: Mapping[str, Any], offline: bool, as_jso
             raise click.BadParameter(f"{name!r} is not a file or a folder.", param_hint="PATH")
     settings = read_settings()
     if offline or len(names) < len(paths) or not has_server(settings):
-        _show_estimate(paths, fields, settings, as_json=as_json)
+        _show_estimate(paths, exclude, fields, settings, as_json=as_json)
         return
     check_document_id(fields, len(paths))
     show_quote([DOCUMENT.convert(path, None, click.get_current_context()) for path in paths], fields, as_json)
 
 
-def _show_estimate(paths: Sequence[str], fields: Mapping[str, Any], settings: Settings, *, as_json: bool) -> None:
+def _show_estimate(
+    paths: Sequence[str], exclude: Sequence[str], fields: Mapping[str, Any], settings: Settings, *, as_json: bool
+) -> None:
     """Print what routing would save, without a server."""
     from parsegate.cli.savings.estimate import estimate_savings
     from parsegate.cli.savings.report import describe_left_out, estimate_json, print_estimate
 
     # A script may read the JSON and the progress as one stream.
-    estimate = estimate_savings(paths, fields, settings, logs_progress=not as_json)
+    estimate = estimate_savings(paths, fields, settings, exclude=exclude, logs_progress=not as_json)
     left_out = estimate.inventory.left_out
     if not estimate.savings:
         if not left_out:
-            raise RequestRejected("Found no documents to quote. Hidden files and earlier results are skipped.")
+            message = "Found no documents to quote. Hidden files and earlier results are skipped."
+            raise RequestRejected(" ".join([message, *estimate.notes]))
         raise RequestRejected("\n".join(["No file can be priced:", *describe_left_out(left_out)]))
     if as_json:
         print_json(estimate_json(estimate))
     else:
-        print_estimate(estimate, paths)
+        print_estimate(estimate, paths, exclude)
     if not left_out.keys().isdisjoint(paths):
         raise click.exceptions.Exit(1)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import signal
 import tempfile
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -26,7 +26,10 @@ from parsegate.cli.compare.provider import parse_sample
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
 from parsegate.cli.parse.inputs import Finder, Input
+from parsegate.cli.parse.local_only import describe_deletion, file_hashes
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
+from parsegate.cli.parse.outputs import FileFailed
+from parsegate.cli.parse.plan import read_input
 from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server, open_server
@@ -35,6 +38,7 @@ from parsegate.cli.savings.files import CountedFile, count_files
 from parsegate.cli.savings.pages import Verdicts
 from parsegate.cli.savings.prices import Saving, price_saving
 from parsegate.cli.savings.readers import Readers
+from parsegate.cli.submission_options import exclude_option
 
 DEFAULT_SAMPLE: Final = 20
 MAX_SAMPLE: Final = 500
@@ -66,10 +70,18 @@ REPORT_MARK: Final = b'<meta name="generator" content="parsegate compare">'
 )
 @click.option("--seed", type=int, default=0, show_default=True, help="Another number samples other pages.")
 @click.option("--tier", type=Choice(list(TIERS)), default=DEFAULT_TIER, show_default=True, help="The LlamaParse tier.")
+@exclude_option
 @click.option("--simulator", is_flag=True, help="Use the bundled simulator instead of LlamaParse, at no cost.")
 @click.option("--dry-run", is_flag=True, help="Show the saving and the quote without submitting. Needs no API key.")
 def compare(
-    paths: Sequence[str], output: Path | None, size: int, seed: int, tier: str, simulator: bool, dry_run: bool
+    paths: Sequence[str],
+    output: Path | None,
+    size: int,
+    seed: int,
+    tier: str,
+    exclude: Sequence[str],
+    simulator: bool,
+    dry_run: bool,
 ) -> None:
     """Check routing on your own documents: compare the local parser with LlamaParse on a sample of pages.
 
@@ -93,12 +105,13 @@ def compare(
             manifest = stack.enter_context(open_manifest(Path(scratch), console.note))
             survey = Survey(stack.enter_context(contextlib.closing(Readers())), size, seed)
             run = _Run(settings, console, manifest, survey, fields)
-            inputs = run.find(paths, output)
+            inputs = run.find(paths, exclude, output)
             server = None
             if not dry_run or simulator or _has_budget(settings):
                 opening = open_server(settings, simulator=simulator, dry_run=dry_run, note=console.note)
                 server = stack.enter_context(opening)
                 _check_server(server, fields, dry_run=dry_run)
+                inputs = run.without_local_only(inputs, server)
             run.read(inputs)
             prices = run.quote(server)
             if not dry_run and server is not None and output is not None:
@@ -153,14 +166,32 @@ class _Run:
     fields: Mapping[str, Any]
     skipped: dict[str, str] = field(default_factory=dict)
 
-    def find(self, paths: Sequence[str], output: Path | None) -> list[Input]:
-        inputs = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note).find(paths)
+    def find(self, paths: Sequence[str], exclude: Sequence[str], output: Path | None) -> list[Input]:
+        inputs = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note, exclude).find(paths)
         inputs = [item for item in inputs if item.is_url or not _is_report(Path(item.location))]
         if output is not None and any(item.source == str(output.resolve()) for item in inputs):
             raise click.BadParameter("That file is one of the documents.", param_hint="--output")
         if not inputs:
             raise RequestRejected("Found no documents to compare. Hidden files and earlier results are skipped.")
         return inputs
+
+    def without_local_only(self, inputs: Sequence[Input], server: Server) -> list[Input]:
+        """Leave out the files whose content has the tag on the server."""
+        contents = {}
+        for item in inputs:
+            with contextlib.suppress(FileFailed):  # `read` reports it.
+                contents[item] = read_input(item).content
+        job_ids = defaultdict(list)
+        for document in server.find_local_only(file_hashes(contents.values())) or ():
+            job_ids[document["sha256"]].append(document["job_id"])
+        local_only = [item for item, content in contents.items() if content in job_ids]
+        for item in local_only:
+            self.skipped[item.shown] = "It is local-only."
+            deletion = describe_deletion(job_ids[contents[item]])
+            self.console.note(f"skipped   {item.shown}: It is local-only. To lift that, {deletion}.")
+        if len(local_only) == len(inputs):
+            raise RequestRejected("Every document is local-only, so there is nothing to compare.")
+        return [item for item in inputs if item.shown not in self.skipped]
 
     def read(self, inputs: Sequence[Input]) -> None:
         """Count and classify the files' pages, and draw the sample."""

@@ -58,7 +58,9 @@ def parse_sample(
     for page in sample:
         selection = {} if page.is_whole_file else {"options": {"page_ranges": {"target_pages": str(page.number)}}}
         page_fields = {**fields, **selection}
-        by_task[_task(page, page_fields)] = Jobs(server, manifest, writer, page_fields, retry_all=False)
+        by_task[_task(page, page_fields)] = Jobs(
+            server, manifest, writer, page_fields, retry_all=False, is_routed=False
+        )
     jobs = _PageJobs(by_task)
     outcomes = _Outcomes(manifest, whole_files={page.name for page in sample if page.is_whole_file})
     with outcomes.progress("Parsing", len(sample)):
@@ -76,8 +78,8 @@ def _task(page: SampledPage, fields: Mapping[str, Any]) -> Task:
     item = replace(page.file.input, shown=page.name)
     if not page.is_whole_file and not item.label.lower().endswith(".pdf"):  # the provider goes by the name
         item = replace(item, label=f"{item.label}.pdf")
-    fingerprints = Fingerprints(page.file.digest, item.filename, fields, same_routings=())
-    return Task(item, Entry(name, name, name, fingerprints.request), page.file.signature, fingerprints)
+    fingerprints = Fingerprints(page.file.digest, item.filename, fields, is_routed=False)
+    return Task(item, Entry(name, name, item.filename, fingerprints.request), page.file.signature, fingerprints)
 
 
 class _PageJobs:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import signal
-from collections import Counter, deque
-from collections.abc import Mapping, Sequence
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -12,23 +12,24 @@ from typing import Any, Final
 import click
 
 from domain.errors import RequestRejected
-from domain.job.local_only import has_local_only_tag
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
-from parsegate.cli.parse.decision import Action, Reason
+from parsegate.cli.parse.decision import Action, Decision
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.jobs import Jobs
-from parsegate.cli.parse.local_only import protect_jobs, record_local_only
+from parsegate.cli.parse.local_only import LocalOnly
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
 from parsegate.cli.parse.outputs import Writer
-from parsegate.cli.parse.plan import Planner, Task
+from parsegate.cli.parse.paid_results import discard_replaced, set_aside
+from parsegate.cli.parse.plan import Planner, Task, Version, read_inputs
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
-from parsegate.cli.parse.quote import check_fields, quote_lines, same_routings
-from parsegate.cli.parse.report import Report, count
+from parsegate.cli.parse.quote import check_fields, quote_lines
+from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.runner import Runner
 from parsegate.cli.parse.server import Server, open_server
-from parsegate.cli.submission_options import check_document_id, submission_options
+from parsegate.cli.quote_notes import read_rate
+from parsegate.cli.submission_options import check_document_id, exclude_option, submission_options
 
 MODES: Final = {"local": Mode.MOCK, "real": Mode.REAL, "hybrid": Mode.HYBRID}
 
@@ -51,6 +52,7 @@ MODES: Final = {"local": Mode.MOCK, "real": Mode.REAL, "hybrid": Mode.HYBRID}
     type=Choice(list(FORMATS)),
     help="The format to write. Can be repeated.",
 )
+@exclude_option
 @submission_options
 @click.option("--stdin-name", metavar="NAME", help="The file name of standard input, such as report.docx.")
 @click.option(
@@ -66,6 +68,7 @@ def parse(
     output: str | None,
     formats: Sequence[str],
     fields: Mapping[str, Any],
+    exclude: Sequence[str],
     stdin_name: str | None,
     mode: str | None,
     simulator: bool,
@@ -78,7 +81,7 @@ def parse(
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed or is waiting for budget.
 
-    With --tag local-only, the files are parsed locally from then on, also by later runs into the same folder.
+    With --tag local-only, the files are parsed locally from then on, also by later runs and other folders.
 
     Without -o, one document's result goes to standard output and everything else to standard error. The exit status
     is then also 1 if the result lacks pages.
@@ -99,21 +102,34 @@ def parse(
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
-            inputs = Finder(manifest, settings.data_dir, report.failed, report.note).find(paths, stdin_name)
+            inputs = Finder(manifest, settings.data_dir, report.failed, report.note, exclude).find(paths, stdin_name)
             if not inputs:
                 raise RequestRejected("Found no documents to parse. Hidden files and earlier results are skipped.")
             if is_printed:
                 check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
             opened = partial(open_server, settings, simulator=simulator, note=report.note, mode=chosen_mode)
-            is_protecting = has_local_only_tag(fields.get("tags", ())) and not dry_run
-            if is_protecting and (earlier := record_local_only(inputs, manifest)):
+            with report.progress("Reading"):
+                versions = read_inputs(inputs, report)
+            local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
+            local_only.read_record(inputs)
+            if not dry_run and (local_only.has_tag or local_only.unprotected_entries()):
                 # A server that starts for a dry run continues no job, so it uploads none before that has the tag.
                 with opened(dry_run=True) as server:
-                    protect_jobs(earlier, server, fields, report)
+                    local_only.protect_earlier_jobs(server)
             with opened(dry_run=dry_run) as server:
                 writer = Writer(manifest, server.client, formats, with_files=not is_printed)
-                _parse(inputs, server, manifest, writer, fields, report, retry_all=retry_failed, dry_run=dry_run)
+                _parse(
+                    versions,
+                    local_only,
+                    server,
+                    manifest,
+                    writer,
+                    fields,
+                    report,
+                    retry_all=retry_failed,
+                    dry_run=dry_run,
+                )
                 if is_printed:
                     print_result(inputs[0], formats[0], manifest, server.client, report)
     except KeyboardInterrupt:
@@ -127,7 +143,7 @@ def parse(
         raise click.exceptions.Exit(1)
 
 
-def _forget_simulated_jobs(inputs: Sequence[Input], manifest: Manifest) -> None:
+def _forget_simulated_jobs(inputs: Iterable[Input], manifest: Manifest) -> None:
     """Make a live run replace the simulator's results, even if it has only the local parser."""
     for item in inputs:
         entry = manifest.by_source(item.source)
@@ -137,7 +153,8 @@ def _forget_simulated_jobs(inputs: Sequence[Input], manifest: Manifest) -> None:
 
 
 def _parse(
-    inputs: Sequence[Input],
+    versions: Mapping[Input, Version],
+    local_only: LocalOnly,
     server: Server,
     manifest: Manifest,
     writer: Writer,
@@ -147,50 +164,35 @@ def _parse(
     retry_all: bool,
     dry_run: bool,
 ) -> None:
-    check_fields(server.client, fields)
+    """Decide for all inputs and show the quote. Only then act."""
+    sample = check_fields(server.client, fields)
+    is_routed = "local_pages" in sample
+    local_only.ask_server(server)
     if not server.is_trial and not dry_run:
-        _forget_simulated_jobs(inputs, manifest)
-    jobs = Jobs(server, manifest, writer, fields, retry_all=retry_all)
-    with report.progress("Reading"):
-        same = same_routings(server.client, fields)
-        tasks = deque(Planner(manifest, writer, fields, server.origin, report, same_routings=same).tasks(inputs))
-        _show_quote(tasks, jobs, server, fields, report, dry_run=dry_run)
+        _forget_simulated_jobs(versions, manifest)
+    jobs = Jobs(server, manifest, writer, fields, retry_all=retry_all, is_routed=is_routed)
+    planner = Planner(manifest, writer, fields, server.origin, report, is_routed=is_routed)
+    with report.progress("Pricing"):
+        decisions = {task: jobs.preview(task) for task in planner.tasks(versions, local_only.inputs)}
+        lines = list(quote_lines(server, decisions, fields, sample))
+    for line in lines or (["There is nothing new to submit."] if dry_run else []):
+        report.say(line)
     if not dry_run:
-        with report.progress("Parsing", len(tasks)):
-            Runner(server.client, jobs, report).run(tasks)
-        report.summary(is_server_temporary=server.is_temporary)
-        has_tag = has_local_only_tag(fields.get("tags", ()))
-        report.local_only_summary(has_tag=has_tag, is_enforced=server.enforces_local_only)
+        _carry_out(decisions, jobs, server, manifest, report)
+        report.summary(read_rate(sample).usd_per_credit, is_server_temporary=server.is_temporary)
+    if not dry_run or not local_only.has_tag:
+        deletion = local_only.describe_deletion(server)
+        report.local_only_summary(has_tag=local_only.has_tag, is_enforced=server.enforces_local_only, deletion=deletion)
 
 
-def _show_quote(
-    tasks: Sequence[Task], jobs: Jobs, server: Server, fields: Mapping[str, Any], report: Report, *, dry_run: bool
+def _carry_out(
+    decisions: Mapping[Task, Decision], jobs: Jobs, server: Server, manifest: Manifest, report: Report
 ) -> None:
-    """Say what the run is about to pay for."""
-    billable = []
-    local_only = 0
-    reasons = Counter[Reason]()
-    for task in tasks:
-        decision = jobs.preview(task)
-        reasons[decision.reason] += 1
-        is_parsed = decision.action is Action.SUBMIT or decision.reason is Reason.FAILED
-        if task.is_local_only:
-            report.local_only(task.input.shown)
-            local_only += is_parsed
-        elif is_parsed:
-            billable.append(task)
-    if lost := reasons[Reason.LOST]:
-        report.say(f"The server no longer has {count(lost, 'document')}, which must be parsed again.")
-    if incomplete := reasons[Reason.MISSING_PAGES]:
-        report.say(
-            f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
-            "Only those pages are billed, and the budget applies."
-        )
-    if local_only:
-        report.say(f"Quote: {count(local_only, 'local-only document')}, at no cost.")
-    if billable:
-        for line in quote_lines(server.client, billable, fields):
-            report.say(line)
-        report.say(f"Documents are parsed by {server.parser}.")
-    elif dry_run and not incomplete and not local_only:
-        report.say("There is nothing new to submit.")
+    for task, decision in decisions.items():
+        recorded = manifest.by_name(task.entry.name)
+        may_replace = decision.action in {Action.SUBMIT, Action.COPY}
+        if recorded is not None and (may_replace or recorded.job_id != task.entry.job_id):
+            set_aside(manifest, recorded)
+    with report.progress("Parsing", len(decisions)):
+        Runner(server.client, jobs, report).run(deque(decisions))
+    discard_replaced(manifest, unserved={task.fingerprints.content for task in decisions if not task.entry.outputs})

@@ -35,6 +35,7 @@ class Run:
     retry_all: bool = False
     """``--retry-failed``."""
     split: bool = False
+    is_routed: bool = False
     has_document_id: bool = False
     """With ``--document-id``, another idempotency key does not give another document."""
     verifies_pages: bool = False
@@ -55,8 +56,10 @@ class Facts:
     """The jobs of its document, newest first. Empty if the server does not have the document."""
     is_written: bool = False
     """The output folder has every file that this run wants of the entry's job."""
-    has_snapshot: bool = False
-    """It has them under another input's name, such as the one that this file had before."""
+    has_copy: bool = False
+    """It has every such file of a paid result that serves this input, under another name or set aside."""
+    has_paid_files: bool = False
+    """This input's own files are a paid result of its current content, whatever the options."""
     is_on_other_server: bool = False
     """The entry's job went to another server, which may still exist."""
     is_renewal_free: bool = False
@@ -82,7 +85,7 @@ class Action(Enum):
     KEEP = auto()
     """Leave the written result as it is."""
     REFUSE = auto()
-    """Report the input as failed, because submitting it would pay twice."""
+    """Report the input as failed, because submitting it would pay twice or lose a paid result."""
 
 
 class Reason(Enum):
@@ -95,6 +98,8 @@ class Reason(Enum):
     """Its job went to the local parser or the simulator, and the server now has something better."""
     LOST = auto()
     """The output folder lacks the result, or one of its formats, and the server no longer has the job."""
+    OTHER_ROUTING = auto()
+    """Its job has or may get local pages that this run does not want, or has not started and can now be routed."""
     NEEDS_SPLIT = auto()
     """The budget has kept its job from starting, and this run adds ``--split``."""
     FAILED = auto()
@@ -113,8 +118,10 @@ class Reason(Enum):
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()
     """The written result is the best that this run can get without paying for every page again."""
-    HAS_SNAPSHOT = auto()
-    """The server no longer has its paid result, but the output folder has it under another name."""
+    HAS_COPY = auto()
+    """The output folder has a paid result for it under another name."""
+    WOULD_LOSE_PAID_RESULT = auto()
+    """Its paid result lacks a format or pages, and only the local parser or the simulator could replace it."""
     RENEWAL_NOT_FREE = auto()
     """Its result is outdated, but renewing it may be billed, so that waits for ``--retry-failed``."""
     OTHER_SERVER = auto()
@@ -128,17 +135,41 @@ class Decision:
     action: Action
     reason: Reason
     job: Job | None = None
-    """The job to retry or collect. For `SUBMIT`, the unfinished job that the new one replaces."""
+    """The job to retry or collect. For `SUBMIT` and `COPY`, the job that is replaced."""
     result: Job | None = None
     """A completed job to write first. The input keeps that result unless `job` completes."""
 
+    @property
+    def is_new_parse(self) -> bool:
+        """Whether the whole input is parsed, and so belongs in the quote."""
+        return self.action is Action.SUBMIT or self.reason is Reason.FAILED
 
-def decide(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: C901 - one list of rules
-    """Choose what to do with an input, given its entry in the output folder's record. The first rule that fits wins."""
+
+def decide(entry: Entry, run: Run, facts: Facts) -> Decision:
+    """Choose what to do with an input, given its entry in the output folder's record.
+
+    A paid result in the output folder comes first: it is not bought again, and no free result takes its place.
+    """
+    decision = _decide_by_jobs(entry, run, facts)
+    if decision.is_new_parse:
+        is_free = run.origin <= Origin.SIMULATOR
+    else:
+        is_free = decision.action is Action.COLLECT and entry.origin <= Origin.SIMULATOR
+    if facts.has_copy and (decision.is_new_parse or is_free or decision.action is Action.REFUSE):
+        return Decision(Action.COPY, Reason.HAS_COPY, decision.job)
+    if facts.has_paid_files and is_free and run.origin <= Origin.SIMULATOR:
+        return Decision(Action.REFUSE, Reason.WOULD_LOSE_PAID_RESULT)
+    return decision
+
+
+def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: C901 - one list of rules
+    """The first rule that fits wins."""
     if entry.job_id is None:
         return Decision(Action.SUBMIT, Reason.NO_JOB)
     if _can_verify(entry.warnings, run):
         return Decision(Action.SUBMIT, Reason.BETTER_LOCAL_RESULT)
+    if facts.jobs and _has_other_routing(facts.result or facts.jobs[0], run):
+        return Decision(Action.SUBMIT, Reason.OTHER_ROUTING, facts.jobs[0])
 
     has_better_parser = entry.origin < run.origin
     if entry.state == JobState.COMPLETED and not has_better_parser:
@@ -185,10 +216,12 @@ def is_up_to_date(entry: Entry, origin: Origin) -> bool:
 
 
 def needs_another_key(job: Job, run: Run) -> bool:
-    """Whether to pass over the job that a submission returned, because a new one is better and free.
+    """Whether to pass over the job that a submission returned, because a new one is better.
 
-    A retry would keep that job's mode, which need not be the free one of this run.
+    A retry would keep that job's routing, and its mode, which need not be the free one of this run.
     """
+    if job.is_routed and _has_other_routing(job, run) and not run.has_document_id:
+        return True
     return (run.can_resubmit_for_free and job.is_outdated) or _can_verify(job.warnings, run)
 
 
@@ -201,8 +234,6 @@ def _replace_lost_job(entry: Entry, run: Run, facts: Facts) -> Decision:
     """Decide for an input whose job this server does not have."""
     is_paid = entry.origin > Origin.SIMULATOR and not entry.has_failed
     has_better_parser = entry.origin < run.origin
-    if is_paid and facts.has_snapshot and not has_better_parser:
-        return Decision(Action.COPY, Reason.HAS_SNAPSHOT)
     if is_paid and facts.is_on_other_server:
         return Decision(Action.REFUSE, Reason.OTHER_SERVER)
     return Decision(Action.SUBMIT, Reason.BETTER_PARSER if has_better_parser else Reason.LOST)
@@ -257,6 +288,15 @@ def _wants_missing_pages(job: Job, run: Run) -> bool:
 def _can_verify(warnings: Sequence[str], run: Run) -> bool:
     """Whether a result with these warnings was not verified, and this run can verify it for free."""
     return UNVERIFIED_WARNING in warnings and run.verifies_pages and run.can_resubmit_for_free
+
+
+def _has_other_routing(job: Job, run: Run) -> bool:
+    if run.origin == Origin.LOCAL_PARSER or job.is_routed == run.is_routed:
+        return False
+    if job.is_completed:
+        return job.local_pages > 0
+    # A job that the provider is working on is paid for in any case, and its pages serve a routed request.
+    return job.is_routed or job.state in WAITING or job.has_ended
 
 
 def _is_unprotected(job: Job, run: Run) -> bool:

@@ -7,20 +7,24 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, Final
 
-from domain.job.duplicates import effective_options
+from domain.job.duplicates import effective_options, work_key
 from domain.job.page_sets import PageSet
+from domain.job.states import JobState
 from domain.job.submission import extension
 from domain.money.pricing import DEFAULT_TIER
 from domain.settings import Routing
-from parsegate.cli.parse.manifest import Entry
+from llamaparse.file_names import upload_name
+from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
 LABEL_FIELDS: Final = frozenset({"tags", "metadata", "priority", "document_id", "user_id", "mode"})
 """Request fields whose change parses nothing again. They do not affect the result, or `Origin` accounts for them."""
 _VARIED_FIELDS: Final = frozenset({"options", "routing", "split"})
+_ROUTINGS: Final = (None, Routing.PROVIDER, Routing.AUTO)
+_TYPES_SHOWN_BY_CONTENT: Final = frozenset({"pdf", "docx", "xlsx", "pptx", "png", "jpg", "tiff"})
 
 
 class Fingerprints:
@@ -28,64 +32,87 @@ class Fingerprints:
 
     Args:
         content: the hash of the file, or the URL.
-        same_routings: the values of `routing`, None included, that mean the same as the request's. Empty unless that
-            is the server's default.
+        is_routed: whether routing is in effect, by a flag or by the server's setting.
     """
 
-    def __init__(
-        self, content: str, filename: str, fields: Mapping[str, Any], same_routings: Sequence[str | None]
-    ) -> None:
-        self.content, self._extension = content, extension(filename)
+    def __init__(self, content: str, filename: str, fields: Mapping[str, Any], *, is_routed: bool) -> None:
+        self.content = content
+        self._filename = filename
+        self._is_routed = is_routed
         self._fixed = {"tier": DEFAULT_TIER} | {
             name: fields[name] for name in fields.keys() - LABEL_FIELDS - _VARIED_FIELDS
         }
         self._given_options = fields.get("options", {})
         self._options = _canonical(self._given_options)
         self._limit: int | None = self._options.get("page_ranges", {}).get("max_pages")
-        self._routings = list(same_routings) or [fields.get("routing")]
-        self.request = self._hash(self._options, fields.get("routing"), split=bool(fields.get("split")))
+        self.selection = json.dumps(self._options.get("page_ranges", {}))
+        routing = Routing.AUTO if is_routed else fields.get("routing")
+        self.request = self._hash(filename, self._options, routing, split=bool(fields.get("split")))
 
-    def equivalents(self) -> list[str]:
-        """The requests whose job serves this one too. `split` changes when pages are parsed, but not how."""
-        return self._variants(self._routings)
+    def is_same_work(self, entry: Entry) -> bool:
+        """Whether the entry's job is for this request, apart from `split` and routing. `decide` checks those."""
+        is_same = any(entry.fingerprint in self._requests(entry, routing) for routing in _ROUTINGS)
+        return is_same and self._is_parsed_alike(entry.submitted_name)
 
-    def sufficient(self) -> list[str]:
-        """The requests whose finished result serves this one. The provider's pages are as good as routed ones."""
-        if Routing.AUTO not in self._routings:
-            return self.equivalents()
-        return self._variants([*self._routings, Routing.PROVIDER, None])
+    def is_served_by(self, entry: Entry, origin: Origin) -> bool:
+        """Whether the entry has a result that this request could have had from `origin`, or a better one.
 
-    def of_result(self, job: Job) -> str:
+        The provider's pages are as good as routed ones. For the local parser, a tier or an option means nothing, so
+        any paid result of the same pages is better than its own.
+        """
+        if entry.state != JobState.COMPLETED or entry.content != self.content:
+            return False
+        is_local = origin == Origin.LOCAL_PARSER
+        if is_local and entry.is_paid and entry.selection == self.selection:
+            return True
+        if self._has_routed_pages(entry) and not self._is_routed and not is_local:
+            return False
+        is_same_result = any(entry.result_fingerprint in self._results(entry, routing) for routing in _ROUTINGS)
+        return (is_same_result and self._is_parsed_alike(entry.submitted_name)) or self.is_same_work(entry)
+
+    def of_result(self, entry: Entry, job: Job) -> str:
         """The fingerprint of a completed job of this request, without the fields that had no effect on its result."""
         if job.truncated or job.parsed_pages is None:
             return ""
         is_limited = self._limit is not None and job.parsed_pages >= self._limit
         options = self._options if is_limited else _without_limit(self._options)
-        return self._hash(options, Routing.AUTO if job.local_pages else None)
+        return self._hash(entry.submitted_name, options, Routing.AUTO if job.local_pages else None)
 
-    def is_served_by(self, entry: Entry) -> bool:
-        """Whether a completed entry's result is one that this request could have had."""
+    def _has_routed_pages(self, entry: Entry) -> bool:
+        """Whether the record shows that. Earlier releases left a routing setting out of a request's fingerprint."""
+        if entry.result_fingerprint:
+            return entry.result_fingerprint in self._results(entry, Routing.AUTO)
+        return entry.fingerprint in self._requests(entry, Routing.AUTO)
+
+    def _is_parsed_alike(self, other_name: str) -> bool:
+        """Whether these bytes are the same work under both names. The server's own rule decides."""
+        extensions = {extension(self._filename), extension(other_name)}
+        detected = min(extensions & _TYPES_SHOWN_BY_CONTENT, default="bin")
+        options = self._options | {"disable_cache": False}
+        keys = {
+            work_key(self.content, upload_name(name, lambda: detected), "", options, base_url="", tenant=None)
+            for name in (self._filename, other_name)
+        }
+        return len(keys) == 1
+
+    def _requests(self, entry: Entry, routing: str | None) -> list[str]:
+        # Earlier releases recorded the options as they were given.
+        return [
+            self._hash(entry.submitted_name, options, routing, split=split)
+            for options in (self._options, self._given_options)
+            for split in (False, True)
+        ]
+
+    def _results(self, entry: Entry, routing: str | None) -> list[str]:
         options = [self._options]
         if self._limit is not None and entry.parsed_pages <= self._limit:
             options.append(_without_limit(self._options))
-        routings = [None, Routing.AUTO] if Routing.AUTO in self._routings else [None]
-        results = [self._hash(one, routing) for one in options for routing in routings]
-        return entry.result_fingerprint in results or entry.fingerprint in self.sufficient()
+        return [self._hash(entry.submitted_name, one, routing) for one in options]
 
-    def _variants(self, routings: Sequence[str | None]) -> list[str]:
-        # Earlier releases recorded the options as they were given.
-        variants = [
-            self._hash(options, routing, split=split)
-            for options in (self._options, self._given_options)
-            for routing in routings
-            for split in (False, True)
-        ]
-        return list(dict.fromkeys(variants))
-
-    def _hash(self, options: Mapping[str, Any], routing: str | None, *, split: bool = False) -> str:
+    def _hash(self, filename: str, options: Mapping[str, Any], routing: str | None, *, split: bool = False) -> str:
         varied = {"options": options, "routing": routing, "split": split}
         fields = self._fixed | {name: value for name, value in varied.items() if value}
-        digest = hashlib.sha256(json.dumps([self._extension, fields], sort_keys=True).encode()).hexdigest()
+        digest = hashlib.sha256(json.dumps([extension(filename), fields], sort_keys=True).encode()).hexdigest()
         return f"{self.content} {digest}"
 
 

@@ -3,30 +3,36 @@
 from __future__ import annotations
 
 import glob
-import itertools
 import os
 import posixpath
 import re
 import shutil
 import stat
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from hashlib import file_digest, sha256
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
 from domain.config.sources import redact_url
-from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest
+from parsegate.cli.formatting import pluralize
+from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest, filename_of
+from parsegate.cli.parse.selection import has_readable_type, is_clutter, matches_pattern
 from parsegate.runtime.data_folder import is_internal
-from parsegate_local.file_kind import file_kind
+from parsegate_local.file_kind import file_kind, file_suffix
+from parsegate_local.pool import ParserPool
 
 STDIN: Final = "-"
+URL_SOURCE: Final = "url:"
+MAX_NAMED_TYPES: Final = 5
+"""More would not fit on the one line that counts the skipped files."""
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)
 _WILDCARD: Final = re.compile(r"[*?\[]")
-_HIDDEN: Final = re.compile(r"\.|~\$|(thumbs\.db|desktop\.ini)$", re.IGNORECASE)
-"""Dot files, and what Windows hides: Office's lock files, thumbnails and folder settings."""
 _MAGIC: Final = {b"\x89PNG": "png", b"\xff\xd8\xff": "jpg", b"GIF8": "gif", b"RIFF": "webp", b"{\\rtf": "rtf"}
 _EXTENSIONS: Final = {"text": "txt"} | {kind: kind for kind in ("pdf", "tiff", "html", "docx", "xlsx", "pptx")}
 
@@ -49,27 +55,40 @@ class Input:
 
     @property
     def is_url(self) -> bool:
-        return self.source.startswith("url:")
+        return self.source.startswith(URL_SOURCE)
 
     @property
     def filename(self) -> str:
-        """Its name as valid Unicode that fits a submission."""
-        return os.fsencode(posixpath.basename(self.label)).decode(errors="replace")[-255:]
+        return filename_of(self.label)
 
 
 class Finder:
-    """Finds inputs. It never returns earlier results or the files of a data folder, which include secrets.
+    """Finds the inputs of ``parse``, ``quote`` and ``compare``.
+
+    It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
+    files that it left out because neither parser reads their type.
 
     Args:
         manifest: of the output folder. Without one, standard input cannot be read.
         fail: called with a name and a message for each argument or file that cannot be used.
-        note: called with a message for each folder that is left out.
+        note: called with a message about what is left out.
+        exclude: the patterns of ``--exclude``.
     """
 
     def __init__(
-        self, manifest: Manifest | None, data_dir: Path, fail: Callable[[str, str], None], note: Callable[[str], None]
+        self,
+        manifest: Manifest | None,
+        data_dir: Path,
+        fail: Callable[[str, str], None],
+        note: Callable[[str], None],
+        exclude: Sequence[str] = (),
     ) -> None:
-        self._manifest, self._data_dir, self._fail, self._note = manifest, data_dir.resolve(), fail, note
+        self.other_types: list[str] = []
+        self._manifest = manifest
+        self._data_dir = data_dir.resolve()
+        self._fail = fail
+        self._note = note
+        self._exclude = exclude
         self._visited: set[str] = set()
 
     def find(self, arguments: Sequence[str], stdin_name: str | None = None) -> list[Input]:
@@ -84,11 +103,23 @@ class Finder:
                 others.extend(self._url(argument))
             else:
                 root, paths = self._expand(argument)
-                for path in itertools.chain.from_iterable(map(self._files, paths)):
-                    roots.add(os.path.abspath(root))
-                    files.setdefault(_source(path), path)
+                for start in paths:
+                    for path in self._files(start, root or "."):
+                        roots.add(os.path.abspath(root))
+                        files.setdefault(_source(path), path)
         base = os.path.commonpath(roots) if roots else ""
-        return [Input(path, source, os.path.relpath(path, base), path) for source, path in files.items()] + others
+        documents = self._without_other_types(files, named=set(map(_source, arguments)))
+        return [Input(path, source, os.path.relpath(path, base), path) for source, path in documents.items()] + others
+
+    def _without_other_types(self, files: dict[str, str], named: set[str]) -> dict[str, str]:
+        with closing(ParserPool(max_children=1)) as parsers:
+            documents = {
+                source: path for source, path in files.items() if source in named or has_readable_type(path, parsers)
+            }
+        self.other_types = [path for source, path in files.items() if source not in documents]
+        if self.other_types:
+            self._note(_describe_other_types(self.other_types))
+        return documents
 
     def _expand(self, argument: str) -> tuple[str, list[str]]:
         """Return the folder that an argument starts from, and its paths."""
@@ -98,17 +129,21 @@ class Finder:
         while _WILDCARD.search(root) and not os.path.isdir(root):
             root, parent = os.path.split(root)
             pattern = os.path.join(parent, pattern)
-        matches = [os.path.join(root, match) for match in sorted(_glob(root or ".", pattern.split("/")))]
+        parts = pattern.split("/")
+        found = (match for match in sorted(_glob(root or ".", parts)) if not _is_unwanted_clutter(match, parts))
+        matches = [os.path.join(root, match) for match in found]
         if not matches:
             self._fail(argument, "No file matches this pattern.")
-        return root, [path for path in matches if not self._is_within_excluded(path, root)]
+        return root, [path for path in matches if not self._is_within_excluded(path, root or ".")]
 
     def _is_within_excluded(self, path: str, root: str) -> bool:
-        below = Path(os.path.relpath(path, root or "."))
-        return any(self._is_excluded(os.path.join(root, part)) for part in (below, *below.parents)[:-1])
+        below = Path(os.path.relpath(path, root))
+        return any(self._is_excluded(os.path.join(root, part), root) for part in (below, *below.parents)[:-1])
 
-    def _is_excluded(self, path: str) -> bool:
-        """Whether a path that was found, rather than named, is Parsegate's own or a folder of results."""
+    def _is_excluded(self, path: str, root: str) -> bool:
+        """Whether a path that was found, rather than named, is excluded, Parsegate's own or a folder of results."""
+        if any(matches_pattern(pattern, path, root) for pattern in self._exclude):
+            return True
         if not os.path.isdir(os.path.join(path, STATE_FOLDER)):
             return is_internal(Path(_source(path)), self._data_dir)
         real = os.path.realpath(path)
@@ -118,7 +153,7 @@ class Finder:
         self._visited.add(real)
         return True
 
-    def _files(self, start: str) -> Iterator[str]:
+    def _files(self, start: str, root: str) -> Iterator[str]:
         """Yield a file, or the files below a folder, in name order."""
         pending = [start]
         while pending:
@@ -129,7 +164,7 @@ class Finder:
             try:
                 mode = os.stat(path).st_mode
                 if stat.S_ISDIR(mode):
-                    pending.extend(reversed(self._children(path, start)))
+                    pending.extend(reversed(self._children(path, start, root)))
                 elif stat.S_ISREG(mode):
                     yield path
                 else:
@@ -138,15 +173,15 @@ class Finder:
             except OSError as error:
                 self._fail(path, f"Cannot read it: {error.strerror}.")
 
-    def _children(self, folder: str, start: str) -> list[str]:
+    def _children(self, folder: str, start: str, root: str) -> list[str]:
         real, top = Path(folder).resolve(), Path(start).resolve()
         # A link into the tree would repeat files, and a link to a parent would pull in the tree's surroundings.
         leads_back = folder != start and os.path.islink(folder) and (top in real.parents or real in top.parents)
         if leads_back or str(real) in self._visited:
             return []
         self._visited.add(str(real))
-        paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not _HIDDEN.match(name))
-        return [path for path in paths if not self._is_excluded(path)]
+        paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not is_clutter(name))
+        return [path for path in paths if not self._is_excluded(path, root)]
 
     def _url(self, url: str) -> Iterator[Input]:
         try:
@@ -157,7 +192,13 @@ class Finder:
             return
         path = url if parts.scheme == "s3" else unquote(parts.path)  # An S3 key is not encoded.
         name = posixpath.basename(path.rstrip("/")) or parts.hostname or "document"
-        yield Input(redact_url(url), f"url:{digest}", name, url)
+        yield Input(redact_url(url), URL_SOURCE + digest, name, url)
+
+
+def _describe_other_types(paths: Sequence[str]) -> str:
+    types = [suffix or "no extension" for suffix, _ in Counter(map(file_suffix, paths)).most_common()]
+    named = ", ".join(types[:MAX_NAMED_TYPES]) + (" and others" if len(types) > MAX_NAMED_TYPES else "")
+    return f"Skipped {pluralize(len(paths), 'file')} of a type that Parsegate does not parse ({named})."
 
 
 def _read_stdin(scratch: Path, name: str | None) -> Input:
@@ -183,11 +224,16 @@ def _source(path: str) -> str:
     return os.path.normpath(os.path.join(os.path.realpath(folder), name))
 
 
+def _is_unwanted_clutter(match: str, pattern: Sequence[str]) -> bool:
+    """Whether a match is clutter or lies in some. A pattern can ask for that, as ``.*`` does."""
+    wanted = [part for part in pattern if is_clutter(part)]
+    return any(is_clutter(name) and not any(fnmatchcase(name, part) for part in wanted) for name in Path(match).parts)
+
+
 def _glob(root: str, parts: list[str]) -> Iterator[str]:
     """Like a recursive `glob.iglob`, but ``**`` follows no links, whose loops would take exponential time."""
     if "**" not in parts:
-        matches = glob.iglob("/".join(parts), root_dir=root)
-        yield from (path for path in matches if _HIDDEN.match(parts[-1]) or not _HIDDEN.match(os.path.basename(path)))
+        yield from glob.iglob("/".join(parts), root_dir=root)
         return
     at = parts.index("**")
     for top in glob.iglob("/".join(parts[:at]), root_dir=root) if at else ["."]:
@@ -195,7 +241,7 @@ def _glob(root: str, parts: list[str]) -> Iterator[str]:
             yield top  # the whole folder
             continue
         for folder, subfolders, _ in os.walk(os.path.join(root, top)):
-            subfolders[:] = [name for name in subfolders if not name.startswith(".")]
+            subfolders[:] = [name for name in subfolders if not is_clutter(name)]
             for match in _glob(folder, parts[at + 1 :]):
                 yield os.path.relpath(os.path.join(folder, match), root)
 

@@ -28,7 +28,8 @@ from parsegate.cli.parse.decision import (
     needs_another_key,
 )
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
-from parsegate.cli.parse.outputs import FileFailed, Snapshot, Writer
+from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.paid_results import find_paid, has_paid_files
 from parsegate.cli.parse.plan import Task, file_signature
 from parsegate.cli.parse.quote import is_renewal_free
 from parsegate.cli.parse.records import Job
@@ -40,6 +41,10 @@ MAX_USED_KEYS: Final = 20
 OUTDATED_WARNING: Final = (
     "An earlier version of the local parser made some of its pages, and they may be wrong. "
     "--retry-failed parses them again, and pays only for those that now need the provider."
+)
+PAID_RESULT_STAYS: Final = (
+    "Its paid result lacks a format or pages that this run asks for. It stays, because a local or simulated result "
+    "never replaces a paid one. Parse it with LlamaParse, or use another output folder."
 )
 
 
@@ -55,7 +60,14 @@ class Jobs:
     """The thread-safe steps of a task. They raise `FileFailed`, `Unchanged`, `Copied` or the client's errors."""
 
     def __init__(
-        self, server: Server, manifest: Manifest, writer: Writer, fields: Mapping[str, Any], *, retry_all: bool
+        self,
+        server: Server,
+        manifest: Manifest,
+        writer: Writer,
+        fields: Mapping[str, Any],
+        *,
+        retry_all: bool,
+        is_routed: bool,
     ) -> None:
         self._server = server
         self._manifest = manifest
@@ -65,21 +77,14 @@ class Jobs:
             server.origin,
             retry_all=retry_all,
             split=bool(fields.get("split")),
+            is_routed=is_routed,
             has_document_id="document_id" in fields,
             verifies_pages=server.verifies_pages,
         )
 
     def preview(self, task: Task) -> Decision:
-        """Return what `start` would do, apart from a free renewal. This changes nothing on the server.
-
-        Preview every task before starting any, since one task can replace the files that another needs to copy.
-        """
-        facts = self._facts(task)
-        self._inherit_local_only(task, facts)
-        if task.entry.job_id is not None and not facts.jobs and not facts.is_written:
-            task.snapshot = self._find_snapshot(task)
-            facts = replace(facts, has_snapshot=task.snapshot is not None)
-        return decide(task.entry, self._run_for(task), facts)
+        """Return what `start` would do, apart from a free renewal. This changes nothing."""
+        return decide(task.entry, self._run_for(task), self._facts(task))
 
     def start(self, task: Task) -> Job:
         """Find or create the task's job, and write its result if it has completed."""
@@ -107,30 +112,26 @@ class Jobs:
     def _run_for(self, task: Task) -> Run:
         return replace(self._run, origin=Origin.LOCAL_PARSER, is_local_only=True) if task.is_local_only else self._run
 
-    def _inherit_local_only(self, task: Task, facts: Facts) -> None:
-        """Record a tag that only the server knows of, since an earlier release or another client set it."""
-        if task.is_local_only:
-            return
-        job = next(iter(facts.jobs), None)
-        if job is None and task.earlier_job_id is not None:
-            job = self._server.find_job(task.earlier_job_id)
-        if job is not None and job.is_local_only:
-            self._manifest.add_local_only(task.input.source, task.input.label, task.fingerprints.content)
-            task.is_local_only = True
+    def _find_copy(self, task: Task) -> Entry | None:
+        origin = self._run_for(task).origin
+        for other in find_paid(self._manifest, task.fingerprints.content):
+            is_good_enough = other.origin >= origin and task.fingerprints.is_served_by(other, origin)
+            if other.name != task.entry.name and is_good_enough and self._writer.can_copy(other):
+                return other
+        return None
 
-    def _find_snapshot(self, task: Task) -> Snapshot | None:
-        same_content = self._manifest.by_content(task.fingerprints.content)
-        same_job = (entry for entry in same_content if entry.job_id == task.entry.job_id)
-        return next(filter(None, map(self._writer.snapshot, same_job)), None)
+    def _has_paid_files(self, task: Task) -> bool:
+        return has_paid_files(self._manifest, task.entry.name, task.fingerprints.content)
 
     def _facts(self, task: Task) -> Facts:
         entry = task.entry
+        facts = Facts(has_copy=self._find_copy(task) is not None, has_paid_files=self._has_paid_files(task))
         if entry.job_id is None:
-            return Facts()
-        return Facts(
+            return facts
+        return replace(
+            facts,
             jobs=self._server.jobs_of(entry.document_id),
             is_written=self._writer.is_complete(entry),
-            has_snapshot=task.snapshot is not None,
             is_on_other_server=self._server.is_other(entry.server),
         )
 
@@ -146,13 +147,15 @@ class Jobs:
                 assert decision.job is not None
                 return self._collect(task, decision.job.job_id, keeps_result=decision.result is not None)
             case Action.COPY:
-                self._copy(task)
+                self._copy(task, decision)
                 raise Copied
             case Action.KEEP:
                 if decision.reason is Reason.RENEWAL_NOT_FREE:
                     task.entry.warnings.append(OUTDATED_WARNING)
                 raise Unchanged
             case Action.REFUSE:
+                if decision.reason is Reason.WOULD_LOSE_PAID_RESULT:
+                    raise FileFailed(PAID_RESULT_STAYS)
                 raise FileFailed(self._describe_other_server(task.entry))
 
     def _submit(self, task: Task, decision: Decision) -> Job:
@@ -193,15 +196,14 @@ class Jobs:
             task.is_new = True
         return self._record(task, job)
 
-    def _copy(self, task: Task) -> None:
-        assert task.snapshot is not None
-        entry = task.entry
-        self._cancel_if_waiting(task.replaces)
-        self._manifest.save(entry)  # After a crash, the new files must not pass for those of the entry's earlier job.
-        try:
-            self._writer.copy(task.snapshot, entry)
-        finally:
-            self._manifest.save(entry)
+    def _copy(self, task: Task, decision: Decision) -> None:
+        source = self._find_copy(task)
+        if source is None:
+            raise FileFailed("The result that it needs changed during this run. Run the command again.")
+        self._cancel_if_waiting(task.replaces if decision.job is None else decision.job.job_id)
+        if source.job_id != task.entry.job_id:
+            task.entry = task.entry.with_job_of(source)
+        self._writer.copy(source, task.entry)
 
     def _record(self, task: Task, job: Job) -> Job:
         """Save the job's state in the entry, and write its result if it has completed."""
@@ -222,6 +224,7 @@ class Jobs:
         entry.document_id = job.document_id
         entry.state = job.state
         entry.reason = job.reason
+        entry.is_local_only = job.is_local_only
         if job.has_ended and (job.provenance == Provenance.MOCK or job.fallback_pages):
             entry.origin = Origin.LOCAL_PARSER
         self._manifest.save(entry)
@@ -232,12 +235,13 @@ class Jobs:
         entry.remaining_pages = job.remaining_pages if job.truncated else None
         entry.local_version = job.local_version
         entry.parsed_pages = job.parsed_pages or 0
-        if entry.fingerprint in task.fingerprints.equivalents():
-            entry.result_fingerprint = task.fingerprints.of_result(job)
-        try:
-            self._writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
-        finally:
-            self._manifest.save(entry)
+        entry.is_all_local = job.is_all_local
+        if task.fingerprints.is_same_work(entry):
+            entry.result_fingerprint = task.fingerprints.of_result(entry, job)
+            entry.selection = task.fingerprints.selection
+        if entry.origin <= Origin.SIMULATOR and self._has_paid_files(task):
+            raise FileFailed(PAID_RESULT_STAYS)  # The job was for the provider, but the server fell back.
+        self._writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
 
     def _describe_other_server(self, entry: Entry) -> str:
         if self._server.name == trial_name(entry.server):
@@ -263,6 +267,7 @@ class Jobs:
         entry.origin = run.origin
         entry.server = self._server.name
         entry.fingerprint = task.fingerprints.request
+        entry.selection = task.fingerprints.selection
         for _ in range(MAX_USED_KEYS):
             try:
                 job = self._send(task)

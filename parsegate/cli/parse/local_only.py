@@ -1,150 +1,173 @@
-"""Protects the inputs of a run with ``--tag local-only``, including those that an earlier run parsed.
+"""Finds the inputs that must not be uploaded, before a run acts on any input, and protects their earlier jobs.
 
-The output folder's record keeps later runs from submitting such an input without the tag. The server keeps its earlier
-job from being uploaded by a retry or a redo, once that job has the tag too.
+The output folder's record keeps later runs from submitting such an input without the tag, even after the server has
+deleted its document. The server keeps an earlier job from being uploaded by a retry or a redo, once that has the tag.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from domain.job.states import WAITING, JobState, Provenance
-from parsegate.cli.parse.inputs import Input
+from domain.job.local_only import has_local_only_tag
+from domain.job.states import WAITING
+from parsegate.cli.parse.inputs import URL_SOURCE, Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
-from parsegate.cli.parse.outputs import FileFailed
-from parsegate.cli.parse.plan import read_input
-from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.plan import Version
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
-from parsegate_client import APIError, Conflict, InvalidRequest, PermissionDenied
+from parsegate_client import APIError
 
 UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
 MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
-MAX_NAMESAKES: Final = 10
-"""How many of the newest jobs with an input's file name are tried. Each try sends the file to the server."""
-MAX_SEARCH_LENGTH: Final = 200
-"""The server's limit, in characters."""
-_AFTER_UPLOAD: Final = frozenset({JobState.SUBMITTING, JobState.IN_DOUBT, JobState.PARSING})
-_BEFORE_UPLOAD: Final = WAITING | {JobState.REJECTED}
+MAX_NAMED_JOBS: Final = 10
+"""More ids would make the advice too long to read."""
 
 
-@dataclass(frozen=True)
-class EarlierJob:
-    """An entry with a job for an input, for a copy of it, or for an earlier version of it."""
+class LocalOnly:
+    """The local-only inputs of one run. A dry run finds them, but records and tags nothing.
 
-    input: Input
-    entry: Entry
-    has_same_content: bool
-
-
-def record_local_only(inputs: Sequence[Input], manifest: Manifest) -> list[EarlierJob]:
-    """Record that the inputs must not be uploaded, and return one job for each document that they already have."""
-    by_document: dict[str | None, EarlierJob] = {}
-    for item in inputs:
-        try:
-            _, content = read_input(item)
-        except FileFailed:
-            content = ""  # The planner reports it. Its path is protected all the same.
-        manifest.add_local_only(item.source, item.label, content)
-        if (own := manifest.by_source(item.source)) is not None:
-            by_document.setdefault(own.document_id, EarlierJob(item, own, has_same_content=False))
-        for entry in manifest.by_content(content):
-            by_document[entry.document_id] = EarlierJob(item, entry, has_same_content=True)
-    return [earlier for earlier in by_document.values() if earlier.entry.job_id is not None]
-
-
-def protect_jobs(jobs: Sequence[EarlierJob], server: Server, fields: Mapping[str, Any], report: Report) -> None:
-    """Give each job's document the tag, and report the outcome. This never parses at the provider or pays."""
-    with report.progress("Protecting"):
-        for earlier in jobs:
-            _protect(earlier, server, fields, report)
-
-
-def _protect(earlier: EarlierJob, server: Server, fields: Mapping[str, Any], report: Report) -> None:
-    name = earlier.input.shown
-    entry = earlier.entry
-    jobs = server.jobs_of(entry.document_id)
-    if (upload := _describe_upload(entry, jobs)) is not None:
-        report.note(f"warning   {name}: {upload}")
-    if not jobs:
-        if server.is_other(entry.server) and entry.origin != Origin.SIMULATOR:
-            report.unprotected(
-                name, f"Its job {entry.job_id} is on another server ({entry.server}), where it is not protected."
-            )
-        return
-    latest = jobs[0]
-    if not latest.is_local_only:
-        if server.enforces_local_only and earlier.has_same_content and _add_tag(latest, earlier.input, server, fields):
-            report.say(f"protected {name}")
-        else:
-            _give_up(latest, name, server, report)
-    if server.enforces_local_only:
-        _protect_namesakes(earlier.input, latest.user_id, server, fields)
-
-
-def _give_up(job: Job, name: str, server: Server, report: Report) -> None:
-    """Cancel a job that cannot get the tag, if it has not started, and report it."""
-    if job.state in WAITING:
-        with contextlib.suppress(APIError):
-            server.client.cancel(job.job_id)
-    cause = "it had other content or options" if server.enforces_local_only else "the server is too old"
-    report.unprotected(
-        name,
-        f"Its earlier job is not protected, because {cause}, so a retry or a redo could upload it. "
-        f"Remove it with 'parsegate jobs delete {job.job_id}'.",
-    )
-
-
-def _protect_namesakes(item: Input, user_id: str | None, server: Server, fields: Mapping[str, Any]) -> None:
-    """Tag the local results of the same file that the record no longer has, which ``jobs redo`` would upload.
-
-    A renewal or another tier leaves such a result behind. The server refuses the tag for any other content.
+    Args:
+        versions: of the inputs that could be read.
     """
-    filters = {
-        "q": item.filename[:MAX_SEARCH_LENGTH],
-        "user_id": user_id,
-        "state": JobState.COMPLETED.value,
-        "limit": MAX_NAMESAKES,
-    }
-    for body in server.client.request("GET", "/v1/documents", params=filters).json()["items"]:
-        job = Job.from_json(body)
-        if body["filename"] == item.filename and job.provenance == Provenance.MOCK and not job.is_local_only:
-            _add_tag(job, item, server, fields)
+
+    def __init__(
+        self,
+        versions: Mapping[Input, Version],
+        manifest: Manifest,
+        fields: Mapping[str, Any],
+        report: Report,
+        *,
+        dry_run: bool,
+    ) -> None:
+        self.inputs: set[Input] = set()
+        self.has_tag = has_local_only_tag(fields.get("tags", ()))
+        self._contents = {item: version.content for item, version in versions.items()}
+        self._manifest = manifest
+        self._user_id = fields.get("user_id")
+        self._report = report
+        self._dry_run = dry_run
+
+    def read_record(self, inputs: Sequence[Input]) -> None:
+        """Add the inputs that this run's tag or the output folder's record protects."""
+        known = [
+            item
+            for item in inputs
+            if self.has_tag or self._manifest.is_local_only(item.source, item.label, self._content(item))
+        ]
+        self._add(known)
+        if self.has_tag and not self._dry_run:
+            for item, entry in self._recorded(inputs).items():
+                self._manifest.add_local_only(item.source, item.label, entry.content)  # its earlier version
+
+    def ask_server(self, server: Server) -> None:
+        """Add the inputs whose content, or whose earlier version, has the tag on the server."""
+        others = [item for item in self._contents if item not in self.inputs]
+        recorded = self._recorded(others)
+        contents = [*map(self._content, others), *(entry.content for entry in recorded.values())]
+        documents = server.find_local_only(file_hashes(contents))
+        tagged = {document["sha256"] for document in documents or ()}
+        for item, entry in recorded.items():
+            if documents is None or item.is_url:
+                job = server.find_job(str(entry.job_id))
+                if job is not None and job.is_local_only:
+                    tagged.add(entry.content)
+        known = [item for item in others if self._content(item) in tagged]
+        self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
+        self._protect(self.unprotected_entries(), server)
+
+    def unprotected_entries(self) -> list[Entry]:
+        """Return the entries whose jobs are for local-only content, but are not known to have the tag."""
+        entries = [] if self._dry_run else self._manifest.local_only_entries()
+        return [entry for entry in entries if not entry.is_local_only]
+
+    def protect_earlier_jobs(self, server: Server) -> None:
+        """Tag the unprotected entries' documents. With this run's tag, check all documents of its inputs."""
+        contents = set(self._contents.values()) if self.has_tag else set()
+        entries = self._manifest.local_only_entries()
+        self._protect([one for one in entries if not one.is_local_only or one.content in contents], server, contents)
+
+    def _protect(self, entries: Sequence[Entry], server: Server, more_contents: Collection[str] = ()) -> None:
+        """Tag the entries' documents, and the user's others with the same content. This never parses or pays."""
+        hashes = file_hashes([*more_contents, *(entry.content for entry in entries)])
+        document_ids = sorted({str(entry.document_id) for entry in entries})
+        documents = server.tag_local_only(hashes, document_ids, self._user_id)
+        tagged = {document["document_id"] for document in documents}
+        names = {content: item.shown for item, content in self._contents.items()}
+        sources = {item.source: item.shown for item in self._contents}
+        uploads = {
+            names[document["sha256"]]: UPLOADED
+            for document in documents
+            if document["was_uploaded"] and document["sha256"] in names and not server.is_trial
+        }
+        for entry in entries:
+            name = sources.get(entry.source) or names.get(entry.content, entry.label)
+            if entry.document_id not in tagged:
+                self._check_untagged(entry, name, server)
+            elif not entry.is_local_only and not entry.is_kept:
+                self._report.say(f"protected {name}")
+            if entry.is_paid:
+                uploads[name] = UPLOADED
+            elif entry.document_id not in tagged and entry.origin > Origin.SIMULATOR and not entry.is_all_local:
+                uploads.setdefault(name, MAYBE_UPLOADED)
+            entry.is_local_only = True
+            self._manifest.save(entry)
+        for name, upload in uploads.items():
+            self._report.note(f"warning   {name}: {upload}")
+
+    def describe_deletion(self, server: Server) -> str:
+        """Say how to delete the server's tagged documents of this run's inputs. Empty if there are none."""
+        documents = server.find_local_only(file_hashes(map(self._content, self.inputs)))
+        return describe_deletion([document["job_id"] for document in documents or ()])
+
+    def _add(self, known: Sequence[Input]) -> None:
+        """Add inputs and their copies, and record them with their current path and content."""
+        contents = set(map(self._content, known))
+        copies = [item for item, content in self._contents.items() if content in contents]
+        for item in dict.fromkeys([*known, *copies]):
+            self.inputs.add(item)
+            if item in self._contents:
+                self._report.local_only(item.shown)
+            if not self._dry_run:
+                self._manifest.add_local_only(item.source, item.label, self._content(item))
+
+    def _content(self, item: Input) -> str:
+        """Empty for a file that could not be read. Its path is protected all the same."""
+        return self._contents.get(item, "")
+
+    def _recorded(self, inputs: Iterable[Input]) -> dict[Input, Entry]:
+        entries = {item: self._manifest.by_source(item.source) for item in inputs}
+        return {item: entry for item, entry in entries.items() if entry is not None and entry.job_id is not None}
+
+    def _check_untagged(self, entry: Entry, name: str, server: Server) -> None:
+        """Report a job that the server did not tag, unless it is deleted. Cancel it if it has not started."""
+        jobs = server.jobs_of(entry.document_id)
+        if not jobs and server.is_other(entry.server) and entry.origin != Origin.SIMULATOR:
+            message = f"Its job {entry.job_id} is on another server ({entry.server}), where it is not protected."
+            self._report.unprotected(name, message)
+        if not jobs or jobs[0].is_local_only:
+            return
+        if jobs[0].state in WAITING:
+            with contextlib.suppress(APIError):
+                server.client.cancel(jobs[0].job_id)
+        self._report.unprotected(
+            name,
+            "The server is too old to tag its earlier job, or this token may not, so a retry or a redo could upload "
+            f"it. Remove it with 'parsegate jobs delete {jobs[0].job_id}'.",
+        )
 
 
-def _add_tag(job: Job, item: Input, server: Server, fields: Mapping[str, Any]) -> bool:
-    """Repeat a job's submission with the tag. Return whether the server now shows the tag on that job."""
-    repeat = {**fields, "document_id": job.document_id, "user_id": job.user_id, "tier": job.tier}
-    # The server wants the job's own options but does not show them, so try this run's, and then none.
-    candidates: list[Mapping[str, Any]] = [fields["options"], {}] if "options" in fields else [{}]
-    for options in candidates:
-        with contextlib.suppress(Conflict, InvalidRequest, PermissionDenied, OSError):
-            _submit(item, server, repeat | {"options": options})
-            return server.job(job.job_id).is_local_only
-    return False
+def describe_deletion(job_ids: Sequence[str]) -> str:
+    """Say how to delete the documents that have the tag. Empty if there are none."""
+    if not job_ids:
+        return ""
+    command = f"parsegate jobs delete {' '.join(job_ids[:MAX_NAMED_JOBS])}"
+    rest = len(job_ids) - MAX_NAMED_JOBS
+    more = f" and {rest:,} more, which the next run names" if rest > 0 else ""
+    return f"delete the documents that have the tag ('{command}'{more})"
 
 
-def _submit(item: Input, server: Server, fields: Mapping[str, Any]) -> None:
-    if item.is_url:
-        server.client.submit(item.location, **fields)
-        return
-    with open(item.location, "rb") as file:
-        server.client.submit(file, filename=item.filename, **fields)
-
-
-def _describe_upload(entry: Entry, jobs: Sequence[Job]) -> str | None:
-    """Say whether the provider has had the file already. Return None if nothing suggests that."""
-    if any(_was_uploaded(job) for job in jobs):
-        return UPLOADED
-    if entry.origin <= Origin.SIMULATOR:
-        return None
-    stayed_here = bool(jobs) and all(job.is_all_local or job.state in _BEFORE_UPLOAD for job in jobs)
-    return None if stayed_here else MAYBE_UPLOADED
-
-
-def _was_uploaded(job: Job) -> bool:
-    has_provider_pages = job.is_completed and not job.is_all_local
-    return not job.simulated and (has_provider_pages or job.usd > 0 or job.state in _AFTER_UPLOAD)
+def file_hashes(contents: Iterable[str]) -> list[str]:
+    """The contents that are a file's hash."""
+    return sorted({content for content in contents if content and not content.startswith(URL_SOURCE)})

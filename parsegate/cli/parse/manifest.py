@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import os
+import posixpath
 import shutil
 import sqlite3
 import threading
 from collections.abc import Callable, Iterator
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from enum import IntEnum
 from pathlib import Path
 from typing import Any, Final
@@ -21,9 +23,11 @@ from domain.job.states import FINAL, JobState
 from parsegate.runtime.data_folder import wait_for_lock
 
 STATE_FOLDER: Final = ".parsegate"
-FIRST_VERSION: Final = 1
-VERSION: Final = 2
-"""A record gets it with its first local-only input. An earlier release, which would upload that, then refuses it."""
+KEPT_FOLDER: Final = f"{STATE_FOLDER}/kept"
+"""Has the paid results that a run is about to replace. Each is an entry whose source starts with `KEPT_SOURCE`."""
+KEPT_SOURCE: Final = "kept:"
+VERSION: Final = 3
+"""An earlier release refuses a record with a higher version than its own."""
 _SCHEMA: Final = """
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
@@ -67,6 +71,10 @@ class Entry:
         remaining_pages: the pages that a truncated result lacks.
         rest_job_id: a retry for the pages that the result lacks. It replaces `job_id` once it completes.
         local_version: the result has no page from an earlier local parser than this. Earlier releases did not say.
+        filename: the name that the job's file had, if the entry took its result from another input.
+        selection: the pages that the job was asked for. Earlier releases did not say.
+        is_all_local: none of the result's pages came from the provider, although `origin` may name it.
+        is_local_only: the job has the tag, or a run has reported that it cannot get it.
     """
 
     name: str
@@ -87,10 +95,32 @@ class Entry:
     remaining_pages: str | None = None
     rest_job_id: str | None = None
     local_version: int = FIRST_LOCAL_VERSION
+    filename: str = ""
+    selection: str | None = None
+    is_all_local: bool = False
+    is_local_only: bool = False
 
     def __post_init__(self) -> None:
         if self.state is not None:
             self.state = JobState(self.state)  # The record stores its value.
+
+    @property
+    def content(self) -> str:
+        """The hash of the file that the job is for, or its URL's `Input.source`."""
+        return self.fingerprint.partition(" ")[0]
+
+    @property
+    def submitted_name(self) -> str:
+        return self.filename or filename_of(self.label)
+
+    @property
+    def is_paid(self) -> bool:
+        """Whether there is a result that would cost money to get again."""
+        return self.state == JobState.COMPLETED and self.origin > Origin.SIMULATOR and not self.is_all_local
+
+    @property
+    def is_kept(self) -> bool:
+        return self.source.startswith(KEPT_SOURCE)
 
     @property
     def is_unfinished(self) -> bool:
@@ -116,7 +146,26 @@ class Entry:
         self.document_id = self.job_id = self.state = self.reason = None
         self.warnings, self.outputs = [], {}
         self.remaining_pages = self.rest_job_id = None
-        self.result_fingerprint = ""
+        self.result_fingerprint = self.filename = ""
+        self.selection = None
+        self.is_all_local = self.is_local_only = False
+
+    def with_job_of(self, other: Entry) -> Entry:
+        """Return this input's entry for another entry's job. Nothing of that job is written yet."""
+        return replace(
+            other,
+            name=self.name,
+            source=self.source,
+            label=self.label,
+            filename=other.submitted_name,
+            warnings=list(other.warnings),
+            outputs={},
+        )
+
+
+def filename_of(label: str) -> str:
+    """Return an input's name as valid Unicode that fits a submission."""
+    return os.fsencode(posixpath.basename(label)).decode(errors="replace")[-255:]
 
 
 class Manifest:
@@ -132,8 +181,15 @@ class Manifest:
         row = entry.name, os.fsencode(entry.source), os.fsencode(entry.label), entry.fingerprint
         self._run("INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?)", *row, json.dumps(asdict(entry)))
 
+    def remove(self, entry: Entry) -> None:
+        self._run("DELETE FROM entries WHERE name = ?", entry.name)
+        self._run("DELETE FROM files WHERE name = ?", entry.name)
+
     def names(self) -> list[str]:
         return [name for (name,) in self._run("SELECT name FROM entries")]
+
+    def by_name(self, name: str) -> Entry | None:
+        return next(iter(self._entries("name = ?", name)), None)
 
     def by_source(self, source: str) -> Entry | None:
         return next(iter(self._entries("source = ?", os.fsencode(source))), None)
@@ -146,9 +202,11 @@ class Manifest:
         # A range can use the index, and "!" is the character after the space.
         return self._entries("fingerprint > ? AND fingerprint < ?", f"{content} ", f"{content}!")
 
+    def kept(self) -> list[Entry]:
+        return self._entries("name > ? AND name < ?", f"{KEPT_FOLDER}/", f"{KEPT_FOLDER}0")  # "0" follows the slash.
+
     def add_local_only(self, source: str, label: str, content: str) -> None:
         """Record for good that an input must not be uploaded."""
-        self._run(f"PRAGMA user_version = {VERSION}")
         self._run("INSERT OR IGNORE INTO local_only VALUES (?, ?, ?)", os.fsencode(source), os.fsencode(label), content)
 
     def is_local_only(self, source: str, label: str, content: str) -> bool:
@@ -158,10 +216,12 @@ class Manifest:
         namesakes = self._run("SELECT source FROM local_only WHERE label = ?", os.fsencode(label))
         return any(os.path.isabs(path) and not os.path.exists(path) for (path,) in namesakes)
 
-    def completed(self, fingerprint: str, origin: Origin) -> Entry | None:
-        """Find an entry with a result for this fingerprint, from this origin or a higher one."""
-        condition = "json_extract(entry, '$.state') = 'completed' AND json_extract(entry, '$.origin') >= ?"
-        return next(iter(self._entries(f"fingerprint = ? AND {condition} LIMIT 1", fingerprint, origin)), None)
+    def local_only_entries(self) -> list[Entry]:
+        """Find the entries that have a job for content that must not be uploaded."""
+        entries = self._entries(
+            "substr(fingerprint, 1, instr(fingerprint, ' ') - 1) IN (SELECT content FROM local_only)"
+        )
+        return [entry for entry in entries if entry.job_id is not None]
 
     def add_file(self, name: str, path: str, sha256: str) -> None:
         """Record a file before it is put in place, so that a crash cannot make it look like the user's."""
@@ -176,6 +236,21 @@ class Manifest:
     def hashes(self, path: str) -> set[str]:
         """Return the hashes of all contents that were written to a path."""
         return {sha256 for (sha256,) in self._run("SELECT sha256 FROM files WHERE path = ?", path)}
+
+    def is_unedited(self, path: str) -> bool:
+        """Whether the path has a file that a run wrote, and that was not edited since."""
+        target = self.folder / path
+        try:
+            if not target.is_file() or target.is_symlink():
+                return False
+            with target.open("rb") as file:
+                return hashlib.file_digest(file, "sha256").hexdigest() in self.hashes(path)
+        except OSError:
+            return False
+
+    def unedited_outputs(self, entry: Entry) -> dict[str, list[str]]:
+        """Return those of an entry's outputs whose files are all there and unedited."""
+        return {kind: paths for kind, paths in entry.outputs.items() if all(map(self.is_unedited, paths))}
 
     def is_output(self, path: Path) -> bool:
         """Whether an absolute path without symbolic links is one that results were written to."""
@@ -214,8 +289,8 @@ def open_manifest(folder: Path, note: Callable[[str], None]) -> Iterator[Manifes
                 if version > VERSION:
                     raise StoreUnavailable(f"A newer Parsegate wrote {folder}. Upgrade, or use another output folder.")
                 database.executescript(_SCHEMA)
-                if version < FIRST_VERSION:
-                    database.execute(f"PRAGMA user_version = {FIRST_VERSION}")
+                if version < VERSION:
+                    database.execute(f"PRAGMA user_version = {VERSION}")
                 manifest = Manifest(folder.resolve(), database)
                 on_error.pop_all()
             stack.callback(manifest.close)

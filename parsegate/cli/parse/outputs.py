@@ -5,19 +5,16 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import html
-import itertools
 import os
 import posixpath
 import re
-import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
 from uuid import uuid4
 
-from domain.errors import StoreUnavailable
 from domain.result.artifacts import safe_name
 from parsegate.cli.parse.manifest import Entry, Manifest
 from parsegate.cli.parse.names import FILES_SUFFIX, FORMATS
@@ -41,15 +38,17 @@ class FileFailed(Exception):
     """One input cannot be parsed or saved. The others continue."""
 
 
-@dataclass(frozen=True)
-class Snapshot:
-    """A written result, copied to the scratch folder because this run may replace its files."""
+@dataclass
+class _Staged:
+    """Outputs that wait in the scratch folder.
 
-    name: str
-    """The `Entry.name` that it was written under."""
-    outputs: Mapping[str, Sequence[str]]
-    """Like `Entry.outputs`, with paths relative to `folder`."""
-    folder: Path
+    Args:
+        outputs: like `Entry.outputs`.
+        files: for each path that is to be written, its scratch file and that file's hash.
+    """
+
+    outputs: dict[str, list[str]] = field(default_factory=dict)
+    files: dict[str, tuple[Path, str]] = field(default_factory=dict)
 
 
 def relink(markdown: str, links: Mapping[str, str]) -> str:
@@ -92,7 +91,7 @@ class Writer:
             FileFailed: a file cannot be written.
             parsegate_client.ParsegateError: the result cannot be fetched.
         """
-        route, earlier = f"/v1/documents/{entry.job_id}", self._manifest.files(entry.name)
+        route = f"/v1/documents/{entry.job_id}"
         listed = []
         if self._with_files and may_have_files:
             listed = self._client.request("GET", f"{route}/artifacts").json()["artifacts"]
@@ -101,116 +100,125 @@ class Writer:
             for artifact in listed
             if artifact["kind"] not in COPIES
         }
-        self._write_artifacts(entry, route, artifacts)
-        for kind, suffix in FORMATS.items():
-            path = entry.name + suffix
-            if kind in self._formats and not self._has(entry, kind):
-                self._write_format(entry, kind, _links(artifacts))
-            elif kind not in entry.outputs and path in earlier and os.path.exists(self._manifest.folder / path):
-                with contextlib.suppress(FileFailed, NotFound):  # an earlier job's, in a format not asked for now
-                    self._write_format(entry, kind, _links(artifacts))
-        self._remove(set(earlier).difference(artifacts, *entry.outputs.values()))
+        with self._staging(entry) as staged:
+            self._fetch_artifacts(entry, route, artifacts, staged)
+            for kind, suffix in FORMATS.items():
+                if kind in self._formats and not self._has(entry, kind):
+                    self._fetch_format(entry, kind, _links(artifacts), staged)
+                elif kind not in entry.outputs and self._manifest.is_unedited(entry.name + suffix):
+                    with contextlib.suppress(NotFound):  # an earlier job's, in a format not asked for now
+                        self._fetch_format(entry, kind, _links(artifacts), staged)
 
-    def snapshot(self, entry: Entry) -> Snapshot | None:
-        """Set aside an entry's outputs. Return None if one that this run wants is missing or was edited.
+    def can_copy(self, source: Entry) -> bool:
+        """Whether an entry has every output that this run wants, unedited."""
+        return self._manifest.unedited_outputs(source).keys() >= {*self._formats, ARTIFACTS}
 
-        Raises:
-            StoreUnavailable: they cannot be copied. The run ends, since going on would pay for them again.
-        """
-        folder = self._manifest.scratch / uuid4().hex
-        try:
-            outputs = {kind: paths for kind, paths in entry.outputs.items() if all(map(self._is_ours, paths))}
-            if not outputs.keys() >= {*self._formats, ARTIFACTS}:
-                return None
-            for path in itertools.chain(*outputs.values()):
-                (folder / path).parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(self._manifest.folder / path, folder / path)
-        except OSError as error:
-            raise StoreUnavailable(f"Cannot copy the result of {entry.label}: {error.strerror}.") from error
-        return Snapshot(entry.name, outputs, folder)
-
-    def copy(self, snapshot: Snapshot, entry: Entry) -> None:
-        """Write a snapshot under the entry's name, and record the outputs in the entry. Raises `FileFailed`."""
+    def copy(self, source: Entry, entry: Entry) -> None:
+        """Write the missing outputs from another entry of the same job, and record them. Raises `FileFailed`."""
 
         def renamed(path: str) -> str:
-            return entry.name + path.removeprefix(snapshot.name)
+            return entry.name + path.removeprefix(source.name)
 
-        earlier = self._manifest.files(entry.name)
-        links = {_link(path): _link(renamed(path)) for path in snapshot.outputs[ARTIFACTS]}
-        for kind, paths in snapshot.outputs.items():
-            for path in paths:
-                content = (snapshot.folder / path).read_bytes()
-                if kind == "markdown":
-                    content = relink(content.decode(), links).encode()
-                self._put(entry, renamed(path), [content])
-            entry.outputs[kind] = [renamed(path) for path in paths]
-        self._remove(set(earlier).difference(*entry.outputs.values()))
+        links = {_link(path): _link(renamed(path)) for path in source.outputs[ARTIFACTS]}
+        with _reporting_errors(self._manifest.folder / entry.name), self._staging(entry) as staged:
+            for kind, paths in self._manifest.unedited_outputs(source).items():
+                if kind not in {*self._formats, ARTIFACTS} and self._is_edited(renamed(paths[0])):
+                    continue
+                staged.outputs[kind] = [renamed(path) for path in paths]
+                for path in paths:
+                    if self._is_written(entry, kind, renamed(path)):
+                        continue
+                    content = (self._manifest.folder / path).read_bytes()
+                    if kind == "markdown":
+                        content = relink(content.decode(), links).encode()
+                    self._stage(renamed(path), [content], staged)
 
-    def _write_format(self, entry: Entry, kind: str, links: Mapping[str, str]) -> None:
+    def _fetch_format(self, entry: Entry, kind: str, links: Mapping[str, str], staged: _Staged) -> None:
         path = entry.name + FORMATS[kind]
         with self._client.stream("GET", f"/v1/documents/{entry.job_id}/result", params={"format": kind}) as response:
             chunks: Iterable[bytes] = response.iter_bytes()
             if kind == "markdown" and links:
                 chunks = [relink(response.read().decode(), links).encode()]
-            self._put(entry, path, chunks)
-        entry.outputs[kind] = [path]
+            self._stage(path, chunks, staged)
+        staged.outputs[kind] = [path]
 
-    def _write_artifacts(self, entry: Entry, route: str, artifacts: Mapping[str, Mapping[str, Any]]) -> None:
-        is_whole, written = True, entry.outputs.pop(ARTIFACTS, [])
+    def _fetch_artifacts(
+        self, entry: Entry, route: str, artifacts: Mapping[str, Mapping[str, Any]], staged: _Staged
+    ) -> None:
+        staged.outputs[ARTIFACTS] = list(artifacts)
         for path, artifact in artifacts.items():
-            if path in written and os.path.exists(self._manifest.folder / path):
+            if self._is_written(entry, ARTIFACTS, path):
                 continue
             try:
                 with self._client.stream("GET", f"{route}/artifacts/{quote(artifact['name'], safe='')}") as response:
-                    self._put(entry, path, response.iter_bytes())
+                    self._stage(path, response.iter_bytes(), staged)
             except NotFound:
                 # The request makes the server download it again, so the next run may get it.
-                is_whole = False
                 entry.warnings.append(f"{path} is not available yet. Run the command again to fetch it.")
-        if is_whole:
-            entry.outputs[ARTIFACTS] = list(artifacts)
 
     def _has(self, entry: Entry, kind: str) -> bool:
         folder = self._manifest.folder
         return kind in entry.outputs and all(os.path.exists(folder / path) for path in entry.outputs[kind])
 
-    def _put(self, entry: Entry, path: str, chunks: Iterable[bytes]) -> None:
-        target, temporary, digest = self._manifest.folder / path, self._manifest.scratch / uuid4().hex, hashlib.sha256()
-        with _reporting_errors(target):
-            try:
-                with temporary.open("xb") as file:
-                    for chunk in chunks:
-                        file.write(chunk)
-                        digest.update(chunk)
-                    file.flush()
-                    os.fsync(file.fileno())
-                self._check_is_ours(path)
-                self._manifest.add_file(entry.name, path, digest.hexdigest())
-                target.parent.mkdir(parents=True, exist_ok=True)
-                temporary.replace(target)
-            finally:
+    def _is_written(self, entry: Entry, kind: str, path: str) -> bool:
+        return path in entry.outputs.get(kind, ()) and os.path.exists(self._manifest.folder / path)
+
+    @contextlib.contextmanager
+    def _staging(self, entry: Entry) -> Iterator[_Staged]:
+        """Put what the block stages in place, unless it fails."""
+        staged = _Staged()
+        try:
+            yield staged
+            with _reporting_errors(self._manifest.folder / entry.name):
+                self._put_in_place(entry, staged)
+        finally:
+            for temporary, _ in staged.files.values():
                 temporary.unlink(missing_ok=True)
+
+    def _stage(self, path: str, chunks: Iterable[bytes], staged: _Staged) -> None:
+        temporary = self._manifest.scratch / uuid4().hex
+        digest = hashlib.sha256()
+        with _reporting_errors(self._manifest.folder / path), temporary.open("xb") as file:
+            staged.files[path] = temporary, ""  # A failed download is cleaned up too.
+            for chunk in chunks:
+                file.write(chunk)
+                digest.update(chunk)
+            file.flush()
+            os.fsync(file.fileno())
+        staged.files[path] = temporary, digest.hexdigest()
+
+    def _put_in_place(self, entry: Entry, staged: _Staged) -> None:
+        """Remove an earlier job's files, record the new ones, and only then show them.
+
+        Wherever a crash ends this, the record is true of every file that exists.
+        """
+        for path in staged.files:
+            self._check_is_ours(path)
+        self._remove(set(self._manifest.files(entry.name)).difference(*entry.outputs.values()))
+        for path, (_, sha256) in staged.files.items():
+            self._manifest.add_file(entry.name, path, sha256)
+        entry.outputs |= staged.outputs
+        self._manifest.save(entry)
+        # The images come first, so that no Markdown links to a missing one.
+        for path in sorted(staged.files, key=lambda path: not path.startswith(f"{entry.name}{FILES_SUFFIX}/")):
+            target = self._manifest.folder / path
+            target.parent.mkdir(parents=True, exist_ok=True)
+            staged.files[path][0].replace(target)
 
     def _remove(self, paths: Iterable[str]) -> None:
         """Remove an earlier job's outputs, which would pass for the current ones. Edited files stay."""
-        for path in paths:
-            with contextlib.suppress(FileFailed, OSError):
-                self._check_is_ours(path)
+        for path in sorted(paths):
+            if not self._is_edited(path):
                 (self._manifest.folder / path).unlink(missing_ok=True)
                 self._manifest.remove_file(path)
 
     def _check_is_ours(self, path: str) -> None:
-        target = self._manifest.folder / path
-        if os.path.lexists(target) and not self._is_ours(path):
+        if self._is_edited(path):
+            target = self._manifest.folder / path
             raise FileFailed(f"{target} was edited or is not a result. Move or delete it, then run the command again.")
 
-    def _is_ours(self, path: str) -> bool:
-        """Whether the path has a file that a run wrote, and that was not edited since."""
-        target = self._manifest.folder / path
-        if not target.is_file() or target.is_symlink():
-            return False
-        with target.open("rb") as file:
-            return hashlib.file_digest(file, "sha256").hexdigest() in self._manifest.hashes(path)
+    def _is_edited(self, path: str) -> bool:
+        return os.path.lexists(self._manifest.folder / path) and not self._manifest.is_unedited(path)
 
 
 def _links(artifacts: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:

@@ -4,20 +4,32 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 from uuid import uuid4
 
-from domain.job.local_only import has_local_only_tag
 from domain.job.states import FINAL, JobState
 from parsegate.cli.parse.decision import is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
-from parsegate.cli.parse.manifest import Entry, Manifest, Origin
+from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
-from parsegate.cli.parse.outputs import FileFailed, Snapshot, Writer
+from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.report import Report
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """An input as it was when the run read it.
+
+    Args:
+        content: the file's hash. A URL stands for its own content.
+        signature: the file's size and modification time.
+    """
+
+    content: str
+    signature: tuple[int, int] | None = None
 
 
 @dataclass(eq=False, slots=True)
@@ -27,8 +39,6 @@ class Task:
     Args:
         signature: the file's size and modification time when it was hashed.
         replaces: an unfinished job for an earlier version of the input.
-        earlier_job_id: the job, in any state, for an earlier version of the input.
-        snapshot: the result of its job as it was written for another input, if the server no longer has that job.
         is_local_only: the input must not be uploaded.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
@@ -39,8 +49,6 @@ class Task:
     signature: tuple[int, int] | None
     fingerprints: Fingerprints
     replaces: str | None = None
-    earlier_job_id: str | None = None
-    snapshot: Snapshot | None = None
     is_local_only: bool = False
     correlation_id: str = field(default_factory=lambda: str(uuid4()))
     is_new: bool = False
@@ -67,72 +75,83 @@ class Planner:
         origin: Origin,
         report: Report,
         *,
-        same_routings: Sequence[str | None] = (),
+        is_routed: bool,
     ) -> None:
-        """Plan a run. `same_routings` are the values of `routing`, None included, whose results it would keep."""
-        self._manifest, self._writer, self._origin, self._report = manifest, writer, origin, report
-        self._fields, self._same_routings = fields, same_routings
+        self._manifest = manifest
+        self._writer = writer
+        self._fields = fields
+        self._origin = origin
+        self._report = report
+        self._is_routed = is_routed
 
-    def tasks(self, inputs: Sequence[Input]) -> Iterator[Task]:
-        new = (item.label for item in inputs if self._manifest.by_source(item.source) is None)
-        namer, sources = Namer(self._manifest.folder, self._manifest.names(), new), {item.source for item in inputs}
-        for item in inputs:
-            try:
-                task = self._task(item, namer, sources)
-            except FileFailed as error:
-                self._report.failed(item.shown, str(error))
-                continue
-            if task.is_local_only:
-                self._report.local_only(item.shown)
-            if is_up_to_date(task.entry, self._origin_for(task)) and self._writer.is_complete(task.entry):
+    def tasks(self, versions: Mapping[Input, Version], local_only: Collection[Input]) -> Iterator[Task]:
+        new = (item.label for item in versions if self._manifest.by_source(item.source) is None)
+        namer = Namer(self._manifest.folder, self._manifest.names(), new)
+        for item, version in versions.items():
+            entry = self._entry(item, version.content, namer)
+            fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
+            task = Task(item, entry, version.signature, fingerprints, is_local_only=item in local_only)
+            origin = Origin.LOCAL_PARSER if task.is_local_only else self._origin
+            if not _is_current(entry, fingerprints, origin):
+                self._start_over(task, origin)
+            if is_up_to_date(task.entry, origin) and self._writer.is_complete(task.entry):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task
 
-    def _task(self, item: Input, namer: Namer, sources: set[str]) -> Task:
-        signature, content = read_input(item)
-        fingerprints = Fingerprints(content, item.filename, self._fields, self._same_routings)
-        recorded = self._manifest.by_source(item.source) or self._moved(item, content, sources)
-        entry = replace(recorded or Entry(namer.name(item.label), "", item.label), source=item.source)
-        task = Task(item, entry, signature, fingerprints, is_local_only=self._is_local_only(item, content))
-        if not _is_current(entry, fingerprints):
-            task.replaces = entry.rest_job_id if entry.state in FINAL else entry.job_id
-            task.earlier_job_id = entry.job_id
-            # A renamed or copied file takes its result from the original's job.
-            completed = (self._manifest.completed(one, self._origin_for(task)) for one in fingerprints.sufficient())
-            like = next(filter(None, completed), None) or Entry("", "", "", fingerprints.request)
-            task.entry = replace(like, name=entry.name, source=item.source, label=item.label, outputs={})
-        if recorded is None or recorded.source != item.source:
+    def _entry(self, item: Input, content: str, namer: Namer) -> Entry:
+        """Return the input's entry. One that has none takes over the entry from before its tree was moved."""
+        entry = self._manifest.by_source(item.source)
+        if entry is None:
+            namesakes = (other for other in self._manifest.by_label(item.label) if other.content == content)
+            moved = next((other for other in namesakes if self._has_left(other, item)), None)
+            entry = replace(moved or Entry(namer.name(item.label), "", item.label), source=item.source)
             self._manifest.save(entry)
-        return task
+        return entry
 
-    def _is_local_only(self, item: Input, content: str) -> bool:
-        if not self._manifest.is_local_only(item.source, item.label, content):
-            return has_local_only_tag(self._fields.get("tags", ()))  # A dry run has not recorded it.
-        self._manifest.add_local_only(item.source, item.label, content)  # It may have a new path or content.
-        return True
+    def _has_left(self, entry: Entry, item: Input) -> bool:
+        """Whether the entry's own input no longer needs it: it is gone, or it was copied along with this folder."""
+        if entry.is_kept:
+            return False
+        if not os.path.lexists(entry.source):
+            return True
+        to_output = os.path.relpath(self._manifest.folder, os.path.dirname(item.source))
+        its_output = os.path.normpath(os.path.join(os.path.dirname(entry.source), to_output))
+        return its_output != str(self._manifest.folder) and os.path.isdir(os.path.join(its_output, STATE_FOLDER))
 
-    def _origin_for(self, task: Task) -> Origin:
-        return Origin.LOCAL_PARSER if task.is_local_only else self._origin
+    def _start_over(self, task: Task, origin: Origin) -> None:
+        """Give up the task's job. A renamed or copied file takes the original's instead."""
+        entry = task.entry
+        task.replaces = entry.rest_job_id if entry.state in FINAL else entry.job_id
+        task.entry = Entry(entry.name, entry.source, task.input.label, task.fingerprints.request)
+        others = self._manifest.by_content(task.fingerprints.content)
+        for other in sorted(others, key=lambda other: other.origin, reverse=True):
+            if other.origin >= origin and task.fingerprints.is_served_by(other, origin):
+                task.entry = task.entry.with_job_of(other)
+                return
 
-    def _moved(self, item: Input, content: str, sources: set[str]) -> Entry | None:
-        """Find the entry that this file had before its tree was moved or copied."""
-        others = (entry for entry in self._manifest.by_label(item.label) if entry.source not in sources)
-        return next(
-            (entry for entry in others if entry.fingerprint.partition(" ")[0] == content.partition(" ")[0]), None
-        )
 
-
-def _is_current(entry: Entry, fingerprints: Fingerprints) -> bool:
+def _is_current(entry: Entry, fingerprints: Fingerprints, origin: Origin) -> bool:
     if entry.state == JobState.COMPLETED:
-        return fingerprints.is_served_by(entry)
-    return entry.fingerprint in fingerprints.equivalents()
+        return fingerprints.is_served_by(entry, origin)
+    return fingerprints.is_same_work(entry)
 
 
-def read_input(item: Input) -> tuple[tuple[int, int] | None, str]:
-    """Return a file's signature and hash. A URL stands for its own content."""
+def read_inputs(inputs: Sequence[Input], report: Report) -> dict[Input, Version]:
+    """Read every input, and report those that cannot be parsed."""
+    versions = {}
+    for item in inputs:
+        try:
+            versions[item] = read_input(item)
+        except FileFailed as error:
+            report.failed(item.shown, str(error))
+    return versions
+
+
+def read_input(item: Input) -> Version:
+    """Raises `FileFailed` if the file is unreadable or empty."""
     if item.is_url:
-        return None, item.source
+        return Version(item.source)
     try:
         signature = file_signature(item.location)
         with open(item.location, "rb") as file:
@@ -141,4 +160,4 @@ def read_input(item: Input) -> tuple[tuple[int, int] | None, str]:
         raise FileFailed(f"Cannot read it: {error.strerror}.") from None
     if not signature[0]:
         raise FileFailed("The file is empty.")
-    return signature, content
+    return Version(content, signature)

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.money.amounts import format_usd
+from domain.money.upper_bounds import MayCostMore
+from parsegate.cli.parse.decision import Decision, Reason
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import count, format_time
-from parsegate.cli.quote_notes import price_notes, rate_note
+from parsegate.cli.parse.server import Server
+from parsegate.cli.quote_notes import rate_note
 from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
 
@@ -24,73 +27,99 @@ BATCH_BYTES: Final = 20_000_000
 MAX_DOCUMENTS: Final = 10_000
 """The most that one request can price together."""
 UPLOAD_TIMEOUT_S: Final = 120.0
+_COST_CAUSES: Final = {
+    MayCostMore.CONTINUES: "files that are longer than estimated (unless you pass --max-pages)",
+    MayCostMore.SPREADSHEET: "spreadsheets",
+    MayCostMore.UNKNOWN_OPTION: "options that Parsegate does not know",
+    MayCostMore.PRICE_CHANGE: "documents that wait until the prices change",
+}
+"""The word "about" is warning enough that routing or reuse can fail."""
 _COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages", "reused_pages")
 
 
-def check_fields(client: Client, fields: Mapping[str, Any]) -> None:
-    """Raise the client's error for invalid options, once instead of for every file."""
+def check_fields(client: Client, fields: Mapping[str, Any]) -> Any:
+    """Raise the client's error for invalid options, once instead of for every file.
+
+    Return a sample quote, which shows the mode and the rate, and has `local_pages` if routing is in effect.
+    """
     # With two documents, a selection of pages that they lack is not an error of the request.
-    price_counts(client, [{"pages": 1}] * 2, fields)
+    return price_counts(client, [{"pages": 1}] * 2, fields)
 
 
-def same_routings(client: Client, fields: Mapping[str, Any]) -> list[str | None]:
-    """The values of `routing` that mean the same as the request's: naming the server's default changes nothing."""
-    default = "auto" if "paid_pages" in price_counts(client, [{"pages": 1}], {}) else "provider"
-    return [None, default] if fields.get("routing", default) == default else []
-
-
-def quote_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the price, and what happens if it exceeds the budget."""
-    sample = price_counts(client, [{"pages": 1}] * 2, fields)
-    if sample["mode"] == "mock":
-        yield f"Quote: {count(len(tasks), 'document')}, at no cost."
-        return
-    priced, pages, usd, tier = 0, 0, Decimal(0), ""
-    counts: list[dict[str, Any]] = []
-    unbounded: list[dict[str, Any]] = []
-    local_pages, notes = 0, Counter[str]()
-    saved_usd = routing_saved_usd = Decimal(0)
-    reused_pages = 0
-    for batch in _batches([task for task in tasks if not task.input.is_url]):
-        for file in _quote_files(client, batch, fields):
-            priced, pages, usd, tier = priced + 1, pages + file["pages"], usd + Decimal(str(file["usd"])), file["tier"]
-            local_pages += file.get("local_pages", 0)
-            reused_pages += file.get("reused_pages", 0)
-            saved_usd += Decimal(str(file.get("saved_usd", 0)))
-            routing_saved_usd += _routing_saved_usd(file)
-            notes.update([file["routing_note"]] if "routing_note" in file else [])
-            if not file["is_upper_bound"]:
-                unbounded.append(file)
-            if len(counts) < MAX_DOCUMENTS:
-                # `pages` is the page limit, which the budget may have reduced.
-                counts.append({name: file[name] for name in _COUNT_FIELDS if name in file})
-    if priced:
-        pages_word = "about" if any(file["pages_guessed"] for file in unbounded) else "up to"
-        price_word = "about" if unbounded else "at most"
+def quote_lines(
+    server: Server, decisions: Mapping[Task, Decision], fields: Mapping[str, Any], sample: Mapping[str, Any]
+) -> Iterator[str]:
+    """Say what the run is about to pay for. `sample` is from `check_fields`."""
+    parsed = [task for task, decision in decisions.items() if decision.is_new_parse]
+    billable = [task for task in parsed if not task.is_local_only]
+    reasons = Counter(decision.reason for decision in decisions.values())
+    if lost := reasons[Reason.LOST]:
+        yield f"The server no longer has {count(lost, 'document')}, which must be parsed again."
+    if incomplete := reasons[Reason.MISSING_PAGES]:
         yield (
-            f"Quote: {count(priced, 'document')}, {pages_word} {count(pages, 'page')} on {tier}, "
-            f"{price_word} {format_usd(usd)}."
+            f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
+            "Only those pages are billed, and the budget applies."
         )
-        free_pages = local_pages + reused_pages
-        if local_pages:
-            yield (
-                f"Routing parses {count(local_pages, 'page')} locally and pays for {pages - free_pages:,}, "
-                f"which saves {_describe_saving(routing_saved_usd)}."
-            )
-        if reused_pages:
-            yield (
-                f"Earlier results already have {count(reused_pages, 'page')}, "
-                f"which saves {_describe_saving(saved_usd - routing_saved_usd)}."
-            )
-        yield from (f"{count(number, 'document')}: {note}" for note, number in notes.items())
-        yield from price_notes(unbounded)
-        yield rate_note(sample)
+    if local_only := len(parsed) - len(billable):
+        yield f"Quote: {count(local_only, 'local-only document')}, at no cost."
+    if billable and sample["mode"] == "mock":
+        yield f"Quote: {count(len(billable), 'document')}, at no cost."
+        yield f"Documents are parsed by {server.parser}."
+    elif billable:
+        yield from _price_lines(server.client, billable, fields)
+        yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
+
+
+def _price_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
+    quotes: dict[Task, Mapping[str, Any]] = {}
+    for batch in _batches([task for task in tasks if not task.input.is_url]):
+        quotes |= _quote_files(client, batch, fields)
+    if files := list(quotes.values()):
+        yield _describe_price(files)
+        yield from _saving_lines(quotes)
+        # `pages` is the page limit, which the budget may have reduced.
+        counts = [{name: file[name] for name in _COUNT_FIELDS if name in file} for file in files[:MAX_DOCUMENTS]]
         yield from budget_lines(price_counts(client, counts, without_page_selection(fields)))
-    if unpriced := len(tasks) - priced:
+    if unpriced := len(tasks) - len(files):
         yield (
             f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
             "are priced when they are submitted. The budget applies to them too."
         )
+
+
+def _describe_price(files: Sequence[Mapping[str, Any]]) -> str:
+    unbounded = [file for file in files if not file["is_upper_bound"]]
+    pages_word = "about" if any(file["pages_guessed"] for file in unbounded) else "up to"
+    pages = count(sum(file["pages"] for file in files), "page")
+    price_word = "about" if unbounded else "at most"
+    price = format_usd(_total(files, "usd"))
+    line = f"Quote: {count(len(files), 'document')}, {pages_word} {pages} on {files[0]['tier']}, {price_word} {price}."
+    notes = {file.get("price_note") for file in unbounded}
+    if causes := [cause for note, cause in _COST_CAUSES.items() if note in notes]:
+        return f"{line} It can be more for {' and '.join(causes)}."
+    return line
+
+
+def _saving_lines(quotes: Mapping[Task, Mapping[str, Any]]) -> Iterator[str]:
+    files = list(quotes.values())
+    parts = []
+    if local_pages := int(_total(files, "local_pages")):
+        parts.append(f"routing parses {count(local_pages, 'page')} locally")
+    elif notes := Counter(file["routing_note"] for file in files if "routing_note" in file):
+        [(note, number)] = notes.most_common(1)
+        yield f"{count(number, 'document')}: {note}"
+    if reused_pages := int(_total(files, "reused_pages")):
+        parts.append(f"earlier results already have {count(reused_pages, 'page')}")
+    if parts:
+        # LlamaParse would serve a copy for free, so only the first of equal files saves anything.
+        originals = {task.fingerprints.request: file for task, file in reversed(list(quotes.items()))}
+        saved = _total(originals.values(), "saved_usd")
+        saving = format_usd(saved) if saved else "nothing over going straight to LlamaParse"
+        yield f"{' and '.join(parts).capitalize()}, which saves {saving}."
+
+
+def _total(files: Iterable[Mapping[str, Any]], name: str) -> Decimal:
+    return sum((Decimal(str(file.get(name, 0))) for file in files), Decimal(0))
 
 
 def price_counts(client: Client, counts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Any:
@@ -129,17 +158,6 @@ def is_renewal_free(client: Client, job: Job, item: Input) -> bool:
     return bool(quote.json().get("local_pages") and not quote.json()["paid_pages"])
 
 
-def _routing_saved_usd(file: Mapping[str, Any]) -> Decimal:
-    if not file.get("routing_saved_credits"):
-        return Decimal(0)
-    share = Decimal(str(file["routing_saved_credits"])) / Decimal(str(file["saved_credits"]))
-    return Decimal(str(file["saved_usd"])) * share
-
-
-def _describe_saving(usd: Decimal) -> str:
-    return format_usd(usd) if usd else "nothing over going straight to LlamaParse"
-
-
 def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:
     batch: list[Task] = []
     size = 0
@@ -154,7 +172,7 @@ def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:
         yield batch
 
 
-def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any]) -> list[dict[str, Any]]:
+def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any]) -> dict[Task, Mapping[str, Any]]:
     """Return the quotes of the files that can be priced. Submitting the others reports what is wrong with them."""
     try:
         with contextlib.ExitStack() as stack:
@@ -167,5 +185,5 @@ def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any
         if isinstance(error, ConnectionFailed):
             client.request("GET", "/healthz")
         halves = (batch[: len(batch) // 2], batch[len(batch) // 2 :]) if len(batch) > 1 else ()
-        return [file for half in halves for file in _quote_files(client, half, fields)]
-    return [file for file in response.json()["files"] if "error" not in file]
+        return {task: file for half in halves for task, file in _quote_files(client, half, fields).items()}
+    return {task: file for task, file in zip(batch, response.json()["files"], strict=True) if "error" not in file}

@@ -10,7 +10,7 @@ from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
-from domain.settings import Mode
+from domain.settings import Mode, Routing
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,17 +21,16 @@ class Job:
     document_id: str
     state: JobState
     correlation_id: str = ""
-    user_id: str | None = None
-    tier: str | None = None
     is_local_only: bool = False
-    simulated: bool = False
     reason: str | None = None
     message: str | None = None
     usd: float = 0
+    saved_credits: float = 0
     due_at: str | None = None
     expected_start_at: str | None = None
     mode: Mode | None = None
     split: bool = False
+    is_routed: bool = False
     provenance: Provenance | None = None
     warnings: tuple[str, ...] = ()
     pages_guessed: bool = False
@@ -52,6 +51,7 @@ class Job:
                 values[name] = convert(values[name])
         values["has_failed_pages"] = bool(body["failed_pages"])
         values["is_local_only"] = has_local_only_tag(body["tags"])
+        values["is_routed"] = body.get("routing") == Routing.AUTO
         return cls(**values)
 
     @property

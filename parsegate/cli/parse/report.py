@@ -16,7 +16,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from domain.job.states import JobState
-from domain.money.amounts import format_usd
+from domain.money.amounts import format_usd, from_credits, to_usd
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
@@ -58,6 +58,7 @@ class Report:
         self._local_only: set[str] = set()
         self._unprotected: set[str] = set()
         self._usd = self._deferred_usd = Decimal(0)
+        self._saved_credits = Decimal(0)
         self._bar: Progress | None = None
 
     @property
@@ -91,9 +92,10 @@ class Report:
                 self._bar = None
 
     def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
-        """Report a job in a final state. Its cost counts if `is_new`."""
+        """Report a job in a final state. Its cost and its saving count if `is_new`."""
         if is_new:
             self._usd += Decimal(str(job.usd))
+            self._saved_credits += Decimal(str(job.saved_credits))
         if job.state != JobState.COMPLETED:
             message = sentence(job.message or f"The job was {job.state}")
             message = f"{message} ({job.reason}, job {job.job_id})"
@@ -145,8 +147,12 @@ class Report:
             self._wait_messages.add(kind)
             self.note(f"waiting   {name}: {message}")
 
-    def local_only_summary(self, *, has_tag: bool, is_enforced: bool) -> None:
-        """Say how many inputs are local-only. Only a run that `has_tag` has checked their earlier jobs."""
+    def local_only_summary(self, *, has_tag: bool, is_enforced: bool, deletion: str) -> None:
+        """Say how many inputs are local-only. Only a run that `has_tag` has checked all their earlier jobs.
+
+        Args:
+            deletion: how to delete the documents that have the tag, if there are any.
+        """
         names = self._local_only - self._unprotected
         if not names:
             return
@@ -156,14 +162,17 @@ class Report:
         elif has_tag:
             self.say(f"Protected from upload by the tag local-only: {documents}.")
         else:
-            self.say(f"Not sent to LlamaParse, because of an earlier run's tag local-only: {documents}.")
+            steps = filter(None, [deletion, None if self._folder is None else "use another output folder"])
+            self.say(f"Not sent to LlamaParse, because of an earlier tag local-only: {documents}.")
+            self.say(f"To lift that, {', and '.join(steps)}.")
 
-    def summary(self, *, is_server_temporary: bool) -> None:
+    def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool) -> None:
         order = ("parsed", "fetched", "copied", "unchanged", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
         partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents" if self._deferred_usd else ""
         place = "" if self._folder is None else f" Results are in {self._folder}."
-        self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}.{place}")
+        saved = format_usd(to_usd(from_credits(str(self._saved_credits)), usd_per_credit))
+        self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}. Saved: {saved}.{place}")
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
@@ -184,7 +193,8 @@ class Report:
             self.note(f"warning   {name}: {warning}")
         self._counts["warned"] += bool(entry.warnings)
         self._counts["truncated"] += bool(entry.remaining_pages)
-        if name not in self._local_only and (parser := _STAND_INS.get(entry.origin)):
+        is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
+        if name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):
             self._stand_ins[parser] += 1
         self._count(outcome)
 

@@ -8,7 +8,7 @@ import logging
 import os
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -24,11 +24,13 @@ from parsegate.cli.loading import loading_modules
 from parsegate.cli.parse.manifest import Origin
 from parsegate.cli.parse.records import Job
 from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
-from parsegate_client import APIError, Client
+from parsegate_client import APIError, Client, NotFound
 
 START_POLL_S: Final = 0.1
 MAX_RETRIES: Final = 6
 """Enough for a long run to outlast a restart of the server."""
+MAX_LOOKUP_VALUES: Final = 1000
+"""The server's limit for one request."""
 _GONE: Final = (404, 410)
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
@@ -72,6 +74,30 @@ class Server:
     def jobs_of(self, document_id: str | None) -> list[Job]:
         """Return a document's jobs, newest first."""
         return [Job.from_json(job.raw) for job in self.client.jobs(document_id=document_id)]
+
+    def find_local_only(self, hashes: Sequence[str]) -> list[Mapping[str, Any]] | None:
+        """Return the local-only documents that have one of these contents, or None if the server is too old to say."""
+        return self._post_in_batches("/v1/local-only/search", "sha256", hashes)
+
+    def tag_local_only(
+        self, hashes: Sequence[str], document_ids: Sequence[str], user_id: str | None
+    ) -> list[Mapping[str, Any]]:
+        """Tag the user's documents with these contents, and the listed ones. Return those that have the tag now."""
+        by_content = self._post_in_batches("/v1/local-only", "sha256", hashes, user_id=user_id)
+        by_id = self._post_in_batches("/v1/local-only", "document_ids", document_ids, user_id=user_id)
+        return [*(by_content or ()), *(by_id or ())]
+
+    def _post_in_batches(
+        self, path: str, name: str, values: Sequence[str], **fields: str | None
+    ) -> list[Mapping[str, Any]] | None:
+        documents = []
+        for start in range(0, len(values), MAX_LOOKUP_VALUES):
+            body = {name: values[start : start + MAX_LOOKUP_VALUES], **fields}
+            try:
+                documents += self.client.request("POST", path, json=body).json()["documents"]
+            except NotFound:
+                return None
+        return documents
 
     def is_other(self, name: str) -> bool:
         """Whether a recorded name is that of another server, which may still exist."""

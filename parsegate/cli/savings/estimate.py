@@ -31,7 +31,7 @@ class Estimate:
 
     Args:
         savings: by tier. Empty if no file can be priced.
-        notes: about folders that were skipped.
+        notes: about files and folders that were skipped.
     """
 
     inventory: Inventory
@@ -65,7 +65,12 @@ class Estimate:
 
 
 def estimate_savings(
-    paths: Sequence[str], fields: Mapping[str, Any], settings: Settings, *, logs_progress: bool
+    paths: Sequence[str],
+    fields: Mapping[str, Any],
+    settings: Settings,
+    *,
+    exclude: Sequence[str] = (),
+    logs_progress: bool,
 ) -> Estimate:
     """Price the files below `paths` on the tier in `fields`, or on every tier that allows its options.
 
@@ -81,10 +86,12 @@ def estimate_savings(
     notes: list[str] = []
     with closing(Readers(logs_progress=logs_progress)) as readers:
         with readers.progress("Finding files"):
-            inputs = Finder(None, settings.data_dir, not_found.__setitem__, notes.append).find(paths)
+            finder = Finder(None, settings.data_dir, not_found.__setitem__, notes.append, exclude)
+            inputs = finder.find(paths)
         inventory = count_files(readers, inputs, options, settings.max_file_bytes, READ_LIMIT_S)
         division = divide_pages(readers, inventory.files, deadline)
     inventory.left_out |= not_found
+    inventory.other_types = finder.other_types
     savings = {one.tier: price_saving(division.verdicts, one, prices.rate) for one in terms if inventory.files}
     return Estimate(inventory, division, savings, notes)
 

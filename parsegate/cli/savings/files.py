@@ -54,12 +54,14 @@ class Inventory:
     Args:
         copies: for the name of each file that is identical to an earlier one, that one's name.
         left_out: for the name of each file that cannot be priced, the reason.
+        other_types: the files in a folder that were skipped, because neither parser reads their type.
         unread: how many files there was no time for. The weights of `files` make up for them.
     """
 
     files: list[CountedFile] = field(default_factory=list)
     copies: dict[str, str] = field(default_factory=dict)
     left_out: dict[str, str] = field(default_factory=dict)
+    other_types: Sequence[str] = ()
     unread: int = 0
 
 

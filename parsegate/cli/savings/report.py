@@ -47,7 +47,7 @@ REASONS: Final[Mapping[str, str]] = {
 }
 
 
-def print_estimate(estimate: Estimate, paths: Sequence[str]) -> None:
+def print_estimate(estimate: Estimate, paths: Sequence[str], exclude: Sequence[str]) -> None:
     """Print the prices, why pages are paid, what is left out, and what to do next."""
     sections = [
         _headline(estimate),
@@ -55,7 +55,7 @@ def print_estimate(estimate: Estimate, paths: Sequence[str]) -> None:
         _method(estimate),
         _reason_table(estimate),
         _not_counted(estimate),
-        _closing(estimate, paths),
+        _closing(estimate, paths, exclude),
     ]
     texts = ("\n".join(lines) for lines in sections)
     click.echo("\n\n".join(text for text in texts if text))
@@ -77,6 +77,7 @@ def estimate_json(estimate: Estimate) -> dict[str, Any]:
     """Return the same figures as a JSON object."""
     inventory = estimate.inventory
     total = estimate.total
+    left_out = inventory.left_out | dict.fromkeys(inventory.other_types, "Parsegate does not parse this type of file.")
     return {
         "documents": _documents(inventory),
         "pages": total.pages,
@@ -87,7 +88,7 @@ def estimate_json(estimate: Estimate) -> dict[str, Any]:
         "tiers": [_tier_json(tier, saving) for tier, saving in estimate.savings.items()],
         "sample": _sample_json(estimate),
         "copies": [{"path": name, "copy_of": original} for name, original in inventory.copies.items()],
-        "left_out": [{"path": name, "reason": problem} for name, problem in sorted(inventory.left_out.items())],
+        "left_out": [{"path": name, "reason": problem} for name, problem in sorted(left_out.items())],
         "usd_per_credit": float(total.rate.usd_per_credit),
     }
 
@@ -193,14 +194,15 @@ def _not_counted(estimate: Estimate) -> Iterator[str]:
     yield from (_wrap(printable(note)) for note in estimate.notes)
 
 
-def _closing(estimate: Estimate, paths: Sequence[str]) -> Iterator[str]:
+def _closing(estimate: Estimate, paths: Sequence[str], exclude: Sequence[str]) -> Iterator[str]:
     yield _wrap(f"Dollars assume {estimate.total.rate}.")
     yield "Nothing was uploaded or stored."
     if estimate.total.local_pages:
         named = printable(shlex.join(paths)) if len(paths) <= MAX_NAMES else "PATH..."
         yield ""
         yield _wrap("Routing is off until you pass --routing auto. To check its quality first, with an API key:")
-        yield f"  parsegate compare {named} -o report.html"
+        flags = "".join(f" --exclude {printable(shlex.quote(pattern))}" for pattern in exclude)
+        yield f"  parsegate compare {named}{flags} -o report.html"
 
 
 def _percent(share: float) -> str:

@@ -133,7 +133,7 @@ def test_a_folder_is_parsed_bad_files_are_reported_and_a_second_run_does_nothing
         "sub/b.md": pdf("in/sub/b.pdf"),
         "caf_.md": pdf(os.fsdecode(b"in/caf\xe9.pdf")),
     }
-    bad = {"broken.pdf": b"%PDF-1.4 no more", "empty.pdf": b"", "tool.exe": b"MZ\0\1", "song.mp3": b"ID3\0\1"}
+    bad = {"broken.pdf": b"%PDF-1.4 no more", "empty.pdf": b"", "tool.docx": b"MZ\0\1", "song.pdf": b"ID3\0\1"}
     for name, content in (bad | {"a.txt": b"Plain words", ".hidden.txt": b"Hidden"}).items():
         Path("in", name).write_bytes(content)
     first = parse("in", "-o", "in/out", "--simulator", status=1)

@@ -23,22 +23,15 @@ def uploads(provider_url):
     return httpx.get(f"{str(provider_url).rstrip('/')}/_sim/stats").json()["uploads"]
 
 
-def record_version():
-    with closing(sqlite3.connect("out/.parsegate/manifest.db")) as database:
-        return database.execute("PRAGMA user_version").fetchone()[0]
-
-
 def test_a_local_result_is_protected_without_a_new_job_and_stays_protected(site):
     pdf("in/a.pdf")
     site.parse(*FOLDERS, "--mode", "local", "--tag", "case-1", "--user-id", uuid4().hex)
     jobs, uploaded = site.jobs(), uploads(site.provider.base_url)
-    assert record_version() == 1
 
     output = site.parse(*FOLDERS, *TAG)
     assert "protected in/a.pdf" in output
     assert "uploaded" not in output
     assert (len(site.jobs()), site.jobs()[0]["tags"]) == (len(jobs), ["case-1", "local-only"])
-    assert record_version() == 2
     assert "1 unchanged" in site.parse(*FOLDERS)
 
     site.http.delete(f"/v1/documents/{jobs[0]['job_id']}").raise_for_status()
@@ -59,7 +52,8 @@ def test_a_paid_result_is_kept_and_its_upload_is_reported(site):
     site.parse(*FOLDERS)
     jobs = site.jobs()
     site.parse(*FOLDERS, *TAG, "--dry-run")
-    assert (site.jobs()[0]["tags"], record_version()) == ([], 1)
+    assert site.jobs()[0]["tags"] == []
+    assert "local-only" not in site.parse(*FOLDERS)
     output = site.parse(*FOLDERS, *TAG)
     assert "was uploaded to LlamaParse before" in output
     assert "1 unchanged. Cost: $0.00" in output
@@ -77,13 +71,11 @@ def test_an_earlier_local_result_of_the_same_file_is_protected_too(site):
     assert [job["tags"] for job in site.jobs()[:3]] == [["local-only"], ["local-only"], []]
 
 
-def test_a_job_that_cannot_get_the_tag_is_reported(site):
+def test_an_earlier_job_gets_the_tag_whatever_its_options(site):
     pdf("in/a.pdf", pages=2)
     site.parse(*FOLDERS, "--mode", "local", "--pages", "1")
-    earlier = site.jobs()[0]["job_id"]
-    output = site.parse(*FOLDERS, *TAG, status=1)
-    assert f"jobs delete {earlier}" in output
-    assert "Protected" not in output
+    assert "Protected" in site.parse(*FOLDERS, *TAG)
+    assert [job["tags"] for job in site.jobs()[:2]] == [["local-only"]] * 2
 
 
 def test_a_tag_that_only_the_server_knows_of_survives_a_change(site):
@@ -114,6 +106,7 @@ def test_an_older_server_gets_no_local_only_file_and_nothing_is_called_protected
     monkeypatch.setattr(
         server, "Server", lambda *values, **named: current(*values, **named | {"enforces_local_only": False})
     )
+    monkeypatch.setattr(current, "_post_in_batches", lambda *values, **named: None)
     done = CliRunner().invoke(command.parse, [*FOLDERS, *TAG], env=site.environment)
     assert (done.exit_code, site.jobs()) == (1, jobs)
     assert "1 unchanged, 1 failed" in done.output

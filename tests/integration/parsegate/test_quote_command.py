@@ -77,7 +77,7 @@ def test_copies_are_no_saving_and_files_without_a_price_are_named():
     assert answer["copies"] == [{"path": "in/sub/copy.pdf", "copy_of": "in/a.pdf"}]
     reasons = {file["path"]: file["reason"] for file in answer["left_out"]}
     assert reasons.keys() == unusable.keys()
-    assert len(set(reasons.values())) == len(unusable)
+    assert len(set(reasons.values())) == len(unusable) - 1, "only the two skipped types share a reason"
 
 
 def test_a_file_that_stays_local_counts_at_the_lower_figure_in_both_prices():

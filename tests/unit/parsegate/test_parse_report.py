@@ -1,15 +1,24 @@
 """The summary at the end of `parsegate parse`."""
 
+from decimal import Decimal
 from pathlib import Path
 
-from parsegate.cli.parse.manifest import Entry
+from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.report import Report
 
 
 def test_a_warning_alone_does_not_call_a_result_incomplete(capsys):
     report = Report(Path("parsed"), ["markdown"])
     report.unchanged("a.pdf", Entry("a", "a.pdf", "a.pdf", warnings=["Page 2 failed verification."]))
-    report.summary(is_server_temporary=True)
+    report.summary(Decimal(1), is_server_temporary=True)
     notes = capsys.readouterr().err
     assert "See the warnings above for 1 result." in notes
     assert "incomplete" not in notes
+
+
+def test_a_result_that_routing_kept_local_is_not_called_simulated(capsys):
+    report = Report(Path("parsed"), ["markdown"])
+    report.unchanged("a.pdf", Entry("a", "a.pdf", "a.pdf", origin=Origin.SIMULATOR, is_all_local=True))
+    report.unchanged("b.pdf", Entry("b", "b.pdf", "b.pdf", origin=Origin.SIMULATOR))
+    report.summary(Decimal(1), is_server_temporary=True)
+    assert "1 result came from the simulator" in capsys.readouterr().err

@@ -39,6 +39,7 @@ FALLBACK = replace(PAID, provenance=Provenance.MOCK)
 UNVERIFIED = replace(FALLBACK, warnings=(UNVERIFIED_WARNING,))
 OLD_FALLBACK = replace(FALLBACK, local_version=FIRST_LOCAL_VERSION)
 OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, local_version=FIRST_LOCAL_VERSION)
+ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, is_routed=True)
 PROTECTED = replace(CANCELLED, is_local_only=True)
 RUNNING_RETRY = replace(RUNNING, job_id="second")
 FINISHED_RETRY = replace(PAID, job_id="second")
@@ -84,9 +85,11 @@ def keep(result=None):
 
 
 REFUSE = Decision(Action.REFUSE, Reason.OTHER_SERVER)
-COPY = Decision(Action.COPY, Reason.HAS_SNAPSHOT)
+COPY = Decision(Action.COPY, Reason.HAS_COPY)
 ELSEWHERE = unwritten(is_on_other_server=True)
-SNAPSHOT = unwritten(has_snapshot=True)
+HAS_COPY = unwritten(has_copy=True)
+HAS_PAID_FILES = unwritten(has_paid_files=True)
+WOULD_LOSE = Decision(Action.REFUSE, Reason.WOULD_LOSE_PAID_RESULT)
 
 CASES = {
     "new input": (NEW, LIVE, unwritten(), submit(Reason.NO_JOB)),
@@ -98,20 +101,18 @@ CASES = {
     "lost and truncated, but written": (recorded(TRUNCATED), RETRY_ALL, written(), keep()),
     "lost and outdated, but written": (recorded(OLD_ROUTED), RETRY_ALL, written(), keep()),
     "lost and not written": (recorded(PAID), LIVE, unwritten(), submit(Reason.LOST)),
-    "lost, but written for another input": (recorded(PAID), LIVE, SNAPSHOT, COPY),
+    "lost, but written for another input": (recorded(PAID), LIVE, HAS_COPY, COPY),
     "on another server, and written for another input": (
         recorded(PAID),
         LIVE,
-        replace(SNAPSHOT, is_on_other_server=True),
+        replace(HAS_COPY, is_on_other_server=True),
         COPY,
     ),
-    "simulated for another input": (recorded(PAID, origin=Origin.SIMULATOR), LOCAL, SNAPSHOT, submit(Reason.LOST)),
-    "written for another input by a lower provider": (
-        recorded(PAID, origin=Origin.LOOPBACK_PROVIDER),
-        LIVE,
-        SNAPSHOT,
-        submit(Reason.BETTER_PARSER),
-    ),
+    "new, but written for another input": (NEW, LIVE, HAS_COPY, COPY),
+    "fallback, and paid for another input": (recorded(FALLBACK), LIVE, written(FALLBACK, has_copy=True), COPY),
+    "paid result that lacks a format, now local": (recorded(PAID), LOCAL, HAS_PAID_FILES, WOULD_LOSE),
+    "paid result of other options, now simulated": (NEW, Run(Origin.SIMULATOR), HAS_PAID_FILES, WOULD_LOSE),
+    "paid result that lacks a format, still live": (recorded(PAID), LIVE, HAS_PAID_FILES, submit(Reason.LOST)),
     "result on another server": (recorded(PAID), LIVE, ELSEWHERE, REFUSE),
     "running on another server": (recorded(RUNNING), LIVE, ELSEWHERE, REFUSE),
     "failed on another server": (recorded(BROKEN), LIVE, ELSEWHERE, submit(Reason.LOST)),
@@ -134,6 +135,15 @@ CASES = {
         written(UNVERIFIED),
         keep(UNVERIFIED),
     ),
+    # The routing has changed.
+    "local pages, now unrouted": (recorded(TRUNCATED), LIVE, written(ROUTED), submit(Reason.OTHER_ROUTING, ROUTED)),
+    "deferred, now routed": (
+        recorded(DEFERRED),
+        replace(LIVE, is_routed=True),
+        unwritten(DEFERRED),
+        submit(Reason.OTHER_ROUTING, DEFERRED),
+    ),
+    "running, now routed": (recorded(RUNNING), replace(LIVE, is_routed=True), unwritten(RUNNING), collect(RUNNING)),
     # There is no result.
     "cancelled": (recorded(CANCELLED), LIVE, unwritten(CANCELLED), retry(Reason.FAILED, CANCELLED)),
     "cancelled, and retried since": (

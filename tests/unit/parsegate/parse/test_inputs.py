@@ -3,12 +3,15 @@
 import io
 import os
 import sys
+import tarfile
+import zipfile
 from pathlib import Path
 
 import pytest
 
 from parsegate.cli.parse.inputs import Finder
 from parsegate.cli.parse.manifest import open_manifest
+from tests.support.samples.mixed_pdfs import mixed_pdf
 
 
 @pytest.fixture(autouse=True)
@@ -22,11 +25,11 @@ def create(*names):
         Path(name).write_text(name)
 
 
-def find(*arguments, output="out", data_dir="data", stdin_name=None):
+def find(*arguments, output="out", data_dir="data", stdin_name=None, exclude=()):
     """Return the labels, and the names that failed."""
     failed = []
     with open_manifest(Path(output), print) as manifest:
-        finder = Finder(manifest, Path(data_dir), lambda name, _: failed.append(name), print)
+        finder = Finder(manifest, Path(data_dir), lambda name, _: failed.append(name), print, exclude)
         return [item.label for item in finder.find(arguments, stdin_name)], failed
 
 
@@ -96,3 +99,60 @@ def test_urls_are_named_by_their_last_segment():
 def test_standard_input_is_named_by_its_content_or_the_flag(monkeypatch, content, name, label):
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(content)))
     assert find("-", "-", stdin_name=name) == ([label], [])
+
+
+@pytest.mark.parametrize("argument", ["in", "in/**", "in/**/*.jpg", "in/*/*/*"])
+def test_what_a_system_keeps_for_itself_is_skipped(argument):
+    create("in/sub/more/photo.jpg", "in/@eaDir/photo.jpg/SYNOPHOTO_THUMB_M.jpg", "in/#recycle/old/photo.jpg")
+    create("in/$RECYCLE.BIN/S-1-5/$R1.jpg", "in/__MACOSX/sub/photo.jpg", "in/System Volume Information/x/a.jpg")
+    create("in/sub/more/~WRL0001.tmp", "in/sub/more/Icon\r", "in/sub/more/photo.jpg:Zone.Identifier")
+    assert find(argument) == (["sub/more/photo.jpg"], [])
+
+
+def test_a_pattern_can_ask_for_hidden_files():
+    create("in/.a.pdf", "in/b.pdf", "in/.old/c.pdf")
+    assert find("in/.*.pdf")[0] == [".a.pdf"]
+    assert find("in/**/.old/*.pdf")[0] == [".old/c.pdf"]
+
+
+def test_a_folders_unreadable_types_are_counted_in_one_line_and_content_decides(capsys):
+    create("in/README", "in/run.log")
+    pdf = mixed_pdf("p")
+    documents = {"scan": pdf, "Report v1.2": pdf, "wrong.dmg": pdf, "empty.pdf": b"", "damaged.docx": b"\0\1"}
+    others = {"disk.dmg": bytes(range(256)) * 99, "song.mp3": b"ID3\0", "song": b"ID3\0\1", "__init__.py": b""}
+    for name, content in (documents | others).items():
+        Path("in", name).write_bytes(content)
+    for name, part in {"letter": "word/document.xml", "backup.zip": "scan.pdf"}.items():
+        with zipfile.ZipFile(f"in/{name}", "w") as archive:
+            archive.writestr(part, pdf)
+    with tarfile.open("in/backup.tar", "w", format=tarfile.GNU_FORMAT) as archive:
+        archive.add("in/scan")
+
+    assert find("in") == find("in/*") == (sorted([*documents, "README", "letter", "run.log"]), [])
+    assert [line.startswith("Skipped 6 files") for line in capsys.readouterr().out.splitlines()] == [True, True]
+    assert "disk.dmg" in find("in", "in/disk.dmg")[0]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "left"),
+    [
+        ("*.txt", "a.pdf drafts/b.pdf sub/drafts/c.pdf"),
+        ("**/*.pdf", "sub/drafts.txt"),
+        ("drafts", "a.pdf sub/drafts.txt"),
+        ("drafts*/", "a.pdf sub/drafts.txt"),
+        ("drafts/**", "a.pdf sub/drafts.txt"),
+        ("sub/drafts", "a.pdf drafts/b.pdf sub/drafts.txt"),
+        ("sub/**/*.pdf", "a.pdf drafts/b.pdf sub/drafts.txt"),
+        ("./in/drafts", "a.pdf sub/drafts/c.pdf sub/drafts.txt"),
+        ("in", "a.pdf drafts/b.pdf sub/drafts/c.pdf sub/drafts.txt"),
+    ],
+)
+@pytest.mark.parametrize("argument", ["in", "in/**", "in/*"])
+def test_excluded_files_and_folders_are_left_out(argument, pattern, left):
+    create("in/a.pdf", "in/drafts/b.pdf", "in/sub/drafts/c.pdf", "in/sub/drafts.txt")
+    assert find(argument, exclude=[pattern]) == (left.split(), [])
+
+
+def test_a_file_that_is_named_is_not_excluded():
+    create("in/a.pdf")
+    assert find("in/a.pdf", exclude=["*.pdf"])[0] == ["a.pdf"]

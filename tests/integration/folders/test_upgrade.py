@@ -1,0 +1,56 @@
+"""An output folder that an earlier release wrote is continued without paying again."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from domain.settings import Routing
+from tests.integration.folders.outputs import read_outputs
+from tests.support.releases import extract_release
+from tests.support.system.processes import environment_without_settings
+from tests.support.waiting import until
+
+ARGUMENTS = ("parse", "in", "-o", "out")
+
+
+@pytest.fixture(scope="module", params=["f4f12f4", "2750e616", "ec9e14f4"])
+def release(request, tmp_path_factory):
+    return extract_release(request.param, tmp_path_factory.mktemp("release"))
+
+
+def parse_with_release(release, site, setting):
+    environment = environment_without_settings() | {
+        "PARSEGATE_URL": site.gateways[setting].url,
+        "PARSEGATE_TOKEN": site.token,
+        "PYTHONPATH": f"{release}{os.pathsep}{os.environ['PYTHONPATH']}",
+    }
+    with subprocess.Popen([sys.executable, "-m", "parsegate", *ARGUMENTS], env=environment) as process:
+        until(lambda: site.finish_jobs() or process.poll() is not None, 120)
+    assert process.returncode == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setting", list(Routing))
+def test_results_stay_and_serve_a_renamed_file_after_the_server_has_deleted_them(release, history, site, setting):
+    history.write("in/a.pdf")
+    history.write("in/b.pdf")
+    parse_with_release(release, site, setting)
+    history.delete_at_server()
+    history.rename("in/b.pdf", "in/c.pdf")
+
+    assert "1 copied, 1 unchanged" in site.run(*ARGUMENTS, routing=setting).output
+    assert site.jobs() == []
+
+
+@pytest.mark.slow
+def test_pages_that_a_setting_kept_local_are_replaced_only_once_routing_is_off(release, history, site):
+    history.write("in/a.pdf")
+    parse_with_release(release, site, Routing.AUTO)
+
+    assert "1 unchanged" in site.run(*ARGUMENTS, routing=Routing.AUTO).output
+    assert "1 parsed" in site.run(*ARGUMENTS).output
+    assert read_outputs("out")[Path("out/a.md")].is_all_paid
+    assert sum(job["credits"] for job in site.jobs()) == 6
