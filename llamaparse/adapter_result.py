@@ -14,11 +14,12 @@ import structlog
 from domain.errors import InvalidResponse, Misconfigured, ProviderRejected, Transient
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.result.artifacts import LINK_FIELD, Artifact, ResumePoint, describe, find_links, has_links
+from domain.result.margins import with_margins
 from llamaparse.downloads import Downloader, media_type
 from llamaparse.expansions import ResultRequest
 from llamaparse.provider import Download, DownloadFailed, NoPages, ProviderJob
 from llamaparse.result_body import FullResult
-from llamaparse.schemas import ParseResult
+from llamaparse.schemas import MarkdownPage, ParseResult
 
 _ECHOES_REQUEST: Final = frozenset({"job_metadata", "raw_parameters"})
 
@@ -141,16 +142,18 @@ def to_parsed_document(result: ParseResult, tier: str) -> ParsedDocument:
     if markdown_pages is None:
         pages = {number: ParsedPage(number, text=text) for number, text in texts.items()}
     else:
-        pages = {
-            page.page_number: ParsedPage(
-                page.page_number,
-                markdown=page.markdown or "",
-                text=texts.get(page.page_number, "") if page.success else "",
-                success=page.success,
-                error=page.error,
-            )
-            for page in markdown_pages
-        }
+        pages = {page.page_number: _to_parsed_page(page, texts.get(page.page_number, "")) for page in markdown_pages}
     if len(pages) != len(text_pages if markdown_pages is None else markdown_pages):
         raise InvalidResponse("The provider's result contains the same page twice.")
     return ParsedDocument(tuple(pages[number] for number in sorted(pages)))
+
+
+def _to_parsed_page(page: MarkdownPage, text: str) -> ParsedPage:
+    parsed = ParsedPage(
+        page.page_number,
+        markdown=page.markdown or "",
+        text=text if page.success else "",
+        success=page.success,
+        error=page.error,
+    )
+    return with_margins(parsed, page.model_extra or {})

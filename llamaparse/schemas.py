@@ -25,7 +25,7 @@ from pydantic import (
 
 from domain.errors import RequestRejected
 from domain.money.amounts import Millicredits, from_credits
-from domain.wire.strict_json import check_text
+from domain.wire.strict_json import check_text, storable_text
 from llamaparse.provider import JobStatus
 
 MAX_CREDITS: Final = 10**9
@@ -58,15 +58,7 @@ def _millicredits(value: object) -> Millicredits | None:
 
 
 def _sanitize(value: object) -> object:
-    """Replace lone surrogates and NULs, which JSON allows but UTF-8 files and PostgreSQL do not."""
-    if not isinstance(value, str):
-        return value
-    try:
-        value.encode()
-    except UnicodeEncodeError:
-        value = value.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
-    # This copies nothing unless there is a NUL. A result may have a hundred megabytes.
-    return value.replace("\0", "\ufffd")
+    return storable_text(value) if isinstance(value, str) else value
 
 
 def _check_storable(value: str) -> str:

@@ -24,6 +24,7 @@ from domain.job.page_sets import PageSet
 from domain.job.parts import numbers_of
 from domain.job.sharing import SEARCH_ABANDONED_FOR, can_share, has_same_selection
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
+from domain.result.margins import without_margins
 from domain.result.missing_files import has_missing_files, is_about_missing_files
 from llamaparse.provider import Provider, ProviderResult
 from models.db.database import transaction
@@ -132,10 +133,11 @@ def _refetch_ranges(context: Context, provider: Provider, job: Job) -> None:
                         continue
                     new = stack.enter_context(only_pages(context.store, job.job_id, new, pages, job.options))
                 parsed = stack.enter_context(merged(context.store, job.job_id, parsed, new, failed))
-        if sha256(parsed.markdown.encode()).hexdigest() != job.parsed_sha256:
+        restored = _with_checksum_of(job, parsed)
+        if restored is None:
             log.error("lost result not restored, the provider's copy differs", job_id=str(job.job_id))
         elif not (parsed.warnings and is_intact(context.store, job)):
-            replace_files(context, job, replace(parsed, pages=stored.pages or parsed.pages))
+            replace_files(context, job, replace(parsed, pages=stored.pages or restored.pages))
             log.warning("lost result fetched again", job_id=str(job.job_id))
 
 
@@ -176,17 +178,24 @@ def _original(job: Job) -> Job:
 
 
 def _as_stored(job: Job, source: Attempt, parsed: ParsedDocument) -> ParsedDocument | None:
-    """An attempt's pages as the job stored them. None if the job has other pages, or gave them other numbers.
-
-    A `fast` result may have been stored as text alone.
-    """
+    """An attempt's pages as the job stored them. None if the job has other pages, or gave them other numbers."""
     has_local_pages = job.local_pages > 0 or job.fallback_pages is not None
     if has_local_pages or job.parsed_pages not in {None, len(parsed.pages)}:
         return None
     if document_numbers(requested_pages_of(source.job, source) or PageSet(), parsed.pages):
         return None
-    text_only = ParsedDocument(tuple(replace(page, markdown="") for page in parsed.pages))
-    forms = (parsed, text_only) if job.tier == "fast" else (parsed,)
+    return _with_checksum_of(job, parsed)
+
+
+def _with_checksum_of(job: Job, parsed: ParsedDocument) -> ParsedDocument | None:
+    """The form of the pages whose Markdown has the job's checksum, if there is one.
+
+    Releases up to 0.3.0 left out headers and footers. A `fast` result may have been stored as text alone.
+    """
+    bare = ParsedDocument(tuple(map(without_margins, parsed.pages)))
+    forms = [parsed, bare]
+    if job.tier == "fast":
+        forms.append(ParsedDocument(tuple(replace(page, markdown="") for page in bare.pages)))
     return next((form for form in forms if sha256(form.markdown.encode()).hexdigest() == job.parsed_sha256), None)
 
 

@@ -27,6 +27,7 @@ class ParsedPage:
         items_json: the page's entry in the part ``items``, if the local parser found its layout.
         provenance: None if it is that of the whole result.
         reason: why the page was parsed where it was.
+        header, footer: what the provider returned beside `markdown`; see `domain.result.margins`.
     """
 
     page_number: int
@@ -37,6 +38,16 @@ class ParsedPage:
     items_json: str = ""
     provenance: Provenance | None = None
     reason: str | None = None
+    header: str = ""
+    footer: str = ""
+
+    @property
+    def whole_markdown(self) -> str:
+        """The page's Markdown, or else its text, between its header and footer."""
+        body = self.markdown or self.text
+        if not (self.header or self.footer):
+            return body
+        return "".join(_separated((self.header, body, self.footer)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,12 +79,12 @@ class ParsedDocument:
 
     @property
     def markdown(self) -> str:
-        """The Markdown of every readable page, a blank line between pages. A page without Markdown gives its text."""
+        """The `whole_markdown` of every readable page, a blank line between pages."""
         return "".join(self.markdown_pieces())
 
     def markdown_pieces(self) -> Iterator[str]:
         """`markdown` in pieces, for writing it without another copy in memory."""
-        return _separated(page.markdown or page.text for page in self.pages if page.success)
+        return _separated(page.whole_markdown for page in self.pages if page.success)
 
     @property
     def text(self) -> str:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from domain.job.documents import ParsedPage
+from domain.result.margins import margin_text, with_margins
 
 DEFAULT_SEPARATOR: Final = "\n---\n"
 FAILED_PAGE_MODES: Final = ("raw_text", "blank_page", "error_message")
@@ -44,7 +45,7 @@ class ReaderFormat:
         return self._framed(page, page.text if page.success else self._failed(page))
 
     def markdown(self, page: ParsedPage, header: str | None, footer: str | None) -> str:
-        """A page's Markdown, or its text if the provider made no Markdown.
+        """A page's Markdown, or its text if the provider made no Markdown, with its header and footer.
 
         Args:
             header, footer: as the provider reports them, which may or may not repeat them in the page's Markdown.
@@ -52,16 +53,20 @@ class ReaderFormat:
         if not page.success:
             return self._framed(page, self._failed(page))
         body = page.markdown or page.text
+        header = margin_text(header)
+        footer = margin_text(footer)
+        # These are empty where the body has them already.
+        added = with_margins(page, {"header": header, "footer": footer})
         if header and (self.hide_headers or self.page_header_prefix or self.page_header_suffix):
-            body = re.sub(rf"\A\s*{re.escape(header.strip())}[ \t]*(\n+|\Z)", "", body)
-            if not self.hide_headers:
-                body = f"{self.page_header_prefix}{header}{self.page_header_suffix}\n\n{body}"
+            body = re.sub(rf"\A\s*{re.escape(header)}[ \t]*(\n+|\Z)", "", body)
+            framed = f"{self.page_header_prefix}{header}{self.page_header_suffix}"
+            added = replace(added, header="" if self.hide_headers else framed)
         if footer and (self.hide_footers or self.page_footer_prefix or self.page_footer_suffix):
-            if (lines := f"\n{body.rstrip()}").endswith(ending := f"\n{footer.strip()}"):
+            if (lines := f"\n{body.rstrip()}").endswith(ending := f"\n{footer}"):
                 body = lines.removesuffix(ending)[1:].rstrip()
-            if not self.hide_footers:
-                body = f"{body}\n\n{self.page_footer_prefix}{footer}{self.page_footer_suffix}"
-        return self._framed(page, body)
+            framed = f"{self.page_footer_prefix}{footer}{self.page_footer_suffix}"
+            added = replace(added, footer="" if self.hide_footers else framed)
+        return self._framed(page, "\n\n".join(filter(None, (added.header, body, added.footer))))
 
     def join(self, pages: Sequence[tuple[int, str]]) -> str:
         """Numbered pages as one text, which the reader splits at the separator to make a document of each page."""

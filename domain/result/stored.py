@@ -29,6 +29,7 @@ def page_chunks(
 def page_fields(page: ParsedPage) -> dict[str, Any]:
     """A page as it is stored."""
     origin = {"provenance": page.provenance, "reason": page.reason}
+    margins = {"header": page.header, "footer": page.footer}
     return {
         "page_number": page.page_number,
         "markdown": page.markdown,
@@ -36,6 +37,7 @@ def page_fields(page: ParsedPage) -> dict[str, Any]:
         "success": page.success,
         "error": page.error,
         **{name: value for name, value in origin.items() if value is not None},
+        **{name: value for name, value in margins.items() if value},
     }
 
 
@@ -57,6 +59,8 @@ def pages_of(stored: dict[str, Any]) -> ParsedDocument:
                     page["error"],
                     provenance=Provenance(page["provenance"]) if "provenance" in page else None,
                     reason=page.get("reason"),
+                    header=page.get("header", ""),
+                    footer=page.get("footer", ""),
                 )
                 for page in stored["pages"]
             )

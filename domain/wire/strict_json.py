@@ -52,6 +52,16 @@ def check_text(text: str) -> None:
         raise ValueError("it contains an unpaired surrogate")
 
 
+def storable_text(text: str) -> str:
+    """Replace lone surrogates and NULs, which JSON allows but UTF-8 files and PostgreSQL do not."""
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        text = text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
+    # This copies nothing unless there is a NUL. A result may have a hundred megabytes.
+    return text.replace("\0", "\ufffd")
+
+
 def _check_tree(value: Any) -> None:
     level = [value]
     for _ in range(MAX_DEPTH):

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from domain.result.margins import margin_text
 from domain.result.rebuilt_parts import PART_BUILDERS
 from gateway.ocr.images import image_link, image_name, linked_image, relink
 from gateway.ocr.request import TableFormat
@@ -99,6 +100,8 @@ class BlockWriter:
 
     def _blocks_of(self, item: Json) -> Iterator[OcrBlock]:
         markdown = str(item.get("md") or item.get("value") or "")
+        if item.get("type") in {"header", "footer"}:
+            markdown = margin_text(markdown)
         box = enclosing_box(_boxes(item))
         name = image_name(str(item.get("url") or "")) if item.get("type") == "image" else linked_image(markdown)
         image_id = self._image_ids.get(name or "")

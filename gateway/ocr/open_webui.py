@@ -95,7 +95,8 @@ def _pieces(result: OcrResult, *, is_plain_text: bool) -> Iterator[bytes]:
     yield b"["
     for position, page in enumerate(result.pages(with_layout=False)):
         without_images = dict.fromkeys(image.name for image in page.images)
-        content = page.text if is_plain_text else relink(page.markdown, without_images)
+        markdown = paragraphs(page.added_header, page.markdown, page.added_footer)
+        content = page.text if is_plain_text else relink(markdown, without_images)
         metadata = LoadedPageMetadata(
             page=page.number - 1,
             page_label=str(page.number),

@@ -64,12 +64,12 @@ class ResponseWriter:
         notices = page.notices + self._image_notices(images)
 
         markdown = relink(page.markdown, image_ids)
-        unlinked = [image_link(image_id) for image_id in images if image_id not in markdown]
+        header = "" if request.extract_header else relink(page.added_header, image_ids)
+        footer = "" if request.extract_footer else relink(page.added_footer, image_ids)
+        texts = (header, markdown, footer)
+        unlinked = [image_link(image_id) for image_id in images if not any(image_id in text for text in texts)]
         links = hyperlinks(markdown)
         markdown, tables = self._take_tables(markdown)
-        present = markdown.split("\n\n")
-        header = None if request.extract_header or page.header in present else page.header
-        footer = None if request.extract_footer or page.footer in present else page.footer
 
         blocks = None
         if request.include_blocks is not False:

@@ -19,6 +19,7 @@ from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.image_pages import linking_pages, possible_pages
+from domain.result.margins import margin_text, with_margins
 from domain.result.stored import pages_of
 from gateway.http.problems import Problem
 from gateway.ocr.model_names import Model
@@ -44,6 +45,8 @@ class Page:
 
     Attributes:
         markdown: its text, if the tier makes no Markdown.
+        header, footer: as the provider found them.
+        added_header, added_footer: the same, unless `markdown` has them already.
         layout: its entry in the part ``items``; empty if there is none.
     """
 
@@ -54,6 +57,8 @@ class Page:
     is_simulated: bool
     header: str | None
     footer: str | None
+    added_header: str
+    added_footer: str
     layout: Json
     images: list[Artifact]
     notices: list[str]
@@ -95,6 +100,7 @@ class OcrResult:
         images = self._images_by_page()
         for page in self._pages:
             margin = _decode(margins.get(page.page_number))
+            added = with_margins(page, margin)
             provenance = page.provenance or result_provenance(self.job)
             yield Page(
                 number=page.page_number,
@@ -102,8 +108,10 @@ class OcrResult:
                 text=page.text,
                 provenance=provenance,
                 is_simulated=self._is_simulated(provenance),
-                header=margin.get("header") or None,
-                footer=margin.get("footer") or None,
+                header=margin_text(margin.get("header")) or None,
+                footer=margin_text(margin.get("footer")) or None,
+                added_header=added.header,
+                added_footer=added.footer,
                 layout=_decode(layouts.get(page.page_number)),
                 images=images.get(page.page_number, []),
                 notices=[notice(text) for text in self._notices(page, provenance)],
@@ -144,7 +152,7 @@ class OcrResult:
         if not images:
             return {}
         numbers = PageSet.of(page.page_number for page in self._pages)
-        texts = ((page.page_number, page.markdown) for page in self._pages)
+        texts = ((page.page_number, page.whole_markdown) for page in self._pages)
         links = linking_pages({image.name for image in images}, texts)
         possible = possible_pages(images, numbers, links)
         by_page: dict[int, list[Artifact]] = {}

@@ -106,6 +106,18 @@ def relink(text: str, renamed: Mapping[str, str]) -> str:
     return re.sub(rf"""(?<=[("'</])({names})(?=[)"'>\\ ])""", lambda match: renamed[match[1]], text)
 
 
+def relink_page(page: ParsedPage, renamed: Mapping[str, str]) -> ParsedPage:
+    """A page with its links to renamed images changed."""
+    if not renamed:
+        return page
+    return replace(
+        page,
+        markdown=relink(page.markdown, renamed),
+        header=relink(page.header, renamed),
+        footer=relink(page.footer, renamed),
+    )
+
+
 def merge_archives(writer: ArchiveWriter, sides: Sequence[Side]) -> None:
     """Write one archive that reads as if all pages had been parsed together. `sides` are in the order of arrival."""
     for name in part_names(sides):

@@ -5,18 +5,27 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 from uuid import UUID
 
 from domain.errors import ResultLost
 from domain.job.coverage import document_numbers, join_pages, result_provenance
 from domain.job.documents import ParsedDocument, StagedArchive
 from domain.job.page_sets import PageSet
-from domain.job.states import Provenance
+from domain.job.states import FROM_LOCAL_PARSER, Provenance
 from domain.job.submission import result_paths
+from domain.result.margins import with_margins
 from domain.result.missing_files import with_missing_files
 from domain.result.stored import pages_of
-from models.storage.archive_merge import Side, merge_archives, pages_in_order, relink, rename_clashes
+from models.storage.archive_merge import (
+    Side,
+    lists_pages,
+    merge_archives,
+    page_number_of,
+    pages_in_order,
+    relink_page,
+    rename_clashes,
+)
 from models.storage.result_archive import ResultArchive, open_archive, open_archive_at, write_archive
 from models.storage.results import read_pages
 from models.storage.store import Store, staged_path
@@ -45,6 +54,23 @@ def read_stored(store: Store, job: Job) -> ParsedDocument:
     path, warnings = result_paths(str(job.parsed_path)).archive, tuple(job.warnings or ())
     archive = None if job.archive_bytes is None else StoredArchive(path, job.archive_bytes, job=job)
     return replace(parsed, archive=archive, warnings=warnings)
+
+
+def with_archived_margins(store: Store, job_id: UUID, parsed: ParsedDocument) -> ParsedDocument:
+    """The result with the headers and footers that releases up to 0.3.0 kept only in the archive.
+
+    Raises:
+        ResultLost: the archive is missing or damaged.
+    """
+    if all(page.header or page.footer or page.provenance in FROM_LOCAL_PARSER for page in parsed.pages):
+        return parsed
+    with ExitStack() as stack:
+        archive = open_archive_of(stack, store, job_id, parsed)
+        part: Any = None if archive is None else archive.load_part("markdown")
+    if not lists_pages(part):
+        return parsed
+    entries = {page_number_of(entry): entry for entry in part["pages"]}
+    return replace(parsed, pages=tuple(with_margins(page, entries.get(page.page_number, {})) for page in parsed.pages))
 
 
 def with_document_numbers(
@@ -83,11 +109,7 @@ def merged(
             new_archive = open_archive_of(sources, store, job_id, new)
             renamed = rename_clashes([Side(old_archive, ())], new_archive)
             relinked = [
-                replace(
-                    page,
-                    page_number=numbering.get(page.page_number, page.page_number),
-                    markdown=relink(page.markdown, renamed),
-                )
+                replace(relink_page(page, renamed), page_number=numbering.get(page.page_number, page.page_number))
                 for page in new.pages
             ]
             pages, taken = join_pages(stored.pages, relinked, needed)

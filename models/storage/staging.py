@@ -19,7 +19,7 @@ from domain.result.missing_files import has_missing_files
 from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
 from domain.result.stored import page_chunks
 from models.jobs.records import StoredFile
-from models.storage.merging import StoredArchive, as_one, open_archive_of, with_provenance
+from models.storage.merging import StoredArchive, as_one, open_archive_of, with_archived_margins, with_provenance
 from models.storage.placement import placing
 from models.storage.results import parts_of, readable_parts
 from models.storage.store import Store, staged_path
@@ -209,6 +209,9 @@ def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) 
                 opened.append(OpenPart(with_provenance(parsed, part.provenance).pages, archive, reasons or {}))
                 sides, reasons = join_parts(opened)
                 parsed = stack.enter_context(as_one(store, job.job_id, sides, warnings))
+        # Unless they have just been bought, the pages may be from an earlier release.
+        if to_merge or part.provenance is not Provenance.REAL:
+            parsed = with_archived_margins(store, job.job_id, parsed)
         pending = None if part.is_final else reasons
         staging = stage_result(
             store, job, parsed, part.provenance, truncated=truncated, is_paged=part.is_paged, reasons=pending

@@ -16,7 +16,7 @@ from domain.job.submission import result_paths
 from domain.result.parts import StoredPart, decode_parts
 from domain.result.stored import pages_of
 from models.storage.archive_format import ResultArchive, open_archive_at
-from models.storage.archive_merge import Side, relink, rename_clashes
+from models.storage.archive_merge import Side, relink_page, rename_clashes
 from models.storage.store import Store
 from models.tables import Job
 
@@ -72,7 +72,7 @@ def join_parts(parts: Sequence[OpenPart]) -> tuple[list[Side], dict[int, str]]:
             if reason is None and number in latest:
                 reason = latest[number][1].reason
             if renamed or reason != page.reason:
-                latest[number] = index, replace(page, markdown=relink(page.markdown, renamed), reason=reason)
+                latest[number] = index, replace(relink_page(page, renamed), reason=reason)
             else:
                 latest[number] = index, page
         reasons |= part.reasons

@@ -239,7 +239,10 @@ def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:
         page.setdefault("provenance", stored.get("provenance", parts.job.provenance))
         page.setdefault("reason", parts.job.unrouted_reason)
         original = provided.get(page["page_number"], {})
-        page.update({name: original[name] for name in ("header", "footer") if original.get(name) is not None})
+        for name in ("header", "footer"):
+            page.pop(name, None)  # This format has them exactly as the provider sent them.
+            if original.get(name) is not None:
+                page[name] = original[name]
     body = json.dumps({**job_fields, **stored, "failed_pages": failed}, ensure_ascii=False)
     return body.encode("utf-8", "backslashreplace")  # a lone surrogate from the provider becomes its JSON escape
 

@@ -30,12 +30,14 @@ from parsegate_local.pdfium import PDFIUM_LOCK
 
 HEAD_BYTES: Final = 1024
 IMAGE_MAGIC: Final = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a", b"II*\x00", b"MM\x00*", b"BM")
+HEIC_BRANDS: Final = (b"ftypheic", b"ftypheix", b"ftyphevc", b"ftyphevx", b"ftypmif1", b"ftypmsf1")
 BYTE_ORDER_MARKS: Final = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16", b"\xef\xbb\xbf": "utf-8-sig"}
 BINARY_BYTES: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 MAX_BYTES_PER_CHAR: Final = 4
 _KNOWN_EXTENSIONS: Final = (
-    "bmp csv doc docm docx dot dotm epub fods fodt gif htm html jpeg jpg json key markdown md numbers odp ods odt "
-    "pages png pot potm potx ppt pptm pptx prn rtf svg sxw tab tif tiff tsv txt vsdx webp xhtml xls xlsb xlsm xlsx xml"
+    "bmp csv doc docm docx dot dotm epub fods fodt gif heic heif htm html jpeg jpg json key markdown md numbers odp "
+    "ods odt pages png pot potm potx ppt pptm pptx prn rtf svg sxw tab tif tiff tsv txt vsdx webp xhtml xls xlsb xlsm "
+    "xlsx xml"
 )
 KNOWN_SUFFIXES: Final = frozenset(f".{name}" for name in _KNOWN_EXTENSIONS.split())
 
@@ -80,7 +82,7 @@ class DocumentReader:
         with path.open("rb") as file:
             head = file.read(HEAD_BYTES)
         selection = params.page_ranges.selection()
-        if b"%PDF-" in head or (name.lower().endswith(".pdf") and not head.startswith(IMAGE_MAGIC)):
+        if b"%PDF-" in head or (name.lower().endswith(".pdf") and not _is_image(head)):
             document = self._read_pdf(path, selection)
         else:
             document = self._select_pages(self._read_content(path, name, head, size, params), selection)
@@ -89,7 +91,7 @@ class DocumentReader:
         return document
 
     def _read_content(self, path: Path, name: str, head: bytes, size: int, params: ParseParams) -> Content:
-        if head.startswith(IMAGE_MAGIC) or (head.startswith(b"RIFF") and head[8:12] == b"WEBP"):
+        if _is_image(head):
             return Content("document", [Page(1, error=NO_TEXT_LAYER)])
         if Path(name).suffix.lower() not in KNOWN_SUFFIXES:
             raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
@@ -138,6 +140,11 @@ class DocumentReader:
             return page
         text, markdown = (value.encode()[:limit].decode(errors="ignore") for value in (page.text, page.markdown))
         return replace(page, text=text, markdown=markdown)
+
+
+def _is_image(head: bytes) -> bool:
+    is_webp = head.startswith(b"RIFF") and head[8:12] == b"WEBP"
+    return head.startswith(IMAGE_MAGIC) or is_webp or head[4:12] in HEIC_BRANDS
 
 
 def _open_pdf(path: Path) -> Any:

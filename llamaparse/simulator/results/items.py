@@ -70,7 +70,9 @@ def _margin_item(page: Page, kind: str, text: str | None) -> list[Json]:
         return []
     top = MARGIN / 2 if kind == "header" else 1 - MARGIN
     box = Box(page.width * MARGIN, page.height * top, page.width * (1 - 2 * MARGIN), page.height * MARGIN / 2)
-    return [{"type": kind, "md": text, "items": [_item(Element("text", text), box)], "bbox": [box.view()]}]
+    # Only the inner item's Markdown has the page number's tags escaped.
+    inner = _item(Element("text", text), box) | {"md": re.sub("(?=</?page_number>)", r"\\", text)}
+    return [{"type": kind, "md": text, "items": [inner], "bbox": [box.view()]}]
 
 
 def _item(element: Element, box: Box) -> Json:

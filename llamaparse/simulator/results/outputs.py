@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 import zlib
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
@@ -96,7 +97,7 @@ class Outputs:
             if self._options.markdown.inline_images:
                 target = "data:image/png;base64," + base64.b64encode(b"".join(figure.blob().chunks())).decode()
             markdown = f"{markdown}\n\n![Figure {page.number}]({target})".lstrip("\n")
-        footer = page.footer or f"Page {page.number} of {self._result.document.total_pages}"
+        footer = page.footer or f"<page_number>Page {page.number} of {self._result.document.total_pages}</page_number>"
         return replace(page, markdown=markdown, header=page.header or HEADER, footer=footer)
 
     @cached_property
@@ -119,11 +120,11 @@ class Outputs:
 
     @cached_property
     def text(self) -> Json:
-        return {"pages": [_entry(page, {"text": page.text}) for page in self._pages]}
+        return {"pages": [_entry(page, {"text": _whole_text(page)}) for page in self._pages]}
 
     @cached_property
     def text_full(self) -> str:
-        return FULL_TEXT_SEPARATOR.join(page.text for page in self._successful_pages)
+        return FULL_TEXT_SEPARATOR.join(map(_whole_text, self._successful_pages))
 
     @cached_property
     def markdown(self) -> Json:
@@ -211,6 +212,14 @@ class Outputs:
 
 def _tier_lacks(params: ParseParams, kind: str) -> bool:
     return (kind.endswith("items") and params.tier == "fast") or ("markdown" in kind and not params.has_markdown)
+
+
+def _whole_text(page: Page) -> str:
+    """A page's plain text. Unlike its Markdown, it has the header and the footer, without tags."""
+    if page.error is not None:
+        return page.text
+    footer = re.sub("</?page_number>", "", page.footer or "")
+    return "\n\n".join(filter(None, (page.header, page.text, footer)))
 
 
 def _entry(page: Page, content: Json) -> Json:

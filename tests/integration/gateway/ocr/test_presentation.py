@@ -108,6 +108,7 @@ def test_headers_and_footers_stay_in_the_markdown_unless_they_are_extracted(site
     assert (kept["header"], kept["footer"], moved["footer"]) == (None, None, "Page 1 of 1")
     assert kept["markdown"] == f"{moved['header']}\n\n{moved['markdown']}\n\n{moved['footer']}"
     assert block_with(moved, "Page 1 of 1")["type"] == "footer"
+    assert block_with(moved, "Page 1 of 1")["content"] == "Page 1 of 1"
 
 
 def test_tables_move_out_of_the_markdown_only_with_a_format(site):

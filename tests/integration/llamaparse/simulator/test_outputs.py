@@ -55,7 +55,8 @@ def test_a_rich_result_passes_the_sdks_validation(sdk, report):
     for box in (item.bbox[0] for item in page.items):
         assert 0 < box.x < box.x + box.w < page.page_width
         assert 0 < box.y < box.y + box.h < page.page_height
-    assert result.markdown.pages[1].footer == "Page 2 of 3"
+    assert result.markdown.pages[1].footer == "<page_number>Page 2 of 3</page_number>"
+    assert result.text.pages[1].text.endswith("\nPage 2 of 3")
     assert [len(page.forms) for page in result.forms.pages] == [0, 1, 0]
     assert [field.value for field in result.forms.pages[1].forms[0].json_[0].items] == ["CL-1", True]
     scores = [page.confidence for page in result.metadata.pages]

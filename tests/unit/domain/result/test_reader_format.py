@@ -22,9 +22,9 @@ def test_templates_get_the_documents_own_page_numbers():
 @pytest.mark.parametrize("markdown", ["Acme\n\nAcme sold 1\n\n1", "Acme sold 1"], ids=["repeated", "separate"])
 def test_headers_and_footers_are_hidden_or_framed(markdown):
     def written(**options):
-        return ReaderFormat(**options).markdown(ParsedPage(1, markdown), "Acme", "1")
+        return ReaderFormat(**options).markdown(ParsedPage(1, markdown), "Acme", "<page_number>1</page_number>")
 
-    assert written() == markdown
+    assert written() == "Acme\n\nAcme sold 1\n\n1"
     assert written(hide_headers=True, hide_footers=True) == "Acme sold 1"
     assert written(page_header_prefix="<", page_footer_suffix=">") == "<Acme\n\nAcme sold 1\n\n1>"
 

@@ -60,6 +60,12 @@ def test_file_type_is_detected_from_content_not_name(tmp_path: Path) -> None:
     assert scan.error == NO_TEXT_LAYER
 
 
+@pytest.mark.parametrize("name", ["photo.heic", "photo.HEIF", "photo"])
+def test_heic_is_accepted_like_any_image(tmp_path: Path, name: str) -> None:
+    (photo,) = read(tmp_path / name, b"\0\0\0\x18ftypheic\0\0\0\0mif1heic").pages
+    assert photo.error == NO_TEXT_LAYER
+
+
 @pytest.mark.parametrize(
     ("content", "text"),
     [
