@@ -28,7 +28,7 @@ from models.jobs.records import find_job
 from models.outbox import deliveries, endpoints
 from models.outbox.job_webhooks import TARGET, urls_of, webhook_of
 from models.service_tables import Endpoint
-from models.storage.reader_results import open_reader_result
+from models.storage.reader_results import ReaderSource, open_reader_result
 from models.tables import Delivery
 
 CALLBACK_DEADLINE_S: Final = 30.0
@@ -155,7 +155,7 @@ def _with_v1_result(context: Context, delivery: Delivery) -> bytes:
     if job is None or not is_reader_job(job):
         return delivery.body.encode()
     try:
-        with open_reader_result(context.store, job) as result:
+        with open_reader_result(context.store, ReaderSource.of(job)) as result:
             return json.dumps(json.loads(delivery.body) | result.webhook_fields()).encode()
     except ResultLost as error:
         context.enqueue("refetch_result", job_id=error.job_id)

@@ -31,6 +31,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from uuid import UUID
 
 MAX_EVIDENCE_CHARS = 200
@@ -187,6 +188,9 @@ class ResultLost(NotFound):
     def __init__(self, message: str, *, job_id: UUID, reason: str | None = None) -> None:
         super().__init__(message, reason=reason)
         self.job_id = job_id
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return partial(ResultLost, job_id=self.job_id, reason=self.reason), self.args
 
 
 class Misconfigured(ParsegateError):

@@ -35,6 +35,7 @@ PARSE_WAIT_S: Final = 5.0
 _READING_BUSY: Final = Problem(
     503, "reading_busy", "Other requests with this token are still being read. Try again shortly."
 )
+_BUILDING_BUSY: Final = Problem(503, "rendering_busy", "Other documents are being rendered. Try again shortly.")
 
 T = TypeVar("T")
 
@@ -61,6 +62,7 @@ class Dependencies:
         renderers: processes that render the dashboard's previews and results. The caller closes them.
         idle_queues: the queues that a worker in this process should consume but does not. It must not block.
         stopping: set before the server stops, so that requests that wait for a job are answered at once.
+        large_results: limits the processes that build large responses, each of which may take gigabytes.
     """
 
     settings: Settings
@@ -78,6 +80,7 @@ class Dependencies:
     renderers: ParserPool = field(default_factory=lambda: ParserPool(max_children=MAX_RENDERERS))
     idle_queues: Callable[[], list[str]] = list
     stopping: threading.Event = field(default_factory=threading.Event)
+    large_results: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_BUILDING_BUSY))
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from http import HTTPStatus
 from typing import Annotated, Any, Final, Literal, NotRequired
 from urllib.parse import quote
@@ -126,6 +127,10 @@ class Problem(falcon.HTTPError):
     ) -> None:
         super().__init__(status, description=detail, headers=dict(headers or {}))
         self.reason, self.detail, self.members = reason, detail, members or {}
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        rebuild = partial(Problem, headers=self.headers, members=self.members)  # type: ignore[arg-type]
+        return rebuild, (self.status_code, self.reason, self.detail)
 
 
 def add_error_handlers(app: falcon.asgi.App[Any, Any], refetch: Callable[[UUID], Awaitable[None]]) -> None:

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Annotated, Any, Final
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Annotated, Any, Final, Protocol
 
 from pydantic import Field
 
@@ -40,12 +39,12 @@ Fields = dict[str, bytes]
 """A response's top-level fields as JSON text, so that large stored parts are never decoded."""
 
 
-@dataclass(frozen=True)
-class ResultLinks:
+class ResultLinks(Protocol):
     """Builds a job's signed URLs, for an artifact or for one of `REBUILT_FILES`."""
 
-    to_artifact: Callable[[Artifact], str]
-    to_rebuilt: Callable[[str], str]
+    def to_artifact(self, artifact: Artifact) -> str: ...
+
+    def to_rebuilt(self, key: str) -> str: ...
 
 
 def validate_expansions(requested: Iterable[str]) -> list[str]:
@@ -96,10 +95,17 @@ def expand(parts: ResultParts, names: Sequence[str], image_filenames: Collection
     return fields
 
 
-def join_fields(fields: Fields) -> bytes:
-    """Join already encoded fields into a JSON object."""
-    pieces = [piece for name, value in fields.items() for piece in (b",", _encode(name), b":", value)]
-    return b"".join([b"{", *pieces[1:], b"}"])
+def reads_content(names: Iterable[str]) -> bool:
+    """True if one of the expansions may need the result's pages. A poll for the status does not."""
+    return any(name not in {USAGE, IMAGES_PART} for name in names)
+
+
+def join_fields(fields: Fields) -> Iterator[bytes]:
+    """Join already encoded fields into a JSON object. There must be at least one."""
+    for position, (name, value) in enumerate(fields.items()):
+        yield b"%b%b:" % (b"," if position else b"{", _encode(name))
+        yield value
+    yield b"}"
 
 
 def _unrequested(parts: ResultParts, links: ResultLinks) -> Fields:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from hashlib import sha256
 from typing import Annotated, Any, Final, Literal
 from urllib.parse import parse_qsl, quote
@@ -17,9 +19,11 @@ from pydantic import Field
 
 from domain.errors import NotFound
 from domain.reach import EVERYTHING
+from domain.result.artifacts import Artifact
 from domain.wire.signatures import HEX_SIGNATURE_PATTERN, derive_key
 from gateway.dependencies import Dependencies
 from gateway.http.problems import Problem
+from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
 from gateway.llamacloud.expansions import REBUILT_FILES, ResultLinks
 from gateway.llamacloud.views import parse_id
@@ -52,6 +56,37 @@ _SIGNATURE_PARAMETERS: Final = (
 )
 
 
+@dataclass(frozen=True)
+class _Signer:
+    """Makes the links of one request, also in the process that builds a large response."""
+
+    key: bytes | None = field(repr=False)
+    base_url: str
+
+    def __call__(self, kind: str, resource_id: UUID, expires_at: datetime, name: str | None = None) -> str:
+        if self.key is None:
+            raise Problem(
+                503, "no_secret_key", "Download links require PARSEGATE_SECRET_KEY. Ask the operator to set it."
+            )
+        expires = int(expires_at.timestamp())
+        signature = _signature(self.key, kind, resource_id, expires, name)
+        path = f"{kind}/{resource_id}" if name is None else f"{kind}/{resource_id}/{quote(name, safe='')}"
+        return f"{self.base_url}/downloads/{path}?ends={expires}&signature={signature}"
+
+
+@dataclass(frozen=True)
+class _ResultLinks:
+    sign: _Signer
+    job_id: UUID
+    expires_at: datetime
+
+    def to_artifact(self, artifact: Artifact) -> str:
+        return self.sign(ARTIFACT, self.job_id, self.expires_at, artifact.name)
+
+    def to_rebuilt(self, key: str) -> str:
+        return self.sign(key, self.job_id, self.expires_at)
+
+
 class LinkSigner:
     """Signs links with the newest secret key, and verifies them against all active keys."""
 
@@ -63,20 +98,13 @@ class LinkSigner:
         self, req: falcon.asgi.Request, kind: str, resource_id: UUID, expires_at: datetime, name: str | None = None
     ) -> str:
         """Return a signed URL. Only an `ARTIFACT` has a `name`. Raise a 503 `Problem` if there is no secret key."""
-        if not self._keys:
-            raise Problem(
-                503, "no_secret_key", "Download links require PARSEGATE_SECRET_KEY. Ask the operator to set it."
-            )
-        expires = int(expires_at.timestamp())
-        signature = _signature(self._keys[0], kind, resource_id, expires, name)
-        path = f"{kind}/{resource_id}" if name is None else f"{kind}/{resource_id}/{quote(name, safe='')}"
-        return f"{self._public_url or req.prefix}/downloads/{path}?ends={expires}&signature={signature}"
+        return self._signer(req)(kind, resource_id, expires_at, name)
 
     def result_links(self, req: falcon.asgi.Request, job_id: UUID, expires_at: datetime) -> ResultLinks:
-        return ResultLinks(
-            to_artifact=lambda artifact: self.sign(req, ARTIFACT, job_id, expires_at, artifact.name),
-            to_rebuilt=lambda kind: self.sign(req, kind, job_id, expires_at),
-        )
+        return _ResultLinks(self._signer(req), job_id, expires_at)
+
+    def _signer(self, req: falcon.asgi.Request) -> _Signer:
+        return _Signer(next(iter(self._keys), None), self._public_url or req.prefix)
 
     def verify(
         self, req: falcon.asgi.Request, kind: str, resource_id: str, now: datetime, name: str | None = None
@@ -144,8 +172,11 @@ class Downloads(Resource, public=True):
             resp.stream = await stream_file(self._pool, self._store, file.path)
             resp.content_length = file.bytes
         else:
+            job = await run_in(self._pool, _linked_job, verified_id)
+            in_child = await run_in(self._pool, is_large, job)
+            body = await build_body(self._dependencies, req, job, partial(_part_pieces, job, kind), in_child=in_child)
             resp.content_type = falcon.MEDIA_JSON
-            resp.data = await run_in(self._pool, _read_part, verified_id, kind, self._store)
+            await body.send(resp)
 
 
 class ArtifactDownloads(Resource, public=True):
@@ -199,12 +230,12 @@ def _linked_job(job_id: UUID) -> Job:
     return job_with_result(job)
 
 
-def _read_part(job_id: UUID, kind: str, store: Store) -> bytes:
-    with open_parts(store, _linked_job(job_id)) as parts:
+def _part_pieces(job: Job, kind: str, store: Store) -> Iterator[bytes]:
+    with open_parts(store, job) as parts:
         content = parts.read_json(kind)
     if content is None:
-        raise NotFound(f"The result of job {job_id} has no {kind}.")
-    return content
+        raise NotFound(f"The result of job {job.job_id} has no {kind}.")
+    yield content
 
 
 def _signature(key: bytes, kind: str, resource_id: UUID, expires: int, name: str | None) -> str:

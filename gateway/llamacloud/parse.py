@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from typing import Annotated, Any, Final
 from uuid import UUID
 
@@ -27,10 +28,19 @@ from gateway.http.responses import (
     Id,
     ResponseModel,
 )
+from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
 from gateway.http.uploads import UploadReceiver
 from gateway.llamacloud.create import JobCreator, ParseFileRequest, ParseUrlRequest
-from gateway.llamacloud.expansions import Expansion, expand, join_fields, null_fields, validate_expansions
+from gateway.llamacloud.expansions import (
+    Expansion,
+    ResultLinks,
+    expand,
+    join_fields,
+    null_fields,
+    reads_content,
+    validate_expansions,
+)
 from gateway.llamacloud.links import LIFETIME_S, LinkSigner
 from gateway.llamacloud.parameters import INVALID, PAGE_SIZE, PAGE_TOKEN, parse_ids
 from gateway.llamacloud.views import (
@@ -59,6 +69,7 @@ from models.jobs.listing import JobFilter, list_jobs
 from models.jobs.records import find_job
 from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_by_job, completeness_of
+from models.storage.store import Store
 from models.tables import Job
 
 MAX_JSON: Final = 1024 * 1024
@@ -259,7 +270,15 @@ class ParseJob(Resource):
         """
         requested = EXPAND.parse(req)
         filenames = {name.strip() for name in IMAGE_FILENAMES.parse(req)}
-        headers, resp.data = await run_in(self._pool, self._build_response, req, parse_id(job_id), requested, filenames)
+        job = await run_in(self._pool, get_tenant_job, parse_id(job_id), bearer_of(req).tenant_reach)
+        names = validate_expansions(requested)
+        result_job, view, headers = await run_in(self._pool, _describe, job, names)
+        links = self._links.result_links(req, job.job_id, self._host_clock() + LIFETIME)
+        is_completed = job.state == JobState.COMPLETED
+        pieces = partial(_pieces, view, result_job if is_completed else None, names, filenames, links)
+        in_child = is_completed and reads_content(names) and await run_in(self._pool, is_large, result_job)
+        body = await build_body(self._dependencies, req, job, pieces, in_child=in_child)
+        await body.send(resp)
         resp.content_type = falcon.MEDIA_JSON
         resp.set_headers(headers)
 
@@ -278,30 +297,39 @@ class ParseJob(Resource):
         await self._eraser.delete(req, job.job_id)
         resp.media = DeletedJobResponse(id=job.job_id, project_id=tenant_project_id(job.tenant))
 
-    def _build_response(
-        self, req: falcon.asgi.Request, job_id: UUID | None, requested: Sequence[str], image_filenames: Collection[str]
-    ) -> tuple[dict[str, str], bytes]:
-        """Return the response's headers and body. Runs in the pool because a result may be large."""
-        job = result_job = get_tenant_job(job_id, bearer_of(req).tenant_reach)
-        names = validate_expansions(requested)
-        fields = null_fields(names)
-        if job.state == JobState.COMPLETED:
-            # A re-parse by the provider replaces the earlier result.
-            result_job = job_with_result(job)
-            job.provenance = result_job.provenance
-            links = self._links.result_links(req, job.job_id, self._host_clock() + LIFETIME)
-            # A job's status stays available while its result can't be read.
-            tolerated = () if fields else (ResultLost, StoreUnavailable)
-            with suppress(*tolerated), open_parts(self._store, result_job) as parts:
-                fields = expand(parts, names, image_filenames, links)
-        completeness = completeness_of(result_job)
-        view = with_parsegate_metadata(with_warnings(ParseJobResponse.from_job(job), completeness), job)
-        if "usage" in names:
-            view.usage = CreditsResponse(
-                credits=settled_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))
-            )
-        body = join_fields({"job": json.dumps(view.to_json()).encode(), **fields})
-        return _state_headers(job) | completeness_headers(completeness), body
+
+def _describe(job: Job, names: Sequence[str]) -> tuple[Job, bytes, dict[str, str]]:
+    """Return the job that holds the result, the response's field `job` as JSON, and the response's headers."""
+    result_job = job
+    if job.state == JobState.COMPLETED:
+        # A re-parse by the provider replaces the earlier result.
+        result_job = job_with_result(job)
+        job.provenance = result_job.provenance
+    completeness = completeness_of(result_job)
+    view = with_parsegate_metadata(with_warnings(ParseJobResponse.from_job(job), completeness), job)
+    if "usage" in names:
+        view.usage = CreditsResponse(
+            credits=settled_credits(job, job.state in FINAL and attempts.is_settled(job.job_id))
+        )
+    return result_job, json.dumps(view.to_json()).encode(), _state_headers(job) | completeness_headers(completeness)
+
+
+def _pieces(
+    view: bytes,
+    result_job: Job | None,
+    names: Sequence[str],
+    image_filenames: Collection[str],
+    links: ResultLinks,
+    store: Store,
+) -> Iterator[bytes]:
+    """An `ExpandedJob` as JSON. `result_job` is None unless the job has completed."""
+    fields = null_fields(names)
+    if result_job is not None:
+        # A job's status stays available while its result can't be read.
+        tolerated = () if fields else (ResultLost, StoreUnavailable)
+        with suppress(*tolerated), open_parts(store, result_job) as parts:
+            fields = expand(parts, names, image_filenames, links)
+    return join_fields({"job": view, **fields})
 
 
 class ParseCancel(Resource):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from functools import partial
 from typing import Final
 from uuid import UUID
 
@@ -26,7 +27,7 @@ from gateway.ocr.file_types import without_open_webui_id
 from gateway.ocr.inline import DATA_URL, MAX_REST_BYTES, InlineFileSplitter
 from gateway.ocr.jobs import Submitted, Work
 from gateway.ocr.model_names import MODEL_PARAMETERS, choose_model
-from gateway.ocr.pages import ResponseWriter
+from gateway.ocr.pages import ocr_response
 from gateway.ocr.request import OcrDocument, OcrRequest, invalid, parse_request
 from gateway.ocr.responses import OcrResponse
 from gateway.ocr.users import USER_HEADERS
@@ -72,7 +73,7 @@ class Ocr(Resource):
                     submitted = await self._submit_inline(req, request.document, work, inline)
                 else:
                     submitted = await self._submit_reference(req, request.document, work)
-            await self._calls.respond(req, resp, submitted, lambda result: ResponseWriter(request, result).pieces())
+            await self._calls.respond(req, resp, submitted, partial(ocr_response, request))
 
     async def _inline_file(self, req: falcon.asgi.Request, splitter: InlineFileSplitter) -> AsyncIterator[bytes]:
         max_bytes = self._settings.max_file_bytes * MAX_ENCODING_GROWTH + MAX_REST_BYTES

@@ -136,5 +136,10 @@ class ResponseWriter:
         return replace_tables(markdown, take), tables
 
 
+def ocr_response(request: OcrRequest, result: OcrResult) -> Iterator[bytes]:
+    """The response to a request, as JSON."""
+    return ResponseWriter(request, result).pieces()
+
+
 def _box_of(image: Artifact) -> Box | None:
     return enclosing_box([image.attributes.get("bbox")])

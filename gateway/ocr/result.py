@@ -6,10 +6,9 @@ The clients store whatever text they get and ignore unknown fields, so a notice 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import msgspec
 
@@ -18,6 +17,7 @@ from domain.job.documents import ParsedPage
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
+from domain.result.completeness import Completeness
 from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.margins import margin_text, with_margins
 from domain.result.stored import pages_of
@@ -72,15 +72,34 @@ class _Numbered(msgspec.Struct):
     page_number: int
 
 
+@dataclass(frozen=True, kw_only=True)
+class OcrSource:
+    """What the database says about a result. With it, reading the result needs only the store."""
+
+    job: Job
+    completeness: Completeness
+    is_simulated: bool
+    expects_local: bool
+
+    @classmethod
+    def of(cls, job: Job, expects_local: bool) -> Self:
+        return cls(
+            job=job,
+            completeness=completeness_of(job),
+            is_simulated=has_simulated_pages(job),
+            expects_local=expects_local,
+        )
+
+
 class OcrResult:
     """A job's stored result, as the OCR API reads it. Reading raises `ResultLost` or `StoreUnavailable`."""
 
-    def __init__(self, store: Store, job: Job, archive: ResultArchive | None, expects_local: bool) -> None:
-        self.job = job
+    def __init__(self, store: Store, source: OcrSource, archive: ResultArchive | None) -> None:
+        self.job = job = source.job
         self.archive = archive
-        self.completeness = completeness_of(job)
-        self.is_simulated = has_simulated_pages(job)
-        self._expects_local = expects_local
+        self.completeness = source.completeness
+        self.is_simulated = source.is_simulated
+        self._expects_local = source.expects_local
         self._pages = pages_of(read_pages(store, job)).pages
         if not any(page.success for page in self._pages):
             raise Problem(422, "no_result", f"None of the requested pages could be parsed. (Job {job.job_id})")
@@ -162,11 +181,14 @@ class OcrResult:
         return by_page
 
 
-@contextmanager
-def open_result(store: Store, job: Job, expects_local: bool) -> Iterator[OcrResult]:
-    """Open a completed job's result. Raises a 422 `Problem` if every page failed."""
-    with open_archive(store, job) as archive:
-        yield OcrResult(store, job, archive, expects_local)
+Renderer = Callable[[OcrResult], Iterable[bytes]]
+"""Yields a response's body. It must be picklable."""
+
+
+def render_result(source: OcrSource, render: Renderer, store: Store) -> Iterator[bytes]:
+    """Open a completed job's result and render it. Raises a 422 `Problem` if every page failed."""
+    with open_archive(store, source.job) as archive:
+        yield from render(OcrResult(store, source, archive))
 
 
 def notice(text: str) -> str:

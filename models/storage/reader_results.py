@@ -5,15 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
-from functools import cached_property
-from typing import Any, Final, Literal
+from dataclasses import dataclass, replace
+from typing import Any, Final, Literal, Self
 
 from domain.job.page_sets import PageSet
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.completeness import Completeness
 from domain.result.image_pages import INDEX_IN_NAME, PAGE_IN_NAME
-from domain.result.reader_format import with_notice
+from domain.result.reader_format import ReaderFormat, with_notice
 from domain.result.stored import pages_of
 from models.jobs.reader_jobs import format_of
 from models.jobs.redo import job_with_result
@@ -30,6 +29,26 @@ _NUMBERING: Final = "LlamaIndex's reader calls these options max_pages and targe
 _IMAGE_LINK: Final = re.compile(r'(?:\]\(|src=")([^\s()"\[\]]{1,300})[)"]')
 
 
+@dataclass(frozen=True)
+class ReaderSource:
+    """What the database says about a result. With it, reading the result needs only the store.
+
+    Args:
+        job: the job that holds the result, which may have redone the one that was asked for.
+        format: that of the job that was asked for.
+    """
+
+    job: Job
+    format: ReaderFormat
+    completeness: Completeness
+
+    @classmethod
+    def of(cls, requested: Job) -> Self:
+        """The source of a completed job's result."""
+        job = job_with_result(requested)
+        return cls(job, format_of(requested), reader_completeness(job))
+
+
 class ReaderResult:
     """An open result.
 
@@ -39,11 +58,15 @@ class ReaderResult:
         stored, parsed_pages: the pages as `read_pages` returns them, and as objects.
     """
 
-    def __init__(self, store: Store, requested: Job, job: Job, archive: ResultArchive | None) -> None:
-        self.job, self.archive = job, archive
-        self.stored = read_pages(store, job)
+    def __init__(self, store: Store, source: ReaderSource, archive: ResultArchive | None) -> None:
+        self.job = source.job
+        self.archive = archive
+        self.stored = read_pages(store, source.job)
         self.parsed_pages = pages_of(self.stored).pages
-        self._format = format_of(requested)
+        # The pages tell which failed even if the job's row does not.
+        failed = [page.page_number for page in self.parsed_pages if not page.success]
+        self.completeness: Completeness = {**source.completeness, "failed_pages": failed}
+        self._format = source.format
         self._pages: list[Json] | None = None
 
     def part_by_page(self, name: str) -> Mapping[int, Json]:
@@ -78,12 +101,6 @@ class ReaderResult:
                 }
             )
         return pages
-
-    @cached_property
-    def completeness(self) -> Completeness:
-        """What the result lacks. The pages tell which failed even if the job's row does not."""
-        failed = [page.page_number for page in self.parsed_pages if not page.success]
-        return {**reader_completeness(self.job), "failed_pages": failed}
 
     def separated(self, content: Content) -> str:
         """All pages with the job's page separator between them."""
@@ -137,16 +154,15 @@ class ReaderResult:
 
 
 @contextmanager
-def open_reader_result(store: Store, job: Job) -> Iterator[ReaderResult]:
+def open_reader_result(store: Store, source: ReaderSource) -> Iterator[ReaderResult]:
     """A completed job's result.
 
     Raises:
         ResultLost: it is missing or damaged.
         StoreUnavailable: the store can't be read now.
     """
-    last = job_with_result(job)
-    with open_archive(store, last) as archive:
-        yield ReaderResult(store, job, last, archive)
+    with open_archive(store, source.job) as archive:
+        yield ReaderResult(store, source, archive)
 
 
 def reader_completeness(job: Job) -> Completeness:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
-from contextlib import ExitStack, suppress
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from hashlib import sha256
-from typing import Any
+from io import BytesIO
+from typing import IO, Any
 
 from domain.errors import ResultLost
 from domain.job.coverage import result_provenance
@@ -14,21 +17,39 @@ from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.parts import StoredPart, by_provenance, decode_parts, overlay, union
 from domain.result.stored import page_fields, pages_of
+from models.db.database import reading
 from models.storage.archive_merge import pages_in_order
+from models.storage.errors import store_errors
 from models.storage.result_archive import open_archive
-from models.storage.store import Store
+from models.storage.store import CHUNK_BYTES, Store
 from models.storage.stored_parts import as_result_lost, open_joined, open_part
-from models.tables import Job
+from models.tables import Job, Result
 
 
 def read_markdown(store: Store, job: Job) -> bytes:
     """Read the result's Markdown as UTF-8. Raises `ResultLost` if it is missing or damaged."""
+    with open_markdown(store, job) as file, store_errors("read", is_local=True):
+        return file.read()
+
+
+@contextmanager
+def open_markdown(store: Store, job: Job) -> Iterator[IO[bytes]]:
+    """Open the result's Markdown, after checking it. Only a result that is still in parts is read into memory."""
     if job.parts is not None:
-        return pages_of(read_pages(store, job)).markdown.encode()
-    with as_result_lost(job.job_id):
-        content = store.read(str(job.parsed_path))
-        _verify_checksum(job, content)
-        return content
+        yield BytesIO(pages_of(read_pages(store, job)).markdown.encode())
+        return
+    with ExitStack() as stack:
+        with as_result_lost(job.job_id), store_errors("read", is_local=True):
+            file = stack.enter_context(store.open(str(job.parsed_path)))
+            _verify_checksum(job, iter(partial(file.read, CHUNK_BYTES), b""))
+            file.seek(0)
+        yield file
+
+
+def markdown_size(job: Job) -> int:
+    """The bytes of the result's Markdown, or of all its files while it is partial. It queries the database."""
+    with reading():
+        return job.partial_bytes or Result.select(Result.markdown_bytes).where(Result.job == job.job_id).scalar() or 0
 
 
 def read_pages(store: Store, job: Job) -> dict[str, Any]:
@@ -39,7 +60,7 @@ def read_pages(store: Store, job: Job) -> dict[str, Any]:
         stored: dict[str, Any] = json.loads(store.read(result_paths(str(job.parsed_path)).pages))
         parsed = pages_of(stored)
         if job.parsed_pages is not None:  # the checksum of an unpaged result is that of the original text
-            _verify_checksum(job, parsed.markdown.encode())
+            _verify_checksum(job, (piece.encode() for piece in parsed.markdown_pieces()))
         return stored
 
 
@@ -97,7 +118,10 @@ def is_intact(store: Store, job: Job) -> bool:
     return True
 
 
-def _verify_checksum(job: Job, markdown: bytes) -> None:
+def _verify_checksum(job: Job, markdown: Iterable[bytes]) -> None:
+    digest = sha256()
+    for chunk in markdown:
+        digest.update(chunk)
     # `jobs redo` replaces a local result just before the new job is marked as completed.
-    if job.provenance != Provenance.MOCK and sha256(markdown).hexdigest() != job.parsed_sha256:
+    if job.provenance != Provenance.MOCK and digest.hexdigest() != job.parsed_sha256:
         raise ValueError("The stored result does not match its checksum.")

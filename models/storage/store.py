@@ -13,6 +13,7 @@ import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -58,6 +59,11 @@ class Store:
         self.folder = location if isinstance(location, Path) else None
         self.remote = None if isinstance(location, Path) else RemoteFiles(location, patience_s, spool)
         self._root = str(self.folder)
+        self._reopen = partial(Store, url, spool=spool, patience_s=patience_s)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """Another process opens the same store anew."""
+        return self._reopen, ()
 
     def check(self) -> None:
         """Raise `StoreUnavailable` unless an object store answers."""

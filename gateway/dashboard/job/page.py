@@ -22,7 +22,7 @@ from gateway.dashboard.frame import Page, redirect, single_param
 from gateway.dashboard.html import HEADERS
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job.timeline import load_timeline
-from gateway.dashboard.job.viewer import load_view
+from gateway.dashboard.job.viewer import read_view, render_pages
 from gateway.dashboard.job_view import JOBS_PATH, JobView, shown_provenance
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
@@ -74,7 +74,10 @@ class JobPage(Page):
             resp.status = falcon.HTTP_410
             return
         source = await run_in(dependencies.pool, job_with_result, job)
-        view = await self._renderer.run("results", bearer.tenant, lambda: load_view(dependencies, source, first_page))
+        view = await read_view(dependencies, req, source, first_page)
+        if view.pages:
+            render = partial(render_pages, dependencies, source, view)
+            view.pages = await self._renderer.run("results", bearer.tenant, render)
         if isinstance(view.problem, ResultLost):
             await dependencies.enqueue("refetch_result", job_id=source.job_id)
         listed_files = None if single_param(req, "files") == "all" else MAX_LISTED_FILES

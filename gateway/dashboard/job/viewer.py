@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import pickle
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Final
+
+import falcon.asgi
 
 from domain.errors import DocumentRefused, NotFound, ResultLost, StoreUnavailable, Waiting
 from domain.job.coverage import has_readable_result
@@ -15,14 +19,19 @@ from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import pages_of
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dependencies import Dependencies
+from gateway.http.result_bodies import build_body, is_large
+from gateway.http.threads import run_in
 from gateway.http.urls import url
 from gateway.v1.results.parts import ResultParts, is_missing_on_fast_tier, open_parts
+from models.storage.store import Store
 from models.tables import Job
 from parsegate_local.file_kind import HEAD_BYTES, preview_kind
 from parsegate_local.pool import ParserInternalError
 
 PAGES_PER_VIEW: Final = 10
 MAX_PLAIN_CHARACTERS: Final = 50_000
+MAX_CHARACTERS: Final = 8_000_000
+"""How much of a page goes to the renderer. It shows far less, but does not count inline images."""
 FORMATS: Final = {
     "markdown": ("Markdown", ".md"),
     "text": ("Text", ".txt"),
@@ -44,7 +53,7 @@ class PageView:
 
     @property
     def plain(self) -> str:
-        return _content(self.page)[:MAX_PLAIN_CHARACTERS].encode(errors="replace").decode()
+        return (self.page.markdown or self.page.text)[:MAX_PLAIN_CHARACTERS].encode(errors="replace").decode()
 
 
 @dataclass
@@ -74,25 +83,44 @@ class DocumentView:
         return next(iter(self.numbers[self.start + PAGES_PER_VIEW :]), None)
 
 
-def load_view(dependencies: Dependencies, job: Job, first_page: int) -> DocumentView:
-    """Load the pages from `first_page` on. Blocks, but does not use the database."""
+async def read_view(dependencies: Dependencies, req: falcon.asgi.Request, job: Job, first_page: int) -> DocumentView:
+    """Read the pages from `first_page` on, as plain text."""
+    in_child = has_readable_result(job) and await run_in(dependencies.pool, is_large, job)
+    try:
+        body = await build_body(dependencies, req, job, partial(_pickled_view, job, first_page), in_child=in_child)
+    except StoreUnavailable as error:
+        return DocumentView(problem=error)
+    try:
+        view: DocumentView = await run_in(dependencies.pool, pickle.load, body.file)
+    finally:
+        await body.close()
+    return view
+
+
+def _pickled_view(job: Job, first_page: int, store: Store) -> Iterator[bytes]:
     view = DocumentView()
     try:
         if job.document.raw_sha256 is not None and job.replaced_by is None:
-            with suppress(NotFound), dependencies.store.open_lazily(job.document.raw_path) as content:
+            with suppress(NotFound), store.open_lazily(job.document.raw_path) as content:
                 view.has_original, view.has_preview = True, preview_kind(content.read(HEAD_BYTES)) is not None
         if has_readable_result(job):
-            with open_parts(dependencies.store, job) as parts:
+            with open_parts(store, job) as parts:
                 _add_downloads(view, parts)
                 pages = pages_of(parts.pages).pages
             view.numbers = [page.page_number for page in pages]
             view.is_unpaged = job.parsed_pages is None and len(pages) == 1
             later = (index for index, number in enumerate(view.numbers) if number >= first_page)
             view.start = next(later, max(0, len(pages) - 1))
-            view.pages = _render(dependencies, job, pages[view.start : view.start + PAGES_PER_VIEW], view.artifacts)
+            view.pages = [_plain_view(page) for page in pages[view.start : view.start + PAGES_PER_VIEW]]
     except (ResultLost, StoreUnavailable) as error:
         view.problem = error
-    return view
+    yield pickle.dumps(view)
+
+
+def _plain_view(page: ParsedPage) -> PageView:
+    markdown = page.whole_markdown if page.markdown else ""
+    beginning = replace(page, markdown=markdown[:MAX_CHARACTERS], text=page.text[:MAX_PLAIN_CHARACTERS])
+    return PageView(beginning, None, len(markdown or page.text) > MAX_PLAIN_CHARACTERS)
 
 
 def _add_downloads(view: DocumentView, parts: ResultParts) -> None:
@@ -103,28 +131,21 @@ def _add_downloads(view: DocumentView, parts: ResultParts) -> None:
     view.artifacts = sorted(archive.artifacts.values() if archive else (), key=lambda each: each.kind == IMAGE)
 
 
-def _render(
-    dependencies: Dependencies, job: Job, pages: Sequence[ParsedPage], artifacts: Sequence[Artifact]
-) -> list[PageView]:
+def render_pages(dependencies: Dependencies, job: Job, view: DocumentView) -> list[PageView]:
+    """Render the view's pages as HTML, where that is possible. Blocks, but does not use the database."""
     urls = {
         name: url(JOBS_PATH, job.job_id, "artifacts", image.name)
-        for image in artifacts
+        for image in view.artifacts
         if image.kind == IMAGE and image.is_stored and "svg" not in image.content_type.lower()
         for name in (str(image.attributes.get("filename", image.name)), image.name)
     }
     try:
-        rendered = dependencies.renderers.render_markdown([page.markdown for page in pages], urls)
+        rendered = dependencies.renderers.render_markdown([plain.page.markdown for plain in view.pages], urls)
     except (DocumentRefused, Waiting, StoreUnavailable, ParserInternalError):
-        rendered = [("", False)] * len(pages)
+        return list(view.pages)
     return [
-        PageView(page, html, is_shortened) if html.strip() else PageView(page, None, _is_too_long(page))
-        for page, (html, is_shortened) in zip(pages, rendered, strict=True)
+        PageView(plain.page, html, is_shortened or len(plain.page.markdown) == MAX_CHARACTERS)
+        if html.strip()
+        else plain
+        for plain, (html, is_shortened) in zip(view.pages, rendered, strict=True)
     ]
-
-
-def _content(page: ParsedPage) -> str:
-    return page.markdown or page.text
-
-
-def _is_too_long(page: ParsedPage) -> bool:
-    return len(_content(page)) > MAX_PLAIN_CHARACTERS

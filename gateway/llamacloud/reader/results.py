@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -14,6 +15,7 @@ from domain.reach import Reach
 from domain.result.artifacts import IMAGE
 from gateway.http.auth import bearer_of
 from gateway.http.problems import Problem
+from gateway.http.result_bodies import build_body, is_large
 from gateway.http.threads import run_in
 from gateway.llamacloud.job_metadata import job_metadata
 from gateway.llamacloud.parse import get_tenant_job
@@ -25,7 +27,8 @@ from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, send_artifact
 from gateway.v1.results.resource import MEDIA_TYPES
 from models.admin.tokens import TokenScope
 from models.jobs.redo import job_with_result
-from models.storage.reader_results import Content, open_reader_result
+from models.storage.reader_results import Content, ReaderSource, open_reader_result
+from models.storage.store import Store
 from models.tables import Job
 
 TEXTS: Final[Mapping[str, Content]] = {"markdown": "md", "text": "text"}
@@ -40,6 +43,8 @@ _RESULT: Final = {**_DOWNLOAD, JSON: dict[str, Any]}
 
 class ReaderResult(Resource):
     """``GET job/{job_id}/result/{kind}``."""
+
+    is_raw = False
 
     @requires(TokenScope.READ)
     @operation("readerResult", {200: ResponseSpec(_RESULT)}, errors=(400, 404))
@@ -58,18 +63,20 @@ class ReaderResult(Resource):
         if kind in FILES:
             result_job = await run_in(self._pool, job_with_result, job)
             await send_artifact(resp, self._dependencies, result_job, lambda artifact: artifact.kind == FILES[kind])
-        else:
-            resp.data, resp.content_type = await run_in(self._pool, self._render, job, kind)
-
-    def _render(self, job: Job, kind: str) -> tuple[bytes, str]:
-        with open_reader_result(self._store, job) as result:
-            content = {kind: result.separated(TEXTS[kind])} if kind in TEXTS else {"pages": json_pages(result)}
-            metadata = job_metadata(result.job, result.archive, len(result.parsed_pages)) | result.completeness
-        return json.dumps({**content, "job_metadata": metadata}).encode(), JSON
+            return
+        source = await run_in(self._pool, ReaderSource.of, job)
+        is_raw = self.is_raw and kind in TEXTS
+        pieces = partial(_raw_pieces if is_raw else _json_pieces, source, kind)
+        in_child = await run_in(self._pool, is_large, source.job)
+        body = await build_body(self._dependencies, req, job, pieces, in_child=in_child)
+        resp.content_type = MEDIA_TYPES[kind] if is_raw else JSON
+        await body.send(resp)
 
 
 class ReaderRawResult(ReaderResult):
     """``GET job/{job_id}/result/raw/{kind}``."""
+
+    is_raw = True
 
     @requires(TokenScope.READ)
     @operation(
@@ -85,12 +92,6 @@ class ReaderRawResult(ReaderResult):
             NotFound, Problem: as for `ReaderResult`.
         """
         await super().on_get(req, resp, job_id, kind)
-
-    def _render(self, job: Job, kind: str) -> tuple[bytes, str]:
-        if kind not in TEXTS:
-            return super()._render(job, kind)
-        with open_reader_result(self._store, job) as result:
-            return result.continuous(TEXTS[kind]).encode(), MEDIA_TYPES[kind]
 
 
 class ReaderImage(Resource):
@@ -110,6 +111,18 @@ class ReaderImage(Resource):
         await send_artifact(
             resp, self._dependencies, result_job, lambda image: (image.kind, image.name) == (IMAGE, name)
         )
+
+
+def _json_pieces(source: ReaderSource, kind: str, store: Store) -> Iterator[bytes]:
+    with open_reader_result(store, source) as result:
+        content = {kind: result.separated(TEXTS[kind])} if kind in TEXTS else {"pages": json_pages(result)}
+        metadata = job_metadata(result.job, result.archive, len(result.parsed_pages)) | result.completeness
+    yield json.dumps({**content, "job_metadata": metadata}).encode()
+
+
+def _raw_pieces(source: ReaderSource, kind: str, store: Store) -> Iterator[bytes]:
+    with open_reader_result(store, source) as result:
+        yield result.continuous(TEXTS[kind]).encode()
 
 
 def _get_completed_job(job_id: UUID | None, reach: Reach) -> Job:

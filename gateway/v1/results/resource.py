@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from functools import partial
 from hashlib import sha256
 from typing import Any, Final, Literal
 from uuid import UUID
@@ -32,6 +33,7 @@ from gateway.http.responses import (
     Truncated,
     Warnings,
 )
+from gateway.http.result_bodies import Body, build_body, is_large, open_body
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
@@ -41,7 +43,7 @@ from gateway.v1.results.provenance import SIMULATED_HEADER, provenance_headers
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_of
-from models.storage.results import read_markdown, read_pages
+from models.storage.results import open_markdown, read_markdown, read_pages
 from models.storage.store import Store
 from models.tables import Job
 
@@ -166,8 +168,7 @@ class Result(Resource):
         if any(tag in ("*", etag) for tag in req.if_none_match or ()):
             resp.status = falcon.HTTP_304
         else:
-            content = await run_in(self._pool, render, job, format_name, self._store)
-            _send(req, resp, content, etag)
+            await _send(req, resp, await self._body(req, job, format_name, completeness), etag)
             resp.content_type = MEDIA_TYPES[format_name]
         resp.etag = etag
         resp.set_headers(completeness_headers(completeness))
@@ -175,20 +176,28 @@ class Result(Resource):
         # Caches may store the result but must revalidate it with the ETag.
         resp.set_header("Cache-Control", "private, no-cache")
 
+    async def _body(self, req: falcon.asgi.Request, job: Job, format_name: str, completeness: Completeness) -> Body:
+        if format_name == "markdown" and job.parts is None:
+            return await open_body(self._dependencies, open_markdown(self._store, job))
+        pieces = partial(_pieces, job, format_name, completeness)
+        return await build_body(self._dependencies, req, job, pieces, in_child=await run_in(self._pool, is_large, job))
 
-def _send(req: falcon.asgi.Request, resp: falcon.asgi.Response, content: bytes, etag: str) -> None:
-    """Send the content, or the requested byte range unless `If-Range` names another version."""
+
+async def _send(req: falcon.asgi.Request, resp: falcon.asgi.Response, body: Body, etag: str) -> None:
+    """Send the body, or the requested byte range unless `If-Range` names another version."""
     resp.set_header("Accept-Ranges", "bytes")
     condition = header_text(req, "If-Range")
     is_current = condition is None or condition == f'"{etag}"'
-    byte_range = parse_range(header_text(req, "Range"), len(content)) if is_current else None
-    if byte_range is None:
-        resp.data = content
-        return
-    first, last = byte_range
-    resp.status = falcon.HTTP_206
-    resp.set_header("Content-Range", f"bytes {first}-{last}/{len(content)}")
-    resp.data = content[first : last + 1]
+    try:
+        byte_range = parse_range(header_text(req, "Range"), body.size) if is_current else None
+    except Problem:
+        await body.close()
+        raise
+    if byte_range is not None:
+        first, last = byte_range
+        resp.status = falcon.HTTP_206
+        resp.set_header("Content-Range", f"bytes {first}-{last}/{body.size}")
+    await body.send(resp, byte_range)
 
 
 def get_completed_job(job_id: UUID, bearer: Bearer) -> Job:
@@ -205,7 +214,7 @@ def get_completed_job(job_id: UUID, bearer: Bearer) -> Job:
     return job
 
 
-def render(job: Job, format_name: str, store: Store) -> bytes:
+def _pieces(job: Job, format_name: str, completeness: Completeness, store: Store) -> Iterator[bytes]:
     """Render a completed job's result in one of the `MEDIA_TYPES` formats.
 
     Raises:
@@ -213,20 +222,22 @@ def render(job: Job, format_name: str, store: Store) -> bytes:
         ResultLost: the stored result is missing or damaged.
         StoreUnavailable: the store cannot be read.
     """
-    if format_name == "markdown":
-        return read_markdown(store, job)
-    if format_name == "text":
-        return pages_of(read_pages(store, job)).text.encode()
     job_fields = {
         "job_id": str(job.job_id),
         "document_id": str(job.document.given_id),
         "provenance": job.provenance,
-        **completeness_of(job),
+        **completeness,
     }
-    with open_parts(store, job) as parts:
-        return (
-            _render_pages(parts, job_fields) if format_name == "json" else _render_part(parts, format_name, job_fields)
-        )
+    if format_name == "markdown":
+        yield read_markdown(store, job)
+    elif format_name == "text":
+        yield pages_of(read_pages(store, job)).text.encode()
+    else:
+        with open_parts(store, job) as parts:
+            if format_name == "json":
+                yield _render_pages(parts, job_fields)
+            else:
+                yield _render_part(parts, format_name, job_fields)
 
 
 def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:

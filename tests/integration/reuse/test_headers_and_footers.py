@@ -52,7 +52,7 @@ def assert_comes_back(site, job_id):
     assert markdown_of(site, job_id) == before
 
 
-@pytest.mark.parametrize("routing", ["off", "auto"])
+@pytest.mark.parametrize("routing", ["provider", "auto"])
 def test_the_documents_markdown_has_them_and_each_page_stays_as_the_provider_sent_it(site, routing):
     job_id = parse(site, mixed_pdf("TpT"), routing=routing)
 
@@ -66,7 +66,7 @@ def test_the_documents_markdown_has_them_and_each_page_stays_as_the_provider_sen
     assert_comes_back(site, job_id)
 
 
-@pytest.mark.parametrize("routing", ["off", "auto"])
+@pytest.mark.parametrize("routing", ["provider", "auto"])
 def test_an_earlier_result_keeps_its_checksum_and_is_fetched_again(site, routing):
     with earlier_release():
         job_id = parse(site, mixed_pdf("TpT"), routing=routing)
@@ -87,18 +87,18 @@ def test_pages_that_are_copied_from_an_earlier_result_get_them(site, earlier, wa
     assert markdown_of(site, copy) == expected_markdown(site, copy, 3)
     assert markdown_of(site, source) == before
     assert_comes_back(site, copy)
-    assert site.world.stats()["credits_billed"] == 3 * 3
+    assert site.world.stats()["credits_billed"] == 3
 
 
 def test_a_split_job_that_an_earlier_release_began_gets_them_on_every_page(site):
-    daily_budget(site, 6)
+    daily_budget(site, 10)
     with earlier_release():
-        job_id = submit(site, mixed_pdf("TTT"), over_budget="split")
+        job_id = submit(site, 15, split="true")
         assert run(site, job_id)["state"] == "deferred"
     next_day(site)
 
     assert run(site, job_id)["state"] == "completed"
-    assert markdown_of(site, job_id) == expected_markdown(site, job_id, 3)
+    assert markdown_of(site, job_id) == expected_markdown(site, job_id, 15)
     assert_comes_back(site, job_id)
 
 
