@@ -97,7 +97,7 @@ def _cases(server: Server, size: int) -> Iterator[tuple[str, Sequence[Request]]]
         return partial(server.read, "PUT", "/process", _csv(size, number), {"X-Filename": "orders.csv"})
 
     yield "`/process`, with parsing", [process(0)]
-    job_id = server.http.get("/v1/documents").json()["documents"][0]["job_id"]
+    job_id = server.http.get("/v1/documents").json()["items"][0]["job_id"]
     reads = {name: partial(server.read, "GET", path.format(job_id)) for name, path in READS.items()}
     yield from ((name, [read]) for name, read in reads.items())
     document = {"type": "document_url", "document_url": f"data:text/csv;base64,{b64encode(_csv(size, 0)).decode()}"}

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.states import Provenance
+
+SLICE_CHARACTERS: Final = 1024 * 1024
+"""A text file is one page. Encoding it at once would take several times its size, and stall the other threads."""
 
 
 def encode_pages(parsed: ParsedDocument, provenance: Provenance, truncated: bool) -> bytes:
@@ -22,8 +25,34 @@ def page_chunks(
     yield f'{{"provenance":"{provenance.value}","truncated":{json.dumps(truncated)},{pending}"pages":['.encode()
     for index, page in enumerate(parsed.pages):
         fields = page_fields(page)
-        yield (("," if index else "") + json.dumps(fields, ensure_ascii=False, separators=(",", ":"))).encode()
+        if index:
+            yield b","
+        if len(page.markdown) + len(page.text) <= SLICE_CHARACTERS:
+            yield _encode(fields)
+        else:
+            yield from _encode_in_slices(fields)
     yield b"]}"
+
+
+def slices(text: str) -> Iterator[str]:
+    """A text in pieces of at most `SLICE_CHARACTERS`."""
+    return (text[start : start + SLICE_CHARACTERS] for start in range(0, len(text), SLICE_CHARACTERS))
+
+
+def _encode(value: object) -> bytes:
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()
+
+
+def _encode_in_slices(fields: Mapping[str, object]) -> Iterator[bytes]:
+    for position, (name, value) in enumerate(fields.items()):
+        yield b"%b%b:" % (b"," if position else b"{", _encode(name))
+        if isinstance(value, str):
+            yield b'"'
+            yield from (_encode(piece)[1:-1] for piece in slices(value))
+            yield b'"'
+        else:
+            yield _encode(value)
+    yield b"}"
 
 
 def page_fields(page: ParsedPage) -> dict[str, Any]:

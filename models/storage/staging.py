@@ -17,7 +17,7 @@ from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.missing_files import has_missing_files
 from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
-from domain.result.stored import page_chunks
+from domain.result.stored import page_chunks, slices
 from models.jobs.records import StoredFile
 from models.storage.merging import StoredArchive, as_one, open_archive_of, with_archived_margins, with_provenance
 from models.storage.placement import placing
@@ -231,7 +231,7 @@ def _is_truncated(job: Job, part: Part, *, page_count: int) -> bool:
 def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes]:
     """A result's Markdown in UTF-8. A result that came in one piece stays as it came: its sender knows its hash."""
     pieces = parsed.markdown_pieces() if is_paged else [parsed.pages[0].markdown or parsed.pages[0].text]
-    return (piece.encode() for piece in pieces)
+    return (part.encode() for piece in pieces for part in slices(piece))
 
 
 def _write(store: Store, path: str, chunks: Iterable[bytes]) -> StoredFile:
