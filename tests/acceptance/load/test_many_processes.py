@@ -17,6 +17,7 @@ import pytest
 from models.db.database import close_connection, open_database
 from models.tables import LedgerEntry
 from tests.support.money import pdf
+from tests.support.provider.simulator_control import body_of
 from tests.support.system.installation import Start, installation, run_to_end
 
 pytestmark = pytest.mark.tier("full")
@@ -85,7 +86,9 @@ def test_concurrent_overlapping_selections_pay_for_each_page_once(start_program,
         assert httpx.get(f"{system.simulator_url}/_sim/stats").json()["credits_billed"] == 24
         for job_id, pages in zip(job_ids, selections, strict=True):
             result = system.http.get(f"/v1/documents/{job_id}/result?format=json").raise_for_status().json()
-            assert [page["text"].strip() for page in result["pages"]] == [f"This is page {number}." for number in pages]
+            assert [body_of(page["text"]) for page in result["pages"]] == [
+                f"This is page {number}." for number in pages
+            ]
 
 
 @pytest.mark.timeout(300)

@@ -10,7 +10,7 @@ import pytest
 
 from gateway.llamacloud.reader.options import OPTIONS
 from tests.support.docs.compatibility_page import listed
-from tests.support.provider.simulator_control import make_pdf, rich_pdf
+from tests.support.provider.simulator_control import body_of, make_pdf, rich_pdf
 from tests.support.system.processes import Program
 from tests.support.system.raw_server import RawServer, answering, reply
 
@@ -50,7 +50,8 @@ def test_load_data_gives_one_document_for_each_page(got):
     assert got["url"] == got["partitioned"] == got["default"]
     assert got["selected"] == [first, third]
     assert len(got["fast"]) == 3
-    assert [text.strip() for text in got["failed_page"]] == ["apple", "", "cherry"]
+    apple, failed, cherry = (text.strip() for text in got["failed_page"])
+    assert (body_of(apple), failed, body_of(cherry)) == ("apple", "", "cherry")
 
 
 def test_a_refused_option_raises_with_its_name(got):

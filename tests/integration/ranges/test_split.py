@@ -12,7 +12,7 @@ from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
 from tests.support.provider.proxy import PARSE
 from tests.support.provider.scenarios import advance
-from tests.support.provider.simulator_control import make_pdf
+from tests.support.provider.simulator_control import body_of, make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 
@@ -31,7 +31,7 @@ def test_a_document_above_the_daily_budget_is_parsed_over_several_days(site, ask
     assert (job["state"], job["credits"], job["truncated"], job["warnings"]) == ("completed", 25, False, [])
     assert asked == ["1-10", "11-20", "21-25"]
     pages = result(site, job_id)["pages"]
-    assert [(page["text"].strip(), page["provenance"]) for page in pages] == [
+    assert [(body_of(page["text"]), page["provenance"]) for page in pages] == [
         (f"This is page {number}.", "real") for number in range(1, 26)
     ]
     assert site.world.stats()["credits_billed"] == 25

@@ -16,6 +16,7 @@ from tests.integration.reuse.test_reuse_by_page import select
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, page_numbers, result, retry, run, submit
+from tests.support.provider.simulator_control import body_of
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.serving_site import changing_results
 
@@ -243,7 +244,7 @@ def test_a_selection_that_the_provider_numbers_from_one_gets_the_documents_numbe
     assert page_numbers(site, selection) == page_numbers(site, selection, "items") == [2, 3, 4]
     whole = run(site, submit(site, content, tier="cost_effective"))["job_id"]
     assert asked == ["2-4", "1,5"]
-    assert [page["text"].strip() for page in result(site, whole)["pages"]] == [
+    assert [body_of(page["text"]) for page in result(site, whole)["pages"]] == [
         f"This is page {number}." for number in range(1, 6)
     ]
 

@@ -19,6 +19,7 @@ from models.tables import Job
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, result, retry, run, submit
+from tests.support.provider.simulator_control import body_of
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.serving_site import changing_results
 
@@ -118,7 +119,7 @@ def test_two_pages_of_a_parsed_document_are_free_and_outlive_it(site, asked):
     assert get_snapshot(uuid_of(job["job_id"])).attempts == ()
     site.http.delete(f"/v1/documents/{whole}").raise_for_status()
     site.world.drain()
-    assert [page["text"].strip() for page in result(site, job["job_id"])["pages"]] == [
+    assert [body_of(page["text"]) for page in result(site, job["job_id"])["pages"]] == [
         "This is page 2.",
         "This is page 4.",
     ]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -15,6 +16,7 @@ from llama_cloud import LlamaCloud
 from llama_cloud.types import ParsingGetResponse
 from PIL import Image
 
+from llamaparse.simulator.results.outputs import HEADER
 from tests.support import waiting
 
 API_KEY = "llx-conformance"
@@ -162,6 +164,13 @@ def credits_of(sdk: LlamaCloud, job_id: str) -> float | None:
     usage = finished(sdk, job_id, ["usage"]).job.usage
     assert usage is not None
     return usage.credits
+
+
+def body_of(text: str) -> str:
+    """The text or Markdown of a simulated page, after checking and removing its header and footer."""
+    page = re.fullmatch(rf"{HEADER}\s*(.*?)\s*Page \d+ of \d+", text, re.DOTALL)
+    assert page is not None, text
+    return page[1]
 
 
 def make_pdf(path: Path, pages: Sequence[str | None], *, password: str | None = None) -> Path:

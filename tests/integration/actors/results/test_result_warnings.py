@@ -13,7 +13,7 @@ from models.tables import Job
 from parsegate.cli import cli
 from tests.integration.gateway.dashboard.test_access import visit
 from tests.support.provider.proxy import provider_proxy
-from tests.support.provider.simulator_control import EFFECTIVE, make_pdf
+from tests.support.provider.simulator_control import EFFECTIVE, body_of, make_pdf
 from tests.support.samples import drawn_pages
 from tests.support.serving_site import changing_results, site_of
 from tests.support.waiting import until
@@ -153,7 +153,7 @@ def test_submit_warns_and_can_ask_for_the_missing_pages(site, hooks, tmp_path):
     assert json.loads(first.stdout)[0]["warnings"][0] in first.stderr
     hooks.on_response = changing_results(lambda result: None)
     (job,) = json.loads(submit("--target-pages", "2").stdout)
-    assert site.http.get(f"/v1/documents/{job['job_id']}/result?format=text").text == "Two."
+    assert body_of(site.http.get(f"/v1/documents/{job['job_id']}/result?format=text").text) == "Two."
     assert json.loads(submit("--max-pages", "2").stdout)[0]["parsed_pages"] == 2
 
 

@@ -186,7 +186,7 @@ def test_json_has_the_providers_parts_under_v1s_names(reader):
     }
     reader.files.files["/lines"] = json.dumps(grounded).encode()
     (page,) = reader.get(reader.parse(max_pages="1"), "/result/json").json()["pages"]
-    expected = {"page": 1, "md": "Body", "width": 612, "height": 792, "confidence": 0.9, "later": 7}
+    expected = {"page": 1, "md": "H\n\nBody\n\nF", "width": 612, "height": 792, "confidence": 0.9, "later": 7}
     expected |= {"printedPageNumber": "iv", "pageHeaderMarkdown": "H", "pageFooterMarkdown": "F"}
     assert page.items() >= (expected | {"links": [{"url": "b", "text": "a"}]}).items()
     first, second, _ = page["items"]

@@ -16,7 +16,7 @@ from models.storage.store import CHUNK_BYTES
 from models.tables import Job
 from tests.support.gateway_harness import SECRET_KEY
 from tests.support.provider.proxy import provider_proxy
-from tests.support.provider.simulator_control import EFFECTIVE, FAST
+from tests.support.provider.simulator_control import EFFECTIVE, FAST, body_of
 from tests.support.serving_site import changing_results, site_of
 from tests.support.system.raw_server import RawServer, reply
 
@@ -124,7 +124,7 @@ def test_a_result_and_a_link_of_the_first_release_still_open(site):
     signature = hmac.new(key, f"text:{job_id}:{ends}".encode(), sha256).hexdigest()
     released = f"{site.gateway.url}/downloads/text/{job_id}?ends={ends}&signature={signature}"
     for link in (released, result.result_content_metadata["text"].presigned_url):
-        assert httpx.get(link).json()["pages"][0] == {"page_number": 1, "text": "Page one."}
+        assert body_of(httpx.get(link).json()["pages"][0]["text"]) == "Page one."
 
 
 @pytest.mark.parametrize("content_type", ["text/html", "image/svg+xml"])

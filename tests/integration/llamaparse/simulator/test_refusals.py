@@ -25,6 +25,7 @@ from tests.support.provider.simulator_control import (
     FAST,
     Clock,
     Provider,
+    body_of,
     credits_of,
     finished,
     make_pdf,
@@ -265,7 +266,7 @@ def test_blank_page_is_not_a_failure(sdk: LlamaCloud, tmp_path: Path) -> None:
     done = finished(sdk, parse(sdk, upload(sdk, make_pdf(tmp_path / "gap.pdf", ["before", "", "after"]))), ["text"])
     assert done.job.status == "COMPLETED"
     assert done.text is not None
-    assert [page.text for page in done.text.pages] == ["before", "", "after"]
+    assert [body_of(page.text) for page in done.text.pages] == ["before", "", "after"]
 
 
 # Other formats
@@ -345,7 +346,7 @@ def test_a_long_text_counts_as_several_pages(sdk: LlamaCloud, tmp_path: Path) ->
     done = finished(sdk, parse(sdk, file, **FAST), ["text"])
     assert done.text is not None
     assert len(done.text.pages) == 4
-    assert "\n".join(page.text for page in done.text.pages).splitlines() == lines
+    assert "\n".join(body_of(page.text) for page in done.text.pages).splitlines() == lines
 
 
 def test_non_office_archive_is_unsupported(sdk: LlamaCloud, tmp_path: Path) -> None:

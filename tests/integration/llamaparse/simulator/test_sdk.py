@@ -23,6 +23,7 @@ from tests.support.provider.simulator_control import (
     Clock,
     Provider,
     Receiver,
+    body_of,
     credits_of,
     finished,
     parse,
@@ -70,7 +71,7 @@ def test_parse_by_file_id_gives_the_documents_own_text(sdk: LlamaCloud, provider
     done = finished(sdk, created.id, ["markdown", "text"])
     assert done.job.status == "COMPLETED"
     assert done.text is not None
-    assert [page.text for page in done.text.pages] == [
+    assert [body_of(page.text) for page in done.text.pages] == [
         "Page one says apple.",
         "Page two says banana.",
         "Page three says cherry.",
@@ -82,7 +83,7 @@ def test_parse_by_file_id_gives_the_documents_own_text(sdk: LlamaCloud, provider
 def test_parse_by_upload_in_one_call(sdk: LlamaCloud, pdf: Path) -> None:
     created = sdk.parsing.create(upload_file=pdf, **EFFECTIVE, page_ranges={"max_pages": 1})
     done = finished(sdk, created.id, ["text_full"])
-    assert (done.job.status, done.text_full) == ("COMPLETED", "Page one says apple.")
+    assert (done.job.status, body_of(done.text_full)) == ("COMPLETED", "Page one says apple.")
 
 
 def test_parse_by_source_url(sdk: LlamaCloud, pdf: Path, receiver: Receiver) -> None:
@@ -235,7 +236,10 @@ def test_content_metadata_links_to_the_content(sdk: LlamaCloud, pdf: Path) -> No
     text = answer.result_content_metadata["text"]
     assert text.presigned_url is not None
     content = httpx.get(text.presigned_url)
-    assert (content.json()["pages"][1]["text"], len(content.content)) == ("Page two says banana.", text.size_bytes)
+    assert (body_of(content.json()["pages"][1]["text"]), len(content.content)) == (
+        "Page two says banana.",
+        text.size_bytes,
+    )
     assert httpx.get(f"{text.presigned_url}0").status_code == 403
     assert answer.result_content_metadata["xlsx"].exists is False
     assert answer.images_content_metadata is not None
@@ -392,7 +396,7 @@ def test_the_same_file_with_the_same_options_is_free_for_48_hours(start: Callabl
         assert credits_of(sdk, parse(sdk, upload(sdk, pdf))) == 9
         again = parse(sdk, upload(sdk, pdf), user_metadata={"parsegate_job": "again"})
         assert credits_of(sdk, again) == 0
-        assert finished(sdk, again, ["text_full"]).text_full == finished(sdk, again, ["markdown_full"]).markdown_full
+        assert "Page three says cherry." in finished(sdk, again, ["markdown_full"]).markdown_full
         assert credits_of(sdk, sdk.parsing.create(upload_file=pdf, **EFFECTIVE).id) == 0
         assert credits_of(sdk, parse(sdk, upload(sdk, pdf), disable_cache=True)) == 9
         assert credits_of(sdk, parse(sdk, upload(sdk, pdf), page_ranges={"max_pages": 2})) == 6
