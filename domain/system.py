@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import mmap
 import os
@@ -49,6 +50,14 @@ def copy_file(source: int, target: int) -> None:
             copied += sent
     while chunk := os.pread(source, _CHUNK_BYTES, copied):
         copied += os.write(target, chunk)
+
+
+def move_to_memory(descriptor: int) -> None:
+    """Replace a descriptor's file with an empty one in memory. Raise `OSError` if the system has no such files."""
+    if not hasattr(os, "memfd_create"):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+    with open(os.memfd_create("document"), "wb") as empty:
+        os.dup2(empty.fileno(), descriptor, inheritable=False)
 
 
 def real_path_of(descriptor: int, opened_as: Path) -> Path:

@@ -97,7 +97,7 @@ class Child:
     def __init__(self, memory_bytes: int, max_resident_bytes: int, stall_s: float, sandbox: Sandbox) -> None:
         self._memory_bytes = memory_bytes
         self._stall_s = stall_s
-        self.is_usable = False
+        self.is_usable = True
         self.has_parsed = False
         try:
             with ExitStack() as held:

@@ -18,7 +18,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from tempfile import TemporaryDirectory, TemporaryFile
 from typing import IO, Any, BinaryIO, Final
@@ -113,13 +113,13 @@ class ParserPool:
             self.missing_confinement()
 
     def missing_confinement(self) -> list[str]:
-        """Start a child, and return the parts of the sandbox that this system lacks, in words.
+        """Start a child if none is idle, and return the parts of the sandbox that this system lacks, in words.
 
         Raises:
             BadSetting: there are some, and the sandbox is required.
             StoreUnavailable: no child could be started.
         """
-        with closing(self._start_child()) as child:
+        with self._borrow_child(to_parse=False) as child:
             return child.missing
 
     def parse(

@@ -143,6 +143,7 @@ def _embedded(
                 serving(settings, EmbeddedPublisher(broker.send, pool, context.clock), pool, listener)
             )
             return
+        context.parsers.missing_confinement()  # If no parser can start, say so instead of letting every job wait.
         recover_after_restart(context)
         if is_simulated:
             resend_simulated(context)

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory, gettempdir
 from typing import BinaryIO, Final
 
 from domain.errors import StoreUnavailable
-from domain.system import copy_file, path_to_reopen
+from domain.system import copy_file, move_to_memory, path_to_reopen
 
 _copies: Final[dict[tuple[int, ...], Path]] = {}
 _held: Final = ExitStack()
@@ -24,7 +26,7 @@ def name_pdf(content: BinaryIO, stack: ExitStack) -> Path:
     """Return a path with the same content. It is valid until `stack` closes.
 
     Raises:
-        StoreUnavailable: the temporary folder is full or missing.
+        StoreUnavailable: there is no room for the copy.
     """
     try:
         return _name(content, stack)
@@ -43,11 +45,7 @@ def _name(content: BinaryIO, stack: ExitStack) -> Path:
     try:
         descriptor = content.fileno()
     except OSError:  # It is in memory.
-        path, copy = _new_file(stack)
-        content.seek(0)
-        shutil.copyfileobj(content, copy)
-        copy.flush()
-        return path
+        return _copy(partial(_write, content), stack)
     if (target := path_to_reopen(descriptor)) is not None:
         path = _new_path(stack)
         path.symlink_to(target)
@@ -56,9 +54,7 @@ def _name(content: BinaryIO, stack: ExitStack) -> Path:
     if identity not in _copies:
         discard_copies()
         _held.callback(os.close, os.dup(descriptor))  # While the file is open, no other one can get its inode.
-        path, copy = _new_file(_held)
-        copy_file(descriptor, copy.fileno())
-        _copies[identity] = path
+        _copies[identity] = _copy(partial(copy_file, descriptor), _held)
     return _copies[identity]
 
 
@@ -71,11 +67,24 @@ def _new_path(stack: ExitStack) -> Path:
     return Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
 
 
-def _new_file(stack: ExitStack) -> tuple[Path, BinaryIO]:
-    """Open an empty file. If possible its path is only a link, so that a crash leaves no document behind."""
+def _write(content: BinaryIO, descriptor: int) -> None:
+    content.seek(0)
+    with open(descriptor, "wb", closefd=False) as copy:
+        shutil.copyfileobj(content, copy)
+
+
+def _copy(write: Callable[[int], None], stack: ExitStack) -> Path:
+    """Write a temporary file. If possible its path is only a link, so that a crash leaves no document behind."""
     path = _new_path(stack)
     file = stack.enter_context(path.open("wb"))
-    if (target := path_to_reopen(file.fileno())) is not None:
-        path.unlink()
-        path.symlink_to(target)
-    return path, file
+    if (target := path_to_reopen(file.fileno())) is None:
+        write(file.fileno())
+        return path
+    path.unlink()
+    path.symlink_to(target)
+    try:
+        write(file.fileno())
+    except OSError:  # The folder is full.
+        move_to_memory(file.fileno())
+        write(file.fileno())
+    return path

@@ -30,6 +30,7 @@ _ALLOWED: Final = (
     "mkdir:83: mkdirat:258:34 rmdir:84: unlink:87: unlinkat:263:35 symlink:88: symlinkat:266:36 "
     # Memory
     "brk:12:214 mmap:9:222 munmap:11:215 mremap:25:216 mprotect:10:226 madvise:28:233 membarrier:324:283 "
+    "memfd_create:319:279 "
     # Threads and programs
     "clone:56:220 fork:57: vfork:58: execve:59:221 exit:60:93 exit_group:231:94 wait4:61:260 waitid:247:95 "
     "futex:202:98 rseq:334:293 set_tid_address:218:96 set_robust_list:273:99 arch_prctl:158: prctl:157:167 "

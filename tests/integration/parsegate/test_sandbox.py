@@ -1,5 +1,6 @@
 """What the parser's child can reach, tried from inside it on this test's own marker files, listeners and process."""
 
+import errno
 import io
 import json
 import os
@@ -12,8 +13,10 @@ import pytest
 
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import read_settings
+from domain.system import copy_file, path_to_reopen
 from parsegate.demo.documents import SAMPLES, sample_path
 from parsegate.doctor import checks
+from parsegate_local.pdf import named_file
 from parsegate_local.pool import ParserPool
 from tests.support.waiting import until
 
@@ -173,6 +176,32 @@ def test_a_missing_temporary_folder_is_named_as_the_cause(tmp_path, home):
             pool.count(document, "notes.txt")
     with pytest.raises(BadSetting, match="TMPDIR"):
         ParserPool()
+
+
+@pytest.mark.parametrize("command", ["up --port 0", "parse notes.txt", "quote notes.txt"])
+def test_a_parser_that_cannot_start_ends_the_command_with_the_cause(command, start_program, tmp_path):
+    (tmp_path / "notes.txt").write_text("A note.")
+    (tmp_path / "broken").mkdir()
+    (tmp_path / "broken" / "sitecustomize.py").write_text(
+        "import sys\nif 'parsegate_local.child' in sys.orig_argv:\n    sys.modules['olefile'] = None"
+    )
+    program = start_program(*command.split(), environment={"PYTHONPATH": str(tmp_path / "broken")})
+    assert program.wait() != 0
+    assert "olefile" in program.output
+
+
+def test_a_copy_that_does_not_fit_in_the_folder_is_made_in_memory(tmp_path, monkeypatch):
+    def fail_on_disk(source, target):
+        if os.fstat(target).st_dev == tmp_path.stat().st_dev:
+            os.write(target, b"the first part of a longer file")
+            raise OSError(errno.ENOSPC, "full")
+        copy_file(source, target)
+
+    monkeypatch.setattr(named_file, "copy_file", fail_on_disk)
+    monkeypatch.setattr(named_file, "path_to_reopen", lambda fd: None if fd == file.fileno() else path_to_reopen(fd))
+    with open("notes.txt", "rb") as file, ExitStack() as stack:
+        stack.callback(named_file.discard_copies)
+        assert named_file.name_pdf(file, stack).read_text() == "marker"
 
 
 def test_a_new_installation_is_compiled_before_the_child_is_confined(tmp_path, monkeypatch):
