@@ -15,6 +15,7 @@ from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from parsegate_local.classifier.graphics import ArtworkCounter, Graphics, judge_graphics
 from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
 from parsegate_local.file_kind import file_kind
+from parsegate_local.pdf.bookmarks import read_bookmarks
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, open_pdf
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
@@ -109,7 +110,7 @@ class _Classifier:
                 continue
             words.learn(draft.lines)
             if draft.is_typeset:
-                outline.learn(draft.headings)
+                outline.learn(draft.parts)
             self._reasons[number] = _reason(evidence, draft, graphics)
             is_easy = PageClass(number, self._reasons[number]).is_easy
             artwork.add(number, evidence, is_easy=is_easy)
@@ -121,11 +122,12 @@ class _Classifier:
         fonts = FontChecker()
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
         with open_pdf(self._content) as document:
+            bookmarks = read_bookmarks(document)
             for number in numbers:
                 self._steps.begin([number])
                 try:
                     evidence = examine_page(document, number, fonts)
-                    draft = draft_page(evidence)
+                    draft = draft_page(evidence, bookmarks[number])
                 except PAGE_ERRORS:
                     continue
                 del evidence.glyphs[1:]  # they take most of the memory, and now it only matters that there are some
@@ -150,7 +152,7 @@ class _Classifier:
                 reasons[number] = PageReason.PICTURE
                 continue
             draft.notes += dict.fromkeys(filter(None, stamps))
-            self._outline.set_levels(draft.headings)
+            self._outline.set_levels(draft.parts)
             page = draft.write(number, self._vocabulary)
             if draft.doubts:
                 reasons[number] = PageReason.LAYOUT

@@ -10,6 +10,7 @@ from typing import Final
 
 from domain.job.documents import ParsedPage
 from parsegate_local.clean_text import clean
+from parsegate_local.pdf.bookmarks import Bookmark
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ink.examine import Evidence
@@ -22,6 +23,7 @@ from parsegate_local.pdf.layout.grids import Grid, find_grids
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.running import find_bodies
+from parsegate_local.pdf.layout.underlines import mark_underlined
 from parsegate_local.pdf.layout.words import Word, build_words
 from parsegate_local.pdf.output.breaks import has_unsure_break
 from parsegate_local.pdf.output.habits import Habits
@@ -54,6 +56,7 @@ class Draft:
         is_typeset: its words are printed from fonts, and were not recognized in a picture.
         body: the part of the page between its running header and footer, once other pages have shown those.
         grids: the ruled tables, which are in `tables` too.
+        bookmarks: those that lead to this page.
     """
 
     page: Box
@@ -67,6 +70,7 @@ class Draft:
     body: Box | None = None
     grids: list[Grid] = field(default_factory=list)
     arrangement: Arrangement = field(default_factory=Arrangement)
+    bookmarks: Sequence[Bookmark] = ()
 
     @property
     def lines(self) -> list[Line]:
@@ -86,7 +90,7 @@ class Draft:
         self.tables += more_tables
         taken = {word for table in self.tables for line in table.lines for word in line.words}
         self.words = [word for word in self.words if word not in taken]
-        self.arrangement = arrange(self.words, self.page, self.tables, self.body or self.page)
+        self.arrangement = arrange(self.words, self.page, self.tables, self.body or self.page, self.bookmarks)
         self.parts = self.arrangement.parts
         self.doubts |= self.arrangement.doubts
 
@@ -112,9 +116,9 @@ class Draft:
         return page
 
 
-def draft_page(evidence: Evidence) -> Draft:
+def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:
     """Arrange what a reader sees on a page."""
-    draft = Draft(evidence.page, doubts=set(evidence.doubts), watermark=clean(evidence.watermark))
+    draft = Draft(evidence.page, doubts=set(evidence.doubts), watermark=clean(evidence.watermark), bookmarks=bookmarks)
     draft.is_typeset = not evidence.is_ocr_layer
     glyphs = evidence.glyphs
     right_to_left_count = len(_RIGHT_TO_LEFT.findall("".join([glyph.text for glyph in glyphs])))
@@ -126,6 +130,10 @@ def draft_page(evidence: Evidence) -> Draft:
 
     upright = [glyph for glyph in glyphs if not glyph.style.angle]
     draft.words = build_words(upright)
+    for word in draft.words:
+        word.colour = evidence.colours.get(word.source)
+        word.heading_tag = evidence.heading_tags.get(word.source)
+    mark_underlined(draft.words, evidence.marks)
     if evidence.is_ocr_layer:
         draft.words = steady_words(draft.words)
     elif any(word.is_unsure for word in draft.words):

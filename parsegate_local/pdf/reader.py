@@ -13,6 +13,7 @@ import pypdfium2 as pdfium
 from PIL import Image
 
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
+from parsegate_local.pdf.bookmarks import Bookmark, read_bookmarks
 from parsegate_local.pdf.document import (
     PAGE_ERRORS,
     check_page_count,
@@ -86,6 +87,7 @@ class Source:
     document: pdfium.PdfDocument
     engine: Engine
     has_form: bool
+    bookmarks: defaultdict[int, list[Bookmark]]
 
 
 @contextmanager
@@ -94,7 +96,7 @@ def open_source(content: BinaryIO) -> Iterator[Source]:
     with open_pdf(content) as document:
         is_form = has_form(document)
         with open_engine(content, has_form=is_form) as engine:
-            yield Source(document, engine, is_form)
+            yield Source(document, engine, is_form, read_bookmarks(document))
 
 
 @dataclass
@@ -154,7 +156,7 @@ class PageReader:
         evidence = examine_page(source.document, number, fonts if self.verify else None)
         if evidence.wrong_share > _MAX_WRONG_SHARE:
             return self._read_garbled(source, number)
-        draft = draft_page(evidence)
+        draft = draft_page(evidence, source.bookmarks[number])
         is_form = evidence.has_annotations and source.has_form
         if (is_form or draft.may_have_unruled_table) and (layout := source.engine.analyze(number)):
             _consult(layout, draft, evidence.hidden_annotations)
@@ -223,7 +225,8 @@ class _Batches:
         typeset = {number: draft for number, draft in self._drafts.items() if draft.is_typeset}
         confine_drafts(typeset)
         outline = Outline()
-        outline.learn(heading for draft in typeset.values() for heading in draft.headings)
+        for draft in typeset.values():
+            outline.learn(draft.parts)
         return {"words": words.export(), "outline": outline.export()}
 
     def learn(self, findings: dict[str, Any]) -> None:
@@ -236,7 +239,7 @@ class _Batches:
         for number, draft in self._drafts.items():
             self._reader.steps.begin([number])
             if draft.is_typeset:
-                self._outline.set_levels(draft.headings)
+                self._outline.set_levels(draft.parts)
             pages.append(draft.write(number, self._vocabulary))
             doubts += [(number, doubt.name) for doubt in draft.doubts - {Doubt.LINE_END}]  # too slight for a warning
         self._drafts = {}

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+Colour = tuple[int, int, int]
+"""Red, green and blue, each up to 255."""
+
 
 @dataclass(slots=True, eq=False)
 class Font:
@@ -36,3 +39,14 @@ class Style:
     is_italic: bool = False
     angle: int = 0
     is_invisible: bool = False
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HeadingTag:
+    """The file's claim that some words are one heading. It may be wrong.
+
+    Args:
+        level: from 1, or 0 if the file names none.
+    """
+
+    level: int

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Sequence
-from ctypes import PYFUNCTYPE, byref, c_char, c_double, c_int, c_void_p, cast
-from itertools import repeat
+from ctypes import PYFUNCTYPE, byref, c_char, c_double, c_int, c_ulong, c_void_p, cast
+from itertools import count, repeat
 from typing import Any, Final
 
 import pypdfium2.raw as pdfium_c
@@ -43,6 +43,13 @@ render_mode: Final = _bind(pdfium_c.FPDFTextObj_GetTextRenderMode, c_int, c_void
 page_object: Final = _bind(pdfium_c.FPDFPage_GetObject, c_void_p, c_void_p, c_int)
 object_type: Final = _bind(pdfium_c.FPDFPageObj_GetType, c_int, c_void_p)
 set_active: Final = _bind(pdfium_c.FPDFPageObj_SetIsActive, c_int, c_void_p, c_int)
+content_id: Final = _bind(pdfium_c.FPDFPageObj_GetMarkedContentID, c_int, c_void_p)
+count_tree_children: Final = _bind(pdfium_c.FPDF_StructTree_CountChildren, c_int, c_void_p)
+tree_child: Final = _bind(pdfium_c.FPDF_StructTree_GetChildAtIndex, c_void_p, c_void_p, c_int)
+count_element_children: Final = _bind(pdfium_c.FPDF_StructElement_CountChildren, c_int, c_void_p)
+element_child: Final = _bind(pdfium_c.FPDF_StructElement_GetChildAtIndex, c_void_p, c_void_p, c_int)
+child_content_id: Final = _bind(pdfium_c.FPDF_StructElement_GetChildMarkedContentID, c_int, c_void_p, c_int)
+element_type: Final = _bind(pdfium_c.FPDF_StructElement_GetType, c_ulong, c_void_p, c_void_p, c_ulong)
 _code: Final = _bind_unchecked(pdfium_c.FPDFText_GetUnicode, c_int)
 _object: Final = _bind_unchecked(pdfium_c.FPDFText_GetTextObject, c_void_p)
 _ink_box: Final = _bind_unchecked(pdfium_c.FPDFText_GetCharBox, None)
@@ -50,6 +57,7 @@ _origin: Final = _bind_unchecked(pdfium_c.FPDFText_GetCharOrigin, None)
 _loose_box: Final = _bind_unchecked(pdfium_c.FPDFText_GetLooseCharBox, None)
 _matrix: Final = _bind_unchecked(pdfium_c.FPDFText_GetMatrix, None)
 _bounds: Final = _bind(pdfium_c.FPDFPageObj_GetBounds, c_int, *[c_void_p] * 5)
+_fill_colour: Final = _bind(pdfium_c.FPDFPageObj_GetFillColor, c_int, *[c_void_p] * 5)
 
 
 def object_bounds(handle: int) -> Sequence[float]:
@@ -58,6 +66,16 @@ def object_bounds(handle: int) -> Sequence[float]:
     start = values.buffer_info()[0]
     _bounds(handle, *range(start, start + 4 * values.itemsize, values.itemsize))
     return values
+
+
+def fill_colours(handles: Sequence[int]) -> list[tuple[int, int, int]]:
+    """Return the red, green and blue of each object, up to 255. One that has no colour is black."""
+    values = array("I", [0]) * (4 * len(handles))
+    start = values.buffer_info()[0]
+    step = values.itemsize
+    targets = (count(start + field * step, 4 * step) for field in range(4))
+    list(map(_fill_colour, handles, *targets))
+    return list(zip(values[0::4], values[1::4], values[2::4], strict=True))
 
 
 def character_codes(text_page: int, indexes: Sequence[int]) -> list[int]:

@@ -15,6 +15,7 @@ import pypdfium2.raw as pdfium_c
 
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box, around
+from parsegate_local.pdf.ink import bulk
 from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
@@ -32,8 +33,10 @@ from parsegate_local.pdf.ink.picture import (
 from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.stamps import Artwork
 from parsegate_local.pdf.ink.substitutes import reset_substitute_fonts
+from parsegate_local.pdf.ink.tags import read_heading_tags
 from parsegate_local.pdf.ink.visibility import visible_text
 from parsegate_local.pdf.ink.watermarks import centre_of, find_watermark, is_pale, margin_artwork, read_pale
+from parsegate_local.pdf.style import Colour, HeadingTag
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 _MIN_FIGURE_SHARE: Final = 0.03
@@ -59,6 +62,7 @@ class Evidence:
         dark_artwork: pictures of what may be logos or stamps in the margins.
         wrong_share: the share of the glyphs that may not be the characters that they claim to be.
         hidden_annotations: the indexes of those that a viewer does not show.
+        colours, heading_tags: by the `source` of the glyphs.
     """
 
     page: Box
@@ -75,6 +79,8 @@ class Evidence:
     has_too_many_marks: bool = False
     is_ocr_layer: bool = False
     is_blank: bool = False
+    colours: dict[int, Colour] = field(default_factory=dict)
+    heading_tags: dict[int, HeadingTag] = field(default_factory=dict)
 
 
 def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker | None) -> Evidence:
@@ -112,6 +118,10 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
     marks = objects.marks
     glyphs = restore_repeats(glyphs, objects.texts)
     mark_unlisted_spaces(glyphs, objects.texts)
+    # Some programs draw each letter apart, and the first of each word is enough.
+    sources = list({glyph.source for index, glyph in enumerate(glyphs) if glyph.follows_space or not index})
+    evidence.colours = dict(zip(sources, bulk.fill_colours(sources), strict=True))
+    evidence.heading_tags = read_heading_tags(page, objects.texts)
     evidence.has_too_many_marks = len(marks) == MAX_MARKS
     if angle:
         evidence.doubts.add(Doubt.TURNED_TEXT)

@@ -6,21 +6,20 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from parsegate_local.pdf.bookmarks import Bookmark
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.columns import Column, reading_order
-from parsegate_local.pdf.layout.contents import contents_blocks, is_contents
+from parsegate_local.pdf.layout.contents import contents_blocks, contents_titles, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
+from parsegate_local.pdf.layout.heading_bookmarks import tag_bookmarked
+from parsegate_local.pdf.layout.heading_looks import find_main_text
+from parsegate_local.pdf.layout.heading_margins import possible_titles, unmark_stationery
 from parsegate_local.pdf.layout.heading_runs import settle_heading_runs
-from parsegate_local.pdf.layout.headings import (
-    body_size,
-    mark_headings,
-    mark_list_depths,
-    possible_titles,
-    unmark_stationery,
-)
+from parsegate_local.pdf.layout.headings import with_headings
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
+from parsegate_local.pdf.layout.list_depths import mark_list_depths
 from parsegate_local.pdf.layout.margins import margin_columns, possible_column_ends, split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
 from parsegate_local.pdf.layout.words import Word
@@ -44,7 +43,9 @@ class Arrangement:
     body: list[Line] = field(default_factory=list)
 
 
-def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) -> Arrangement:
+def arrange(
+    words: list[Word], page: Box, tables: Sequence[Table], within: Box, bookmarks: Sequence[Bookmark]
+) -> Arrangement:
     """Arrange the words outside `tables`, and put each table in its place among them.
 
     Anything above or below `within` is a running header or footer.
@@ -60,7 +61,8 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) 
     every_line = [*lines, *(line for table in tables for line in table.lines)]
     result.lines = every_line
     rows = rows_of(body)
-    if not tables and is_contents(rows, header):
+    has_contents = not tables and is_contents(rows, header)
+    if has_contents:
         main: list[Block | Table] = list(contents_blocks(rows))
     else:
         order = reading_order(body)
@@ -69,17 +71,25 @@ def arrange(words: list[Word], page: Box, tables: Sequence[Table], within: Box) 
             result.doubts.add(Doubt.READING_ORDER)
             result.body = [*body, *unsure]
         main = _parts(order.columns, stand_ins, is_typewritten=is_typewritten)
-        mark_headings([part for part in main if isinstance(part, Block)], every_line)
 
     top = _parts(margin_columns(header), stand_ins, is_typewritten=True)
     bottom = _parts(margin_columns(footer), stand_ins, is_typewritten=True)
-    if top:
-        blocks = [part for part in top if isinstance(part, Block)]
-        mark_headings(possible_titles(blocks, page, body_size(every_line)), every_line)
-    unmark_stationery([part for part in (*top, *main, *bottom) if isinstance(part, Block)], page, within)
-    result.parts = settle_heading_runs([*top, *main, *bottom])
-    mark_list_depths([part for part in result.parts if isinstance(part, Block)])
+    text = find_main_text(every_line, _blocks(main))
+    tag_bookmarked(_blocks([*top, *main]), bookmarks)
+    titles = possible_titles(_blocks(top), page, text.size)
+    candidates = _blocks(main)
+    if has_contents:
+        candidates = contents_titles(candidates)
+    parts = with_headings([*top, *main], text, in_margin=titles, in_text=candidates)
+    parts += bottom
+    unmark_stationery(_blocks(parts), page, within)
+    result.parts = settle_heading_runs(parts)
+    mark_list_depths(_blocks(result.parts))
     return result
+
+
+def _blocks(parts: list[Block | Table]) -> list[Block]:
+    return [part for part in parts if isinstance(part, Block)]
 
 
 def _with_whole_sentences(

@@ -65,6 +65,12 @@ def contents_blocks(rows: list[Line]) -> list[Block]:
     return blocks
 
 
+def contents_titles(blocks: list[Block]) -> list[Block]:
+    """Return the blocks that may be headings, such as "List of tables": they are larger than every entry."""
+    entry_size = max((line.size for block in blocks for line in block.lines if page_number(line)), default=0.0)
+    return [block for block in blocks if block.kind is Kind.PARAGRAPH and block.lines[0].size > entry_size]
+
+
 def _wraps(block: Block, row: Line) -> bool:
     last = block.lines[-1]
     is_close = row.baseline - last.baseline < _MAX_WRAP_PITCH_EM * row.size and last.is_bold == row.is_bold

@@ -2,100 +2,168 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from parsegate_local.pdf.layout.blocks import Block
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.heading_looks import is_in_capitals, tag_of
+from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted, numbering_of
 
-_MAX_LEVEL: Final = 6
+MAX_LEVEL: Final = 6
 """Markdown has no more."""
 _MAX_TRUSTED_STYLES: Final = 4
 """Among more styles, one that is used only once is from a cover or a box, and is no rank of the outline."""
-_MIN_CAPITALS: Final = 6
-"""A shorter heading in capitals may be an abbreviation."""
-_NUMBER: Final = re.compile(r"(?:[^\W\d_]+ )?(?:\d{1,2}|[A-Z](?=\.\d))((?:\.\d{1,2})*)\b")
-"""Such as "2", "2.1", "A.3.2" or "Section 4.02"."""
+_MAX_OFF_CENTRE_EM: Final = 1.5
+"""From the middle of the widest line of text, which may be ragged."""
+_MIN_CENTRED_INDENT_EM: Final = 2.0
+"""A line that is indented less may only happen to fill the width."""
+_UNTAGGED: Final = 0
+_BELOW_NUMBERS: Final = 99
 
 
 class _Style(NamedTuple):
-    """How a heading is set. Sorting puts the more prominent first."""
+    """How a heading is set. Sorting puts the more prominent first.
+
+    Args:
+        number_depth: 1 for "2.1", and 2 for "2.1.3".
+        tag_level: what the file's tags or bookmarks say.
+    """
 
     negated_size: float
     number_depth: int
-    is_lower_case: bool
-    is_italic: bool
-    is_light: bool
+    tag_level: int = _UNTAGGED
+    is_off_centre: bool = True
+    is_lower_case: bool = False
+    is_light: bool = False
+    numbering: int = Numbering.ARABIC
+    is_italic: bool = False
 
 
 class Outline:
     """The styles of the headings that have been seen in one document."""
 
     def __init__(self) -> None:
-        self._uses: Counter[tuple[_Style, int, bool]] = Counter()
+        self._uses: Counter[tuple[_Style, int]] = Counter()
+        self._levels: dict[_Style, int] | None = None
 
-    def learn(self, headings: Iterable[Block]) -> None:
-        """Count the headings of a page, with the levels that their sizes suggest."""
-        for heading in headings:
-            is_numbered = _NUMBER.match(heading.lines[0].text) is not None
-            self._uses[_style(heading), heading.level, is_numbered] += 1
+    def learn(self, parts: Sequence[Block | Table]) -> None:
+        """Count the headings of a page, with the levels that their sizes or tags suggest."""
+        self._uses.update((style, heading.level) for heading, style in _styles(parts).items())
+        self._levels = None
 
     def export(self) -> list[Any]:
         """Return what was learned, in a form that survives JSON."""
-        return [[list(style), *others, count] for (style, *others), count in self._uses.items()]
+        return [[list(style), level, count] for (style, level), count in self._uses.items()]
 
     def merge(self, exported: list[Any]) -> None:
         """Add what another outline has learned."""
-        for style, level, is_numbered, count in exported:
-            self._uses[_Style(*style), level, is_numbered] += count
+        for style, level, count in exported:
+            self._uses[_Style(*style), level] += count
+        self._levels = None
 
-    def set_levels(self, headings: list[Block]) -> None:
-        """Put each heading below those in more prominent styles."""
-        levels = self._levels() if headings else {}
-        for heading in headings:
-            heading.level = levels.get(_style(heading), heading.level)
+    def set_levels(self, parts: Sequence[Block | Table]) -> None:
+        """Put each heading of a page below those in more prominent styles."""
+        if self._levels is None:
+            self._levels = self._find_levels()
+        for heading, style in _styles(parts).items():
+            heading.level = self._levels.get(style, heading.level)
 
-    def _levels(self) -> dict[_Style, int]:
+    def _find_levels(self) -> dict[_Style, int]:
+        by_size: defaultdict[float, set[_Style]] = defaultdict(set)
+        for style, _ in self._uses:
+            by_size[style.negated_size].add(style)
+        completed = {style: _completed(style, styles) for styles in by_size.values() for style in styles}
         suggested: defaultdict[_Style, Counter[int]] = defaultdict(Counter)
-        for (style, level, _), count in self._uses.items():
-            suggested[style][level] += count
-        numbered = {style for style, _, is_numbered in self._uses if is_numbered}
+        for (style, level), count in self._uses.items():
+            suggested[completed[style]][level] += count
+        named = {whole for style, whole in completed.items() if style.tag_level or style.numbering != Numbering.NONE}
+        numbered = {style for style in completed if style.numbering == Numbering.ARABIC}
         ordered = {style: suggested[style] for style in sorted(suggested, key=lambda style: _rank(style, numbered))}
-        levels = _levels_in_order(ordered, heeds_sizes=True)
-        if max(levels.values(), default=0) > _MAX_LEVEL:
-            levels = _levels_in_order(ordered, heeds_sizes=False)
-        return {style: min(level, _MAX_LEVEL) for style, level in levels.items()}
+        levels = _levels_in_order(ordered, named, heeds_sizes=True)
+        if max(levels.values(), default=0) > MAX_LEVEL:
+            levels = _levels_in_order(ordered, named, heeds_sizes=False)
+        return {style: min(levels[whole], MAX_LEVEL) for style, whole in completed.items()}
+
+
+def _completed(style: _Style, same_size: set[_Style]) -> _Style:
+    """Fill in the number and the tag that a heading lacks, from the headings that look most like it."""
+    style = _with_numbering(style, same_size)
+    if style.tag_level:
+        return style
+    tagged = [_with_numbering(other, same_size) for other in same_size if other.tag_level]
+    above = [other for other in tagged if other._replace(tag_level=_UNTAGGED) <= style]
+    return style._replace(tag_level=max((other.tag_level for other in above), default=_UNTAGGED))
+
+
+def _with_numbering(style: _Style, same_size: set[_Style]) -> _Style:
+    if style.numbering != Numbering.NONE:
+        return style
+    is_modest = style.is_lower_case and style.is_off_centre and style.tag_level != 1
+    if is_modest and any(other.number_depth for other in same_size):
+        return style._replace(number_depth=_BELOW_NUMBERS)  # it divides a numbered subsection
+    alike = [other for other in same_size if other._replace(numbering=Numbering.NONE) == style]
+    return style._replace(numbering=min([Numbering.ARABIC, *(other.numbering for other in alike)]))
 
 
 def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style]:
     """Return a key for sorting. "2.1" comes after "2", even if it is set larger."""
-    parents = (other.negated_size for other in numbered if other.number_depth < style.number_depth)
+    parents = (other.negated_size for other in numbered if other.number_depth < style.number_depth < _BELOW_NUMBERS)
     return max(style.negated_size, min(parents, default=style.negated_size)), style.number_depth, style
 
 
-def _levels_in_order(suggested: Mapping[_Style, Counter[int]], *, heeds_sizes: bool) -> dict[_Style, int]:
-    """Return each style's level. With `heeds_sizes`, levels are left free for larger headings on other pages."""
+def _levels_in_order(
+    suggested: Mapping[_Style, Counter[int]], named: set[_Style], *, heeds_sizes: bool
+) -> dict[_Style, int]:
+    """Return each style's level. With `heeds_sizes`, levels are left free for larger headings on other pages.
+
+    Args:
+        named: the styles of numbered or tagged headings, which are a rank of the outline however rare they are.
+    """
     levels: dict[_Style, int] = {}
     highest_free = 1
     for style, counts in suggested.items():
         level = max(counts.most_common(1)[0][0], highest_free) if heeds_sizes else highest_free
-        if not levels or counts.total() > 1 or len(suggested) <= _MAX_TRUSTED_STYLES:
+        if not levels or style in named or counts.total() > 1 or len(suggested) <= _MAX_TRUSTED_STYLES:
             highest_free = level + 1
         levels[style] = level
     return levels
 
 
-def _style(heading: Block) -> _Style:
+def _styles(parts: Sequence[Block | Table]) -> dict[Block, _Style]:
+    """Return the style of each heading on a page."""
+    blocks = [part for part in parts if isinstance(part, Block)]
+    headings = [block for block in blocks if block.kind is Kind.HEADING]
+    if not headings:
+        return {}
+    widest = max((line for block in blocks for line in block.lines), key=lambda line: line.width)
+    texts = [heading.lines[0].text for heading in headings]
+    return {heading: _style(heading, numbering_of(heading.lines[0].text, texts), widest) for heading in headings}
+
+
+def _style(heading: Block, numbering: int, text: Box) -> _Style:
     line = heading.lines[0]
-    number = _NUMBER.match(line.text)
-    depth = number[1].count(".") if number else 0
-    is_in_capitals = line.text.isupper() and sum(map(str.isupper, line.text)) >= _MIN_CAPITALS
-    return _Style(
-        negated_size=-round(2 * line.size) / 2,
-        number_depth=depth,
-        # The number decides the rank of a numbered heading.
-        is_lower_case=not depth and not is_in_capitals,
-        is_italic=not depth and all(word.style.is_italic for word in line.words),
-        is_light=not depth and not line.is_bold,
+    if is_dotted(numbering):
+        # The number decides the rank. It also has the full size where the title is in small capitals.
+        return _Style(_negated(max(line.size, line.words[0].size)), numbering - Numbering.ARABIC)
+    tag = tag_of(line)
+    is_centred = numbering in {Numbering.ROMAN, Numbering.NONE} and any(
+        abs(own.centre - text.centre) < _MAX_OFF_CENTRE_EM * own.size
+        and own.left - text.left > _MIN_CENTRED_INDENT_EM * own.size
+        for own in heading.lines
     )
+    return _Style(
+        _negated(line.size),
+        number_depth=0,
+        tag_level=tag.level if tag else _UNTAGGED,
+        is_off_centre=not is_centred,
+        is_lower_case=not is_in_capitals(line.text),
+        is_light=not line.is_bold,
+        numbering=numbering,
+        is_italic=all(word.style.is_italic for word in line.words),
+    )
+
+
+def _negated(size: float) -> float:
+    return -round(2 * size) / 2

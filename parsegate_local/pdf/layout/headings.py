@@ -1,34 +1,35 @@
-"""Find the headings among a page's blocks, and the depth of its list items."""
+"""Find the headings among a page's blocks.
+
+Large or bold type is enough. Any other look, and the file's own tags, count only for a title that heads some text.
+"""
 
 from __future__ import annotations
 
 import re
-from collections import Counter
-from itertools import zip_longest
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from functools import reduce
+from itertools import groupby, pairwise
+from operator import and_
 from typing import Final
 
-from parsegate_local.pdf.geometry import Box
-from parsegate_local.pdf.layout.blocks import Block, Kind
-from parsegate_local.pdf.layout.lines import Line, rows_of
-from parsegate_local.pdf.layout.markers import is_bullet
-from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.contents import page_number
+from parsegate_local.pdf.layout.heading_levels import MAX_LEVEL
+from parsegate_local.pdf.layout.heading_looks import Look, MainText, tag_of
+from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted, numbering_of
+from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.markers import is_number
+from parsegate_local.pdf.layout.paragraphs import ends_clause, ends_sentence, list_marker, would_have_fitted
 
 _MIN_SIZE_RATIO: Final = 1.15
 """To the main text. Type this much larger is a heading even if it is not bold: 14 points on 12."""
 _MIN_TITLE_RATIO: Final = 1.6
 """To the main text. Type this much larger starts at the first level."""
-_MIN_NOTICEABLE_RATIO: Final = 1.04
-"""To the main text: half a point more on 11. Less is rounding."""
 _MIN_BOLD_RATIO: Final = 0.93
-"""To the main text. Smaller bold type is a label or a caption."""
-_MIN_MARGIN_TITLE_RATIO: Final = 1.1
-"""To the main text. A running header is seldom larger than the text."""
-_MAX_HEADER_TOP_SHARE: Final = 0.062
-"""Of the page's height. Word processors put a header 1.25 to 1.5 cm from the edge, and the text 2 cm or more."""
-_MIN_FOOTER_SHARE: Final = 0.92
-"""Of the page's height. The last line below this is a footer, since a heading needs text after it."""
-_MAX_LETTERHEAD_SHARE: Final = 0.2
-"""Of the page's height."""
+"""To the main text. Smaller bold type may be a label or a caption."""
+_MIN_SMALL_RATIO: Final = 0.88
+"""To the main text: 10 points of a sans-serif font on 11. Smaller type is a note, whatever its look."""
 _MAX_LINES: Final = 3
 """A longer block in large or bold type is a quotation or a warning."""
 _MAX_CHARACTERS: Final = 200
@@ -37,140 +38,300 @@ _MAX_SAME_SIZE_CHARACTERS: Final = 110
 """About one line. Weight alone is a weaker sign than size."""
 _MAX_SENTENCE_WORDS: Final = 8
 """A longer bold text that ends in a full stop is a sentence."""
-_MAX_SHORT_LINE_CHARACTERS: Final = 30
-_SHORT_LINE_DIVISOR: Final = 4
-"""Short lines are mostly cells and labels, so their letters count this much less towards the main size."""
-_MAX_SIGNATURE_CHARACTERS: Final = 60
-"""The job title under a name is shorter than a line of prose."""
-_MAX_ADDRESS_CHARACTERS: Final = 120
-"""A letterhead may have its whole address in one line."""
-_ADDRESS: Final = re.compile(
-    r"\b(?:tel|phone|fax|telefon|tél)\b\W{0,3}[+(\d]|www\.|\(\d{3}\) ?\d{3}-\d{4}|\bP\.? ?O\.? Box\b|〒"
-    r"|\b(?-i:[A-Z]{2}) \d{5}\b|\b(?-i:[A-Z]{1,2}\d[A-Z\d]? \d[A-Z]{2})\b"
-    r"|^\d{1,5}[A-Z]?,? (?:\w+ ){1,3}(?:Street|Road|Avenue|Lane|Drive|Square|Boulevard)\b",
-    re.I,
-)
-"""A telephone number, a web site, a post box, a postcode or a street. An email address is no sign: authors give one."""
-_PAGE_NUMBER: Final = re.compile(r"(?:page|seite|página|стр\.) ?\d+(?: ?\S{1,3} ?\d+)?", re.I)
-_MAX_LIST_DEPTH: Final = 3
-"""Deeper indents are more often a table's columns than levels of a list."""
-_MIN_LIST_INDENT_EM: Final = 0.8
-"""Numbers that are aligned on the right shift an item by less."""
+_MAX_FAINT_CHARACTERS: Final = 80
+"""A longer line that is only italic or in capitals is more often a remark."""
+_MIN_TEXT_WIDTH_EM: Final = 15.0
+"""The text under a heading is wider than the lines of an address or a signature."""
+_MAX_GAP_EM: Final = 3.0
+"""Between a heading and its text: two empty lines."""
+_MAX_MINOR_WORD_LETTERS: Final = 4
+"""Title case leaves words such as "and" or "with" in small letters."""
+_CLEAR_LOOKS: Final = Look.BOLD | Look.UNDERLINED | Look.COLOURED
+_LINK_LOOK: Final = Look.UNDERLINED | Look.COLOURED
 _CAPTION: Final = re.compile(r"(?:fig(?:ure|\.)?|table|chart|diagram|graph|abb\.|tabelle) ?[A-Z]?[\d:]|source:", re.I)
-_SECTION_NUMBER: Final = re.compile(r"(?:\d{1,2}|[A-Z])(?:\.\d{1,2})+\.? +[A-Z]")
+_NO_TITLE: Final = re.compile(r"___|^\([^()]*\)$")
+"""A blank to fill in, or a remark in brackets."""
+_OPEN_END: Final = re.compile(r" (?:that|follows|following|are|is|if|to|shall|must|will|may|includes?|including):$")
+_INNER_STOP: Final = re.compile(r"[a-z]{4} ?\. ")
+_ADDRESS_OR_VALUE: Final = re.compile(r"://|www\.|\w@\w|^[^:]+: .*\d")
 
 
-def body_size(lines: list[Line]) -> float:
-    """Return the size of the main text. Footnotes and tables may have more letters, but are smaller."""
-    letters: Counter[float] = Counter()
-    for line in lines:
-        count = len(line.text)
-        if count <= _MAX_SHORT_LINE_CHARACTERS:
-            count = count // _SHORT_LINE_DIVISOR + 1
-        letters[round(line.size, 1)] += count
-    max_count = max(letters.values(), default=0)
-    return max((size for size, count in letters.items() if count >= max_count / 2), default=0.0)
+@dataclass(slots=True, eq=False)
+class _Piece:
+    """Lines of a block that may be a heading, or the lines between such.
 
-
-def mark_headings(blocks: list[Block], lines: list[Line]) -> None:
-    """Turn the short blocks that stand out from `lines`, the page's text, into headings."""
-    size = body_size(lines)
-    bold = sum(len(line.text) for line in lines if line.is_bold)
-    is_bold_rare = 2 * bold < sum(len(line.text) for line in lines)
-    for block in blocks:
-        if block.kind is not Kind.CODE and _stands_out(block, size, is_bold_rare=is_bold_rare):
-            block.kind = Kind.HEADING
-            block.level = _level(block.lines[0].size / size)
-
-
-def possible_titles(header: list[Block], page: Box, size: float) -> list[Block]:
-    """Return the blocks in the top margin that may be headings. `size` is that of the main text.
-
-    A heading there has nothing beside it, and is either larger than the text or as low as the text may begin.
+    Args:
+        look: what all its lines have in common.
+        tag_level: None unless the file calls all its lines a heading.
     """
-    lines = [line for block in header for line in block.lines]
-    if any(line.parts for line in lines) or len(rows_of(lines)) < len(lines):
-        return []
-    return [
-        block
-        for block in header
-        if block.lines[0].size > _MIN_MARGIN_TITLE_RATIO * size
-        or block.lines[0].top > _MAX_HEADER_TOP_SHARE * page.height
-    ]
+
+    block: Block
+    lines: list[Line]
+    text: str
+    look: Look
+    tag_level: int | None
+    numbering: int
+    is_heading: bool = False
+
+    @property
+    def is_numbered(self) -> bool:
+        return self.numbering != Numbering.NONE
+
+    @property
+    def title(self) -> str:
+        """The text after its number."""
+        return self.text.removeprefix(list_marker(self.lines[0])).lstrip()
 
 
-def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:
-    """Make paragraphs of the headings that are letterheads, signatures or footers, or lie outside `body`."""
-    lowest = max((block.lines[-1].bottom for block in blocks), default=0.0)
-    for index, (block, following) in enumerate(zip_longest(blocks, blocks[1:])):
-        if block.kind is not Kind.HEADING:
-            continue
-        line = block.lines[-1]
-        is_footer = line.bottom == lowest and line.top > _MIN_FOOTER_SHARE * page.height
-        is_letterhead = block is blocks[0] and following is not None and _is_letterhead(following, page)
-        is_page_number = _PAGE_NUMBER.fullmatch(line.text) is not None
-        is_signature = index > 0 and _is_signature(blocks[index - 1], blocks[index + 1 :])
-        if is_footer or is_letterhead or is_signature or is_page_number or not body.holds(line):
-            block.kind = Kind.LIST_ITEM if list_marker(block.lines[0]) else Kind.PARAGRAPH
-            block.level = 0
+_Neighbour = _Piece | Block | Table | None
 
 
-def _is_signature(before: Block, after: list[Block]) -> bool:
-    """Whether a name stands under a closing such as "Yours sincerely,". After a salutation, long lines follow."""
-    closing = before.lines[0].text
-    if len(before.lines) > 1 or len(closing) > _MAX_SHORT_LINE_CHARACTERS or not closing.endswith(","):
+def with_headings(
+    parts: list[Block | Table], main: MainText, *, in_text: Collection[Block], in_margin: Collection[Block]
+) -> list[Block | Table]:
+    """Return the parts with their headings marked. A heading that is set close to its text is cut from that block.
+
+    Args:
+        in_text, in_margin: the blocks that may be headings. Those in the margin may be running headers instead.
+    """
+    pieces_of: dict[Block | Table, list[_Piece]] = {
+        block: _pieces(block, main) for block in (*in_margin, *in_text) if block.kind is not Kind.CODE
+    }
+    row = [piece for part in parts for piece in pieces_of.get(part, [part])]
+    padded: list[_Neighbour] = [None, *row, None]
+    # From the end, because a heading may head a lower one.
+    for index in range(len(row), 0, -1):
+        before, piece, after = padded[index - 1 : index + 2]
+        if isinstance(piece, _Piece) and _may_be_title(piece):
+            is_in_text = piece.block not in in_margin
+            piece.is_heading = _stands_out(piece, main) or _heads(piece, before, after, main, is_in_text=is_in_text)
+    return [block for part in parts for block in _blocks(part, pieces_of.get(part, []), main)]
+
+
+def _pieces(block: Block, main: MainText) -> list[_Piece]:
+    right = max(line.right for line in block.lines)
+    groups = [[block.lines[0]]]
+    for upper, lower in pairwise(block.lines):
+        if _may_part(upper, lower, right, main):
+            groups.append([])
+        groups[-1].append(lower)
+    return [_piece(block, lines, main) for lines in groups]
+
+
+def _piece(block: Block, lines: list[Line], main: MainText) -> _Piece:
+    first_lines = lines[: _MAX_LINES + 1]
+    look = main.look_of(lines[0])
+    if look:
+        look = reduce(and_, map(main.look_of, first_lines[1:]), look)
+    tag = tag_of(lines[0])
+    tag_level = tag.level if tag and all(map(tag_of, first_lines)) else None
+    text = " ".join(line.text for line in first_lines)
+    return _Piece(block, lines, text, look, tag_level, numbering_of(text))
+
+
+def _may_part(upper: Line, lower: Line, right: float, main: MainText) -> bool:
+    """Whether a heading may end or begin between two lines of a block."""
+    if lower.text[0].islower():
         return False
-    below = after[0].lines if after else []
-    return not any(ends_sentence(line) or len(line.text) > _MAX_SIGNATURE_CHARACTERS for line in below)
-
-
-def _is_letterhead(below_name: Block, page: Box) -> bool:
-    """Whether the block after a page's first one is an address near the top."""
-    lines = below_name.lines
-    if lines[0].top > _MAX_LETTERHEAD_SHARE * page.height or ends_sentence(lines[-1]):
+    is_ended = would_have_fitted(upper, lower, right)
+    if tag_of(upper) is not tag_of(lower) and (is_ended or not (tag_of(upper) and tag_of(lower))):
+        return True
+    if not is_ended and not ends_sentence(upper):
         return False
-    return all(len(line.text) <= _MAX_ADDRESS_CHARACTERS for line in lines) and any(
-        _ADDRESS.search(line.text) for line in lines
+    upper_look = main.look_of(upper)
+    lower_look = main.look_of(lower)
+    if upper_look & lower_look & (Look.BOLD | Look.LARGER):
+        return Look.CAPITALS in upper_look and Look.CAPITALS not in lower_look and not _is_centred(upper, lower)
+    return upper_look != lower_look or (is_ended and numbering_of(upper.text) != Numbering.NONE)
+
+
+def _is_centred(upper: Line, lower: Line) -> bool:
+    return abs(upper.centre - lower.centre) < upper.size < abs(upper.left - lower.left)
+
+
+def _blocks(part: Block | Table, pieces: list[_Piece], main: MainText) -> list[Block | Table]:
+    """Return a block for each heading among a part's pieces, and one for the text between them."""
+    if isinstance(part, Table) or not any(piece.is_heading for piece in pieces):
+        return [part]
+    blocks: list[Block | Table] = []
+    for is_heading, group in groupby(pieces, key=lambda piece: piece.is_heading):
+        if is_heading:
+            blocks += (Block(Kind.HEADING, piece.lines, _level(piece, main), part.breaks.copy()) for piece in group)
+        else:
+            lines = [line for piece in group for line in piece.lines]
+            kind = Kind.LIST_ITEM if list_marker(lines[0]) else Kind.PARAGRAPH
+            blocks.append(replace(part, kind=kind, lines=lines, breaks=part.breaks & set(lines[:-1])))
+    return blocks
+
+
+def _may_be_title(piece: _Piece) -> bool:
+    text = piece.text
+    if len(piece.lines) > _MAX_LINES or len(text) > _MAX_CHARACTERS or sum(map(str.isalpha, text)) < 2:
+        return False
+    has_bullet = list_marker(piece.lines[0]) and not is_number(list_marker(piece.lines[0]))
+    if has_bullet or _CAPTION.match(text) or _NO_TITLE.search(text) or text[-1] in ",;":
+        return False
+    is_tagged_name = piece.tag_level is not None and bool(piece.look) and not ends_clause(piece.lines[-1])
+    return is_tagged_name or not (text[0].islower() and piece.title.split()[0].islower())
+
+
+def _stands_out(piece: _Piece, main: MainText) -> bool:
+    """Whether its type makes it a heading, whatever is around it."""
+    first = piece.lines[0]
+    text = piece.text
+    is_short = len(text) <= _MAX_SAME_SIZE_CHARACTERS
+    if first.size >= _MIN_SIZE_RATIO * main.size:
+        # Where notes or a table fill the page, its own sentences are larger than the main text.
+        is_display = Look.BOLD in piece.look or first.size >= _MIN_TITLE_RATIO * main.size
+        is_sentence = text.endswith((".", ":")) and len(text.split()) > _MAX_SENTENCE_WORDS
+        return not is_sentence or (is_short and is_display) or _is_in_title_case(piece)
+    if len(first.parts) > 2 or _is_contents_entry(piece) or _runs_in(piece):
+        return False
+    is_named = piece.tag_level is not None or (is_dotted(piece.numbering) and _has_capital(piece))
+    if Look.BOLD in piece.look and first.size >= _MIN_BOLD_RATIO * main.size:
+        if text.endswith(":"):
+            return is_short and not _leads_in(piece)
+        if text.endswith("."):
+            return is_short and (len(text.split()) <= _MAX_SENTENCE_WORDS or _is_in_title_case(piece))
+        return is_short or piece.tag_level is not None or text.endswith("?") or _is_in_title_case(piece)
+    is_unpunctuated = not ends_clause(piece.lines[-1])
+    return (
+        is_named and is_unpunctuated and bool(piece.look & ~Look.OTHER_FONT) and (is_short or Look.BOLD in piece.look)
     )
 
 
-def _stands_out(block: Block, size: float, *, is_bold_rare: bool) -> bool:
-    first = block.lines[0]
-    text = " ".join(line.text for line in block.lines[: _MAX_LINES + 1])
-    if len(block.lines) > _MAX_LINES or len(text) > _MAX_CHARACTERS or sum(map(str.isalpha, text)) < 2:
+def _heads(
+    piece: _Piece,
+    before: _Neighbour,
+    after: _Neighbour,
+    main: MainText,
+    *,
+    is_in_text: bool,
+) -> bool:
+    """Whether a title that does not stand out is a heading, because it differs from the text that it introduces."""
+    first = piece.lines[0]
+    if first.size < _MIN_SMALL_RATIO * main.size and piece.tag_level is None:
         return False
-    if is_bullet(list_marker(first)) or _CAPTION.match(text) or text[-1] in ",;" or text[0].islower():
+    if _are_alike(piece, before) or _are_alike(piece, after) or not _introduces(piece, after):
         return False
-    if first.size >= _MIN_SIZE_RATIO * size:
-        return not text.endswith(".") or len(text) <= _MAX_SAME_SIZE_CHARACTERS
-    if first.size < _MIN_BOLD_RATIO * size or len(text) > _MAX_SAME_SIZE_CHARACTERS or len(first.parts) > 2:
+    if _is_thesis(piece, after):
+        return True
+    if len(piece.text) > _MAX_SAME_SIZE_CHARACTERS or _is_contents_entry(piece) or _is_clause(piece):
         return False
-    if is_bold_rare and all(line.is_bold for line in block.lines):
-        return not text.endswith(".") or len(text.split()) <= _MAX_SENTENCE_WORDS
-    is_styled = text.isupper() or first.words[-1].style.is_italic or first.size > _MIN_NOTICEABLE_RATIO * size
-    return is_styled and _SECTION_NUMBER.match(text) is not None and not text.endswith(".")
+    return piece.tag_level is not None or _looks_like_heading(piece, before, after, is_in_text=is_in_text)
 
 
-def _level(size_ratio: float) -> int:
-    """Return the highest level that a heading of this size can have. `Outline` may lower it."""
+def _looks_like_heading(piece: _Piece, before: _Neighbour, after: _Neighbour, *, is_in_text: bool) -> bool:
+    """Whether the look or the number of an untagged title is that of a heading. A fainter one takes more signs."""
+    first = piece.lines[0]
+    if _ADDRESS_OR_VALUE.search(piece.text) or _runs_in(piece) or len(first.parts) > 1 + piece.is_numbered:
+        return False
+    if _LINK_LOOK in piece.look and not piece.is_numbered:
+        return False
+    if piece.look & _CLEAR_LOOKS:
+        return is_in_text or Look.UNDERLINED in piece.look or piece.is_numbered
+    if len(piece.lines) > 1 or len(piece.text) > _MAX_FAINT_CHARACTERS:
+        return False
+    if piece.is_numbered:
+        return _has_capital(piece) and (bool(piece.look) or is_dotted(piece.numbering) or _is_plain_title(piece, after))
+    # Under a title, such a line is its subtitle, author or date.
+    is_after_text = before is None or isinstance(before, Table) or ends_sentence(before.lines[-1])
+    return bool(piece.look) and is_in_text and is_after_text and piece.text[0].isupper()
+
+
+def _is_thesis(piece: _Piece, after: _Neighbour) -> bool:
+    """Whether a bold sentence heads the paragraph that explains it, as in a court's opinion or a list of risks."""
+    if Look.BOLD not in piece.look or Look.CAPITALS in piece.look or ":" in piece.text or ". " in piece.title:
+        return False
+    return _is_prose(after) and len(piece.lines) == len(piece.block.lines)
+
+
+def _is_plain_title(piece: _Piece, after: _Neighbour) -> bool:
+    """Whether a numbered line in the type of the text is a title, and no item of a list."""
+    is_division = not list_marker(piece.lines[0]) and not piece.text[0].isdecimal()
+    is_counted = is_division or (bool(list_marker(piece.lines[0])) and _is_prose(after))
+    return is_counted and _is_in_title_case(piece)
+
+
+def _is_prose(part: _Neighbour) -> bool:
+    return isinstance(part, _Piece) and len(part.lines) > 1 and not part.look and not list_marker(part.lines[0])
+
+
+def _has_capital(piece: _Piece) -> bool:
+    """Whether the word after its number begins with a capital. "2.5 million" and "Section 4.1 applies" do not."""
+    words = piece.text.split()
+    return next((word[0].isupper() for word in words[1:] if word[0].isalpha()), not is_dotted(piece.numbering))
+
+
+def _runs_in(piece: _Piece) -> bool:
+    """Whether a bold title goes on as plain text in the same line."""
+    words = [word for word in piece.lines[0].words if word.text.rstrip(".:").isalpha() and not is_number(word.text)]
+    return bool(words) and words[0].style.is_bold and not words[-1].style.is_bold and Look.BOLD not in piece.look
+
+
+def _is_contents_entry(piece: _Piece) -> bool:
+    return page_number(piece.lines[-1]) is not None
+
+
+def _is_clause(piece: _Piece) -> bool:
+    """Whether it ends like a sentence, an item of a list or the words that lead into one."""
+    if not ends_clause(piece.lines[-1]):
+        return False
+    is_marked = bool(piece.look & _CLEAR_LOOKS)
+    if piece.text.endswith("?"):
+        return not piece.look and piece.tag_level is None
+    if piece.text.endswith(":") and is_marked:
+        return _leads_in(piece)
+    is_named = piece.tag_level is not None or (piece.is_numbered and (is_marked or is_dotted(piece.numbering)))
+    return not (is_named and _is_in_title_case(piece))
+
+
+def _leads_in(piece: _Piece) -> bool:
+    """Whether the words before a colon are a sentence that goes on below, and no label."""
+    words = piece.text.split()
+    is_long = len(words) > _MAX_SENTENCE_WORDS and words[-1][0].islower()
+    return (is_long and not piece.is_numbered) or _OPEN_END.search(piece.text) is not None
+
+
+def _is_in_title_case(piece: _Piece) -> bool:
+    """Whether all its longer words begin with a capital. A warning in capitals does not count."""
+    words = [word for word in piece.title.split() if len(word) > _MAX_MINOR_WORD_LETTERS]
+    if not words or any(word[0].islower() for word in words) or _INNER_STOP.search(piece.title):
+        return False
+    return not piece.text.isupper() or len(piece.text.split()) <= _MAX_SENTENCE_WORDS
+
+
+def _are_alike(piece: _Piece, other: _Neighbour) -> bool:
+    """Whether two neighbours are set alike, as the items of a list or a run of clauses are."""
+    if not isinstance(other, _Piece) or (piece.look, piece.tag_level) != (other.look, other.tag_level):
+        return False
+    return piece.numbering == other.numbering
+
+
+def _introduces(piece: _Piece, after: _Neighbour) -> bool:
+    """Whether text, a list, a table or a lower heading follows closely."""
+    if after is None or not after.lines:
+        return False
+    last = piece.lines[-1]
+    following = after.lines[0]
+    if not 0 < following.baseline - last.baseline < (_MAX_GAP_EM + 1) * last.size:
+        return False
+    if not isinstance(after, _Piece):
+        return piece.tag_level is not None or piece.is_numbered
+    if after.is_heading:
+        is_named = piece.tag_level is not None or piece.is_numbered or Look.CAPITALS in piece.look
+        return is_named and (following.size <= last.size or piece.tag_level is not None)
+    if list_marker(following):
+        return True
+    is_text = following.width > _MIN_TEXT_WIDTH_EM * following.size or piece.tag_level is not None
+    return is_text and not following.text[0].islower()
+
+
+def _level(piece: _Piece, main: MainText) -> int:
+    """Return the highest level that a heading can have. `Outline` may lower it."""
+    if piece.tag_level:
+        return min(piece.tag_level, MAX_LEVEL)
+    size_ratio = piece.lines[0].size / main.size
     if size_ratio >= _MIN_TITLE_RATIO:
         return 1
     return 2 if size_ratio >= _MIN_SIZE_RATIO else 3
-
-
-def mark_list_depths(blocks: list[Block]) -> None:
-    """Give each list item its depth, from the indents of the items before it."""
-    indents: list[float] = []
-    top = 0.0
-    for block in blocks:
-        if block.kind is not Kind.LIST_ITEM:
-            indents.clear()
-            continue
-        line = block.lines[0]
-        if line.top < top:
-            indents.clear()  # a new column
-        top = block.lines[-1].top
-        while indents and line.left < indents[-1] + _MIN_LIST_INDENT_EM * line.size:
-            indents.pop()
-        block.level = min(len(indents), _MAX_LIST_DEPTH)
-        indents.append(line.left)

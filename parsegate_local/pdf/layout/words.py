@@ -15,7 +15,7 @@ from parsegate_local.clean_text import clean
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
 from parsegate_local.pdf.layout.spaces import find_spaces, omits_space_characters
-from parsegate_local.pdf.style import Font, Style
+from parsegate_local.pdf.style import Colour, Font, HeadingTag, Style
 from parsegate_local.pdf.writing_systems import is_east_asian, is_unspaced, without_radicals
 
 ASCENT_EM: Final = 0.7
@@ -77,6 +77,7 @@ class Word(Box):
         precedes_space: the file has a space character after it.
         hyphen_form: how its last hyphen is drawn, if it has one: `PLAIN_HYPHEN`, or a name for another way.
         is_unsure: it begins a line in which some gap may or may not be a space.
+        source: that of its first glyph.
     """
 
     text: str
@@ -88,6 +89,10 @@ class Word(Box):
     precedes_space: bool = False
     hyphen_form: str = ""
     is_unsure: bool = False
+    source: int = 0
+    colour: Colour | None = None
+    is_underlined: bool = False
+    heading_tag: HeadingTag | None = None
 
     @property
     def size(self) -> float:
@@ -196,6 +201,7 @@ def _word(glyphs: list[Glyph], order: int, *, is_attached: bool) -> Word:
         is_struck=first.is_struck,
         precedes_space=glyphs[-1].precedes_space,
         hyphen_form=_hyphen_form(glyphs) if "-" in text or "\u2010" in text else "",
+        source=first.source,
     )
 
 
