@@ -1,17 +1,22 @@
 """A child process builds the responses of a large result, and they are the same as a thread's."""
 
+import asyncio
 import os
 import signal
 import socket
 import subprocess
 from functools import partial
+from hashlib import sha256
+from uuid import uuid4
 
 import httpx
 import pytest
 
 from gateway.http import result_bodies, result_child
 from gateway.ocr import waiting
-from models.storage.store import CHUNK_BYTES
+from gateway.v1.results import resource
+from models.storage.store import CHUNK_BYTES, Store
+from models.tables import Document, Job
 from tests.support.dashboard import dashboard_page
 from tests.support.ocr import error_of, illustrated_pdf, inline, ocr_site
 from tests.support.page_ranges import daily_budget, run, submit
@@ -98,6 +103,17 @@ def test_a_signed_link_and_a_partial_result_are_read_in_a_child(site, children, 
     assert len(httpx.get(files["text"].presigned_url, timeout=60).content) == files["text"].size_bytes
     assert len(site.http.get(f"/v1/documents/{split}/result?format=json").json()["pages"]) == 10
     assert len(children) == 2
+
+
+def test_a_child_reads_from_an_object_store(s3, tmp_path):
+    s3.write("files/a.md", b"Stored text.")
+    document = Document(document_id=uuid4())
+    job = Job(
+        document=document, job_id=uuid4(), parsed_path="files/a.md", parsed_sha256=sha256(b"Stored text.").hexdigest()
+    )
+    with (tmp_path / "body").open("w+b") as file:
+        asyncio.run(result_child.write_in_child(partial(resource._pieces, job, "markdown", {}), Store(s3.url), file))
+    assert (tmp_path / "body").read_bytes() == b"Stored text."
 
 
 def test_markdown_ranges_and_status_polls_need_no_child(site, children, as_large):

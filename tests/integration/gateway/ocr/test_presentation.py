@@ -111,6 +111,11 @@ def test_headers_and_footers_stay_in_the_markdown_unless_they_are_extracted(site
     assert block_with(moved, "Page 1 of 1")["content"] == "Page 1 of 1"
 
 
+def test_process_returns_a_page_between_its_header_and_footer(site):
+    (page,) = site.process(site.pdf(1)).json()
+    assert page["page_content"] == "Simulated header\n\nPage number 1 has some words.\n\nPage 1 of 1"
+
+
 def test_tables_move_out_of_the_markdown_only_with_a_format(site):
     document = inline(TABLE, "text/markdown")
     (plain,) = pages_of(site.ocr(document, model="local"))
