@@ -20,7 +20,8 @@ from parsegate_local.pdf.layout.heading_runs import settle_heading_runs
 from parsegate_local.pdf.layout.headings import with_headings
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.list_depths import mark_list_depths
-from parsegate_local.pdf.layout.margins import margin_columns, possible_column_ends, split_margins, without_line_numbers
+from parsegate_local.pdf.layout.margin_columns import margin_columns
+from parsegate_local.pdf.layout.margins import possible_column_ends, split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
 from parsegate_local.pdf.layout.words import Word
 
