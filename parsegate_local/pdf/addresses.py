@@ -6,11 +6,11 @@ import re
 from enum import Enum, auto
 from typing import Final
 
-_ADDRESS: Final = re.compile(r"://|www\.|^\W?https?:$|^\W?doi\.org|(?i:doi):10\.|\b10\.\d{4,5}/")
+_ADDRESS: Final = re.compile(r"://|www\.|^\W?https?:$|^\W?doi\.org|\b10\.\d{4,5}/")
 _NEW_ADDRESS: Final = re.compile(r"\W?(?:https?:|www\.|(?i:doi):|[\w.+-]{1,64}@\w)")
-_HOST: Final = re.compile(r"[a-z][a-z\d-]+(?:\.[a-z\d-]+)*\.(?:com|org|net|edu|gov)\b")
+_HOST: Final = re.compile(r"[a-z][a-z\d-]+(?:\.[a-z\d-]+)*\.(?:(?:com|org|net|edu|gov)\b|[a-z]{2}/)")
 _DOI: Final = re.compile(r"\b10\.\d{4,5}/")
-_UNFINISHED_DOI: Final = re.compile(r"(?:(?i:doi):10\.|doi\.org/10\.|\b10\.\d{4,5}/(?:\S*/)?)$")
+_UNFINISHED_DOI: Final = re.compile(r"\b10\.\d{4,5}/(?:\S*/)?$")
 """Unlike a web address, a DOI does not end with a slash."""
 _NUMBERED_PART: Final = re.compile(r"\w*(?:\d[.()-]+\w|[A-Za-z][.-]?\d|\d[A-Za-z])")
 """Such as "2021.04", "S0140" and "30183-5", which seldom begin a sentence."""
@@ -42,6 +42,11 @@ def is_new_address(text: str) -> bool:
     return _NEW_ADDRESS.match(text) is not None
 
 
+def may_be_new_address(text: str) -> bool:
+    """Like `is_new_address`, but also true for a bare host, which may be the rest of a longer one."""
+    return is_new_address(text) or _HOST.match(text) is not None
+
+
 def must_continue(before: str, after: str) -> bool:
     """Whether the word `before` is an address that surely goes on in the text `after`, whatever the layout suggests."""
     if not before.endswith(("/", ".")) or is_new_address(after):
@@ -49,6 +54,8 @@ def must_continue(before: str, after: str) -> bool:
     end = before[-_MAX_SEARCHED_CHARACTERS:]
     if end.endswith("doi.org/"):
         return after.startswith("10.")
+    if end.endswith("10.") and _DOI.match(f"10.{after}"):
+        return True
     if end.endswith(".") and _MAIL.search(end):
         has_full_host = "." in end.rpartition("@")[2][:-1]
         return after.partition(" ")[0].rstrip(".,;)") in _ENDINGS or (after[0].islower() and not has_full_host)
@@ -77,8 +84,7 @@ def continues_address(address: str, after: str, *, is_line_full: bool) -> Contin
         return Continuation.YES
     if _FINISHED.search(address) or _DOI.match(after):
         return Continuation.NO
-    is_complete = address.rpartition(".")[2] in _ENDINGS
-    if _HOST.match(after) and (is_complete or address.endswith("/")):
+    if _HOST.match(after) and not address.endswith("."):
         return Continuation.UNSURE
     if after.startswith(".") and after.strip(".,)") in _ENDINGS:
         return Continuation.YES
@@ -87,6 +93,7 @@ def continues_address(address: str, after: str, *, is_line_full: bool) -> Contin
         return Continuation.YES if is_likely else Continuation.UNSURE
     if address.endswith("/") and after[0].isdecimal():
         return Continuation.UNSURE
+    is_complete = address.rpartition(".")[2] in _ENDINGS
     if not is_line_full or (_PLAIN_WORD.fullmatch(after) and (is_complete or _begins_sentence_or_aside(after))):
         return Continuation.NO
     return Continuation.UNSURE

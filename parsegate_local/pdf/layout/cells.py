@@ -36,6 +36,10 @@ _MIN_SENTENCE_WORDS: Final = 3
 """A line with fewer is more likely a label than the beginning of a sentence."""
 _CUT_WORD: Final = re.compile(r"[^\W\d_]{4,}\n[a-z]{1,2}")
 """The last letters of a word that is wider than its cell. The words of the document decide whether they are."""
+_NUMBER: Final = re.compile(r"\d+(?:[.,]\d+)*")
+_LETTERS: Final = re.compile(r"[^\W\d]+")
+_OPEN_ENDS: Final = frozenset({"a", "an", "the", "of", "to", "at", "by", "for", "from", "with", "within", "than"})
+"""After these words a sentence goes on, also before a name or a number."""
 _LABEL: Final = re.compile(r"[^\W\d][\w .-]{0,24}: ")
 
 
@@ -100,16 +104,23 @@ def _breaks(cell: list[Line], room: float) -> set[Line]:
 
 
 def _begins_item(upper: Line, lower: Line) -> bool:
-    """Whether the lower line has a bullet or a label of its own, or is the next of a stack of numbers."""
+    """Whether the lower line has a bullet or a label of its own, or is the next of a stack of numbers or dates."""
     are_labelled = _LABEL.match(upper.text) and _LABEL.match(lower.text)
     are_figures = is_figure(upper) and is_figure(lower)
-    return bool(lower.marker or is_bullet(list_marker(lower)) or are_labelled or are_figures)
+    are_alike = "0" in _pattern(upper) and _pattern(upper) == _pattern(lower)
+    return bool(lower.marker or is_bullet(list_marker(lower)) or are_labelled or are_figures or are_alike)
+
+
+def _pattern(line: Line) -> str:
+    """Return the order of a line's words and numbers: "a 0" for "EUR 1,200"."""
+    return _LETTERS.sub("a", _NUMBER.sub("0", line.text))
 
 
 def _runs_on(first: Line, upper: Line, lower: Line) -> bool:
     """Whether the wording suggests that a sentence, which began in the line `first`, goes on in the lower line."""
     is_sentence = not begins_in_lower_case(first) and (first is not upper or len(upper.words) >= _MIN_SENTENCE_WORDS)
-    return is_sentence and begins_in_lower_case(lower) and (upper.text.endswith(",") or not ends_clause(upper))
+    goes_on = begins_in_lower_case(lower) or upper.words[-1].text in _OPEN_ENDS
+    return is_sentence and goes_on and (upper.text.endswith(",") or not ends_clause(upper))
 
 
 def _had_room(upper: Line, lower: Line, cell: list[Line], room: float) -> bool:

@@ -11,8 +11,8 @@ from parsegate_local.pdf.layout.lines import Line, are_level, level_groups, line
 
 _MIN_COLUMN_GAP_EM: Final = 2.0
 """The left, middle and right parts of a header stand further apart than the words of one part."""
-_MAX_MISALIGNMENT_EM: Final = 0.3
-"""Between the starts of lines that are meant to be aligned."""
+_MAX_VALUE_GAP_EM: Final = 20.0
+"""A value stands closer to its label. Texts that are further apart are at opposite sides of the page."""
 _MAX_LABEL_WORDS: Final = 4
 _LABEL: Final = re.compile(r"[^\d,/@|]+")
 """The lines of an address have numbers, commas or slashes."""
@@ -92,25 +92,27 @@ def _with_labels_joined(columns: list[Column]) -> list[list[Line]]:
     """Join each column of labels with the columns of their values."""
     groups: list[list[Column]] = []
     for column in columns:
-        if groups and _has_values_of(groups[-1][0], column):
+        if groups and _is_near(groups[-1][-1], column) and _has_values_of(groups[-1][0], column):
             groups[-1].append(column)
         else:
             groups.append([column])
     return [[line for column in group for line in column] for group in groups]
 
 
+def _is_near(left: Column, right: Column) -> bool:
+    return around(right).left - around(left).right < _MAX_VALUE_GAP_EM * right[0].size
+
+
 def _has_values_of(labels: Column, values: Column) -> bool:
     """Whether each line of `values` belongs to the label on its left. Without colons, it takes the look of a table."""
     if min(len(labels), len(values)) < 2:
         return False
-    if all(label.text.endswith(":") for label in labels):
+    if 2 * sum(label.text.endswith(":") for label in labels) > len(labels):
         return True
     if not all(_LABEL.fullmatch(label.text) and len(label.words) <= _MAX_LABEL_WORDS for label in labels):
         return False
-    are_paired = len(labels) == len(values) and all(any(are_level(a, b) for a in labels) for b in values)
-    left = around(values).left
-    are_aligned = all(value.left - left < _MAX_MISALIGNMENT_EM * value.size for value in values)
-    return are_paired and are_aligned and _is_drawn_across(labels, values)
+    level_count = sum(any(are_level(label, value) for value in values) for label in labels)
+    return level_count >= min(len(labels), len(values)) and _is_drawn_across(labels, values)
 
 
 def _is_drawn_across(left: Column, right: Column) -> bool:

@@ -6,7 +6,7 @@ import re
 from itertools import groupby, pairwise, starmap
 from typing import Final
 
-from parsegate_local.pdf.addresses import is_new_address, must_continue
+from parsegate_local.pdf.addresses import may_be_new_address, must_continue
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
@@ -17,7 +17,7 @@ _CLAUSE_END: Final = re.compile(r"(?:[;,—；]|[;,] (?:and|or|und|oder|et|ou|y|
 _END_CHARACTERS: Final = 12
 """The longest end of a sentence or clause. Searching only these keeps a long line cheap."""
 _INITIAL: Final = re.compile(r"[A-Z]\.")
-_CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$")
+_CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$|\w\": ")
 _FIRST_WORD: Final = re.compile(rf"(?:[{UNSPACED}].?)?[^ {UNSPACED}]*")
 """What has to fit on a line. Chinese and Japanese break anywhere, except before punctuation."""
 _DASHES: Final = frozenset("-–−")
@@ -86,7 +86,7 @@ def ends_clause(line: Line) -> bool:
 
 def begins_in_lower_case(line: Line) -> bool:
     """Whether the line begins as the middle of a sentence does. An address has small letters anywhere."""
-    return line.text[0].islower() and not is_new_address(line.text)
+    return line.text[0].islower() and not may_be_new_address(line.text)
 
 
 def list_marker(line: Line) -> str:
@@ -135,7 +135,7 @@ def _code_lines(run: list[Line], before: Line | None, right: float, *, is_typewr
     if any(is_east_asian(line.text[-1]) for line in run):
         return run if has_many_signs else []
     if is_typewritten:
-        if has_many_signs or _is_listing(run, right) or _has_no_sentence(run):
+        if has_many_signs or _is_listing(run, right) or _has_no_sentence(run, follows_prose=before is not None):
             return run
         return [line for passage in _passages(run) if _is_listing(passage, right) for line in passage]
     # One such line may be an address or a name that fills a line of its paragraph.
@@ -162,14 +162,27 @@ def _is_listing(lines: list[Line], right: float) -> bool:
         and right - upper.right > _MIN_BREAK_SLACK * upper.width
         and not (_FULL_STOP.search(upper.text) or is_number(list_marker(lower)) or _is_centred(upper, lower))
         and (begins_in_lower_case(lower) or abs(upper.left - lower.left) > _MIN_INDENT_EM * upper.size)
-        for upper, lower in pairwise(lines)
+        for passage in _passages(lines)
+        if not _is_wrapped_prose(passage)
+        for upper, lower in pairwise(passage)
     )
     return steps >= max(_MIN_LISTING_STEPS, _MIN_CODE_SHARE * len(lines))
 
 
-def _has_no_sentence(lines: list[Line]) -> bool:
+def _is_wrapped_prose(lines: list[Line]) -> bool:
+    """Whether lines have sentences, and mostly fill one width, as a narrow quotation does."""
+    right = max(line.right for line in lines)
+    wraps = sum(
+        abs(upper.left - lower.left) < _MIN_INDENT_EM * upper.size and not would_have_fitted(upper, lower, right)
+        for upper, lower in pairwise(lines)
+    )
+    return 2 * wraps >= len(lines) - 1 and any(_FULL_STOP.search(line.text) for line in lines)
+
+
+def _has_no_sentence(lines: list[Line], *, follows_prose: bool) -> bool:
     """Whether many lines have no full stop, like those of a log. The centred lines of a title page have none either."""
-    if len(lines) < _MIN_UNPUNCTUATED_LINES or 2 * sum(starmap(_is_centred, pairwise(lines))) >= len(lines) - 1:
+    min_lines = 2 if follows_prose else _MIN_UNPUNCTUATED_LINES
+    if len(lines) < min_lines or 2 * sum(starmap(_is_centred, pairwise(lines))) >= len(lines) - 1:
         return False
     return not any(_FULL_STOP.search(line.text) for line in lines)
 

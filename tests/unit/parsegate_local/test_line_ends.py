@@ -55,8 +55,10 @@ def test_the_lines_of_a_cell_stay_apart_however_they_are_aligned(share):
         (["• Storm damage", "Not covered", "• Flood"], 90),
         (["Phone: 555 0142", "Fax: 555 0143"], 95),
         (["Ann Lee", "14 Orchard Road", "Leeds"], 95),
+        (["EUR 1,200", "EUR 250"], 64),
+        (["1 May 2026", "3 June 2026"], 75),
     ],
-    ids=["numbers", "bullets", "labels", "address"],
+    ids=["numbers", "bullets", "labels", "address", "amounts", "dates"],
 )
 def test_the_lines_of_a_cell_that_they_fill_stay_apart(texts, width):
     assert last_cell(kept(table(lines(205, 335, texts), width=width))) == "<br>".join(texts)
@@ -71,6 +73,8 @@ def test_a_sentence_that_wraps_in_its_cell_stays_one_line(sentence, letters):
 
 def test_a_sentence_that_wraps_before_the_edge_of_its_cell_stays_one_line():
     assert last_cell(kept(table(paragraph(205, 335, RENT, width=40)))) == RENT
+    texts = ["Either party may end the lease within", "30 days of its start."]
+    assert last_cell(kept(table(lines(205, 335, texts)))) == " ".join(texts)
 
 
 def test_a_number_that_its_cell_may_have_cut_is_paid_for():
@@ -81,6 +85,7 @@ LISTINGS = {
     "Python": "for room in rooms:\n    if room.is_let:\n        continue\n    yield room\n\nreturn None",
     "SQL": "SELECT name\nFROM tenants\nWHERE paid\n  AND room IN\n    (SELECT number\n     FROM rooms)",
     "shell": "cd house\ngit pull origin main\nmake install",
+    "two lines": "make clean\nmake install",
     "log": "09:00 INFO The door is open\n09:05 WARN The roof is wet\n09:10 INFO It is shut\n09:15 INFO All done",
 }
 
@@ -101,6 +106,12 @@ def test_a_typed_page_has_paragraphs_around_its_listing():
     prose = f"{LEASE} {RENT}"
     typed = [*textwrap.wrap(prose, 70), "", *listing.split("\n"), "", *textwrap.wrap(prose, 70)]
     assert kept(pdf(lines(60, 200, typed, font="M"))).markdown == f"{prose}\n\n```\n{listing}\n```\n\n{prose}"
+
+
+def test_a_narrow_typed_quotation_is_no_listing():
+    quotation = [f"     {words}" for words in textwrap.wrap(LEASE, 42)]
+    typed = [*textwrap.wrap(RENT, 75), "", *quotation, "", *textwrap.wrap(RENT, 75)]
+    assert kept(pdf(lines(60, 200, typed, font="M"))).markdown.split("\n\n") == [RENT, LEASE, RENT]
 
 
 def test_a_typed_letter_is_no_listing():
@@ -126,6 +137,7 @@ def test_two_addresses_are_not_joined(first, second):
         ("https://doi.org/10.5555/", "8812"),
         ("https://doi.org/", "10.5555/8812"),
         ("DOI 10.5555/rent/", "AB"),
+        ("DOI 10.", "5555/8812"),
         ("doi:10.5555/j.rent.", "2021.04.017"),
         ("doi:10.5555/S0140-6736(20)", "30183-5"),
         ("https://example.org/rules/", "2026-03"),
@@ -137,6 +149,8 @@ def test_an_address_that_wraps_stays_in_one_piece(start, rest, space):
     assert kept(pdf(lines(60, 200, texts))).markdown.endswith(start + rest)
 
 
-def test_a_second_host_after_an_address_is_not_joined_to_it():
-    content = pdf(lines(60, 200, ["www.northlight.example.com", "shop.example.org"]))
-    assert parse(content, "a.pdf").markdown.split() == ["www.northlight.example.com", "shop.example.org"]
+@pytest.mark.parametrize("first", ["www.northlight.example.com", "https://northlight.example/contact"])
+def test_a_second_host_after_an_address_is_not_joined_to_it(first):
+    texts = [first, "shop.example.org"]
+    assert parse(pdf(lines(60, 200, texts)), "a.pdf").markdown.split() == texts
+    assert kept(pdf(paragraph(60, 200, LEASE) + lines(60, 300, texts))).markdown.endswith("\n".join(texts))

@@ -86,6 +86,7 @@ def test_a_first_line_that_repeats_stays_in_its_sentence():
 
 
 ADDRESS = ["Northlight Mutual, 4 Mill Lane,", "Leeds LS1 4AB"]
+NAME = ["Northlight Mutual", "Mill Lane Leeds"]
 LINK = ["https://www.example.org/rooms/rules-for-", "tenants.html"]
 
 
@@ -114,7 +115,7 @@ FOOTERS = {
 
 
 @pytest.mark.parametrize("top", [40, 750], ids=["header", "footer"])
-@pytest.mark.parametrize(("texts", "joint"), [(ADDRESS, " "), (LINK, "")], ids=["postal", "web"])
+@pytest.mark.parametrize(("texts", "joint"), [(ADDRESS, " "), (NAME, " "), (LINK, "")], ids=["postal", "short", "web"])
 @pytest.mark.parametrize("name", FOOTERS)
 def test_a_page_number_does_not_land_inside_a_wrapped_address(name, texts, joint, top):
     content = pages_with(lambda number: FOOTERS[name](top, texts, number))
