@@ -107,7 +107,8 @@ def _begins_item(upper: Line, lower: Line) -> bool:
     """Whether the lower line has a bullet or a label of its own, or is the next of a stack of numbers or dates."""
     are_labelled = _LABEL.match(upper.text) and _LABEL.match(lower.text)
     are_figures = is_figure(upper) and is_figure(lower)
-    are_alike = "0" in _pattern(upper) and _pattern(upper) == _pattern(lower)
+    have_one_case = upper.text[0].islower() == lower.text[0].islower()
+    are_alike = have_one_case and "0" in _pattern(upper) and _pattern(upper) == _pattern(lower)
     return bool(lower.marker or is_bullet(list_marker(lower)) or are_labelled or are_figures or are_alike)
 
 

@@ -9,7 +9,6 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.lines import Line, are_level, bands
-from parsegate_local.pdf.layout.margin_columns import margin_columns as margin_columns
 from parsegate_local.pdf.writing_systems import is_east_asian
 
 _MARGIN_SHARE: Final = 0.125
