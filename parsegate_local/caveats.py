@@ -18,6 +18,10 @@ class Caveat(Enum):
     GUESSED_ENCODING = auto()
     UNKNOWN_NUMBER_FORMAT = auto()
     IGNORED_STYLES = auto()
+    SYMBOL_FONT = auto()
+    HIDDEN_TEXT = auto()
+    COVERED_TEXT = auto()
+    UNCERTAIN_LAYOUT = auto()
 
 
 _collections: ContextVar[tuple[dict[Caveat, str], ...]] = ContextVar("caveats", default=())

@@ -2,6 +2,7 @@
 
 Python's reader takes every quote at the start of a cell as an opening one, and then reads on to the next quote,
 however many rows away. Here a quote that does not enclose a whole cell is an ordinary character.
+Spaces around a quoted cell are not part of it.
 """
 
 from __future__ import annotations
@@ -13,7 +14,8 @@ from itertools import chain, islice
 from typing import Final
 
 from domain.job.documents import ParsedPage
-from parsegate_local.clean_text import markdown_row, markdown_table, plain_table
+from parsegate_local import markdown_writer
+from parsegate_local.clean_text import plain_table
 
 MAX_LINES: Final = 4_000_000
 """A row takes a few microseconds however short it is, so more would exceed the parser's time limit."""
@@ -27,7 +29,7 @@ _SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
 """Excel reads this first line as the delimiter."""
 _SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
 """A comma that cannot be a decimal separator."""
-_QUOTED_CELL: Final = re.compile(r'(?<![^,;\t|\n])"(?:[^"]++|"")*+"(?![^,;\t|\n])')
+_QUOTED_CELL: Final = re.compile(r'(?<![^,;\t|\n]) *+"(?:[^"]++|"")*+" *+(?![^,;\t|\n])')
 _LONG_LINE: Final = re.compile(rf"^[^\n]{{{MAX_LINE_CHARACTERS}}}", re.M)
 _BATCH_ROWS: Final = 1000
 _SAMPLE_ROWS: Final = 50
@@ -51,9 +53,9 @@ def table_page(text: str, default_delimiter: str) -> ParsedPage | None:
         if max(map(len, chain.from_iterable(batch))) > MAX_CELL_CHARACTERS:
             return None
         width = max(width, *map(len, batch))
-        markdown.append("\n".join(map(markdown_row, batch)))
+        markdown.append("\n".join(map(markdown_writer.table_row, batch)))
         plain.append(plain_table(batch))
-    head = markdown_table([header + [""] * (width - len(header))])
+    head = markdown_writer.table([header + [""] * (width - len(header))])
     return ParsedPage(1, markdown="\n".join([head, *markdown]), text="\n".join(plain))
 
 
@@ -82,7 +84,7 @@ def _detect_delimiter(sample: str, default: str) -> str:
 
 def _rows(text: str, delimiter: str) -> Iterator[list[str]]:
     escaped = re.escape(delimiter)
-    cell = re.compile(rf'"((?:[^"]++|"")*+)" *?(?={escaped}|\n|\Z)|([^{escaped}\n]*)')
+    cell = re.compile(rf' *+"((?:[^"]++|"")*+)" *?(?={escaped}|\n|\Z)|([^{escaped}\n]*)')
     position = width = 0
     while position < len(text):
         line_end = text.find("\n", position)

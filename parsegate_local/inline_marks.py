@@ -59,6 +59,13 @@ class Marks:
         return _LINE_CONTENT.sub(lambda line: self.opening + line[0] + self.closing, text)
 
 
+def join_marks(text: str) -> str:
+    """Remove the marks between neighbours that have the same ones."""
+    for name in ("struck", "sup", "sub"):
+        text = text.replace(_CLOSING[name] + _OPENING[name], "")
+    return text
+
+
 def marks_to_markdown(text: str) -> str:
     """Replace the marks in a text with Markdown, except those of emphasis, which are dropped."""
     return _replace_marks(text, lambda script, content: f"<{script}>{content}</{script}>")

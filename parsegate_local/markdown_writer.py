@@ -14,11 +14,13 @@ from html.entities import html5
 from itertools import groupby
 from typing import Final
 
-from parsegate_local.inline_marks import Marks, marked_runs, marks_to_markdown, marks_to_plain
+from parsegate_local.inline_marks import Marks, join_marks, marked_runs, marks_to_markdown, marks_to_plain
 
 _MARKUP_START: Final = "\ufded"
 _MARKUP_END: Final = "\ufdee"
 _MARKUP: Final = re.compile(f"{_MARKUP_START}([^{_MARKUP_START}{_MARKUP_END}]*+){_MARKUP_END}|{_MARKUP_START}")
+_LABEL_SIGN: Final = re.compile(rf"({_MARKUP.pattern})|[\[\]`]")
+"""Finished markup, or a sign that could end a link's label too early or too late."""
 _STAR: Final = "\ufdef"
 """Stands for a star of emphasis while the text's own stars are escaped."""
 _MARKS: Final = "\ufdd1-\ufdd6\ufddc-\ufddf\ufded-\ufdef"
@@ -26,20 +28,19 @@ _MARKS: Final = "\ufdd1-\ufdd6\ufddc-\ufddf\ufded-\ufdef"
 _MARK: Final = re.compile(f"[{_MARKS}]")
 _EMPHASIS_MARK: Final = re.compile("[\ufddc-\ufddf]")
 
-_SUSPECT: Final = re.compile(rf"[*`\\<|\n~&\]_{_MARKS}](?<![^\W_]_)")
-"""A text without any of these is its own Markdown. An underscore after a letter opens no emphasis."""
-_SIGN: Final = re.compile(
-    rf"\\(?=[!-/:-@\[-`{{-~{_MARKS}]|[^\S\n]*+\n)|`|~+|\*+|_+|&(?=#?\w+;)|<(?=[A-Za-z/!?]|[^\s<>@]++@)"
-    rf"|\](?=\()|!(?={_MARKUP_START})|(?<={_MARKUP_START})\("
-)
-_ENTITY: Final = re.compile(r"&(\w+;)")
-_DELIMITER_RUN: Final = re.compile(r"\*+|_+")
+_SUSPECT: Final = re.compile(rf"[*`\\<|\n~;\]_{_MARKS}](?<![^\W_]_)")
+"""A text without any of these is its own Markdown. An entity needs its semicolon, and snake_case is no emphasis."""
+_BACKSLASH: Final = re.compile(rf"\\(?=[!-/:-@\[-`{{-~{_MARKS}]|[^\S\n]*+\n)")
+_TAG: Final = re.compile(r"<(?=[A-Za-z/!?]|[^\s<>@]++@)")
+_ENTITY: Final = re.compile(r"&(#?\w+;)")
+_TILDES: Final = re.compile("~~+")
+_DELIMITER_RUNS: Final = {"*": re.compile(r"\*+"), "_": re.compile("_+")}
 _PUNCTUATION: Final = re.compile(rf"(?:[^\w{_MARKS}]|_)*+")
 _BLOCK_START: Final = re.compile(
     r"^(?:[0-9]{1,9}(?=[.)](?:\s|$))"
     r"|(?=(?:#{1,6}|[-+*])(?:\s|$)|>|`{3,}+[^`\n]*+$|~~~|=++$"
     r"|([_*])(?:[ \t]*+\1){2,}+$|[|: \t]*+-[-|: \t]*+$"
-    r"|\[(?!\^)(?:[^\[\]\\]|\\[\s\S])*+\]:))",
+    r"|\[(?:[^\[\]\\]|\\[\s\S])*+\]:))",
     re.M,
 )
 """Ends before the sign that would begin a list, heading, quote, listing, rule, table or the definition of a link."""
@@ -86,10 +87,14 @@ def verbatim(markdown: str) -> str:
     return _MARKUP_START + markdown.replace("\n", " ") + _MARKUP_END
 
 
-def link(label: str, url: str, *, is_image: bool = False) -> str:
+def link(label: str, url: str, title: str = "", *, is_image: bool = False) -> str:
     """Return a link or an image, to be placed in a text."""
-    written = inline(re.sub(r"[\[\]`]", lambda sign: verbatim("\\" + sign[0]), label.strip()) + verbatim("]"))
-    return verbatim(f"{'!' * is_image}[{written}({url.translate(_URL_ESCAPES)})")
+    protected = _LABEL_SIGN.sub(lambda sign: sign[0] if sign[1] else verbatim("\\" + sign[0]), label.strip())
+    written = inline(protected + verbatim("]"))
+    target = url.strip().translate(_URL_ESCAPES)
+    if title:
+        target += ' "' + re.sub(r'["\\]', r"\\\g<0>", title) + '"'
+    return verbatim(f"{'!' * is_image}[{written}({target})")
 
 
 def code(text: str) -> str:
@@ -108,19 +113,24 @@ def inline(text: str) -> str:
     if not _SUSPECT.search(text):
         return text
     if not _MARK.search(text):
-        return _escape(text, markup="")
+        return _escape(text)
     markup = [piece or "" for piece in _MARKUP.findall(text)]
     text = _MARKUP.sub(_MARKUP_START, text)
     if _EMPHASIS_MARK.search(text):
         text = "\n".join(map(_emphasize, text.split("\n")))
-    first, *others = marks_to_markdown(_escape(text, "".join(markup))).replace(_STAR, "*").split(_MARKUP_START)
+    escaped = _escape_among_markup(join_marks(text), "".join(markup))
+    first, *others = marks_to_markdown(escaped).replace(_STAR, "*").split(_MARKUP_START)
     return first + "".join(piece + after for piece, after in zip(markup, others, strict=True))
 
 
 def _cell(text: str) -> str:
     if not _SUSPECT.search(text):
         return text.strip()
-    return inline(text.strip().replace("\n", verbatim("<br>"))).replace("|", "\\|")
+    if _MARK.search(text):
+        written = inline(text.strip().replace("\n", verbatim("<br>")))
+    else:  # the same, in a third of the time
+        written = _escape(text.strip().replace("\n", _MARKUP_START)).replace(_MARKUP_START, "<br>")
+    return written.replace("|", "\\|")
 
 
 def _longest_backticks(text: str) -> int:
@@ -176,55 +186,77 @@ def _punctuation_length(text: str) -> int:
 
 def _is_boundary(character: str) -> bool:
     """True for what every version of CommonMark counts as space or punctuation. They differ on symbols such as €."""
+    if character.isalnum():
+        return False
     if character.isspace() or character in string.punctuation or _MARK.match(character):
         return True
     return unicodedata.category(character).startswith("P")
 
 
-def _escape(text: str, markup: str) -> str:
-    """Escape the signs that are markup where they stand. `markup` is the finished Markdown within the text."""
-    has_marks = _MARK.search(text) is not None
-    paired = _paired_delimiters(text)
-    is_needed = {
-        "`": text.count("`") > 1 or "`" in markup,
-        "]": "[" in text,
-        "!": "[" in markup,
-        "(": "[^" in markup,
-    }
-    last_tag_end = len(text) if has_marks or "\n" in text else text.rfind(">")
-    indent = len(text) - len(text.lstrip())
-    has_tildes = text.count("~~") > 1 or Marks(is_struck=True).opening in text
-
-    def escape(found: re.Match[str]) -> str:
-        sign = found[0][0]
-        if sign in "*_":
-            is_markup = sign in paired and any(_roles(found))
-        elif sign == "~":
-            is_markup = has_tildes and (has_marks or len(found[0]) > 1)
-        elif sign == "<":  # at the start, even an unfinished tag begins a block of HTML
-            is_markup = found.start() < last_tag_end or found.start() == indent
-        elif sign == "&":
-            entity = _ENTITY.match(text, found.start())
-            is_markup = entity is None or entity[1] in html5
-        else:
-            is_markup = is_needed.get(sign, True)
-        return f"\\{sign}" * len(found[0]) if is_markup else found[0]
-
-    return _SIGN.sub(escape, text)
+def _escape_among_markup(text: str, markup: str) -> str:
+    """Escape a text, and also the signs that would change the finished Markdown within it."""
+    text = _escape(text, has_code="`" in markup)
+    if "[" in markup:  # a link must not become an image, nor a note's mark a link
+        text = text.replace(f"!{_MARKUP_START}", f"\\!{_MARKUP_START}")
+    if "[^" in markup:
+        text = text.replace(f"{_MARKUP_START}(", f"{_MARKUP_START}\\(")
+    return text
 
 
-def _paired_delimiters(text: str) -> set[str]:
-    """Return which of ``*`` and ``_`` could emphasize a part of the text."""
-    paired = {"*"} if _STAR in text else set()
-    opened = set()
-    for run in _DELIMITER_RUN.finditer(text):
-        sign = run[0][0]
+def _escape(text: str, *, has_code: bool = False) -> str:
+    """Escape the signs that are markup where they stand."""
+    if "\\" in text:
+        text = _BACKSLASH.sub(r"\\\\", text)
+    if has_code or text.count("`") > 1:
+        text = text.replace("`", "\\`")
+    if "<" in text:
+        text = _escape_tags(text)
+    if "&" in text:
+        text = _ENTITY.sub(_escape_entity, text)
+    if "~" in text:
+        text = _escape_tildes(text)
+    if "[" in text:
+        text = text.replace("](", "\\](")
+    for sign in "*_":
+        if sign in text:
+            text = _escape_delimiters(text, sign)
+    return text
+
+
+def _escape_tags(text: str) -> str:
+    """A tag needs its end, which other markup may supply. At the start of a line, even half of one begins a block."""
+    if ">" in text or "\n" in text or text.lstrip().startswith("<") or _MARK.search(text):
+        return _TAG.sub(r"\\<", text)
+    return text
+
+
+def _escape_entity(entity: re.Match[str]) -> str:
+    is_known = entity[1].startswith("#") or entity[1] in html5
+    return "\\" * is_known + entity[0]
+
+
+def _escape_tildes(text: str) -> str:
+    if Marks(is_struck=True).opening in text:
+        return text.replace("~", "\\~")
+    if text.count("~~") > 1:
+        return _TILDES.sub(lambda run: "\\~" * len(run[0]), text)
+    return text
+
+
+def _escape_delimiters(text: str, sign: str) -> str:
+    """Escape stars or underscores if two runs of them could emphasize a part of the text."""
+    is_paired = sign == "*" and _STAR in text
+    is_open = False
+    pieces: list[str] = []
+    position = 0
+    for run in _DELIMITER_RUNS[sign].finditer(text):
         can_open, can_close = _roles(run)
-        if can_close and sign in opened:
-            paired.add(sign)
-        if can_open:
-            opened.add(sign)
-    return paired
+        is_paired = is_paired or (is_open and can_close)
+        is_open = is_open or can_open
+        if can_open or can_close:
+            pieces += (text[position : run.start()], f"\\{sign}" * len(run[0]))
+            position = run.end()
+    return "".join(pieces) + text[position:] if is_paired else text
 
 
 def _roles(run: re.Match[str]) -> tuple[bool, bool]:

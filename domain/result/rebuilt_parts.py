@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
+from domain.job.states import FROM_PROVIDER
 from domain.result.items import UNKNOWN_SIZE, table_item
 
 Json = dict[str, Any]
@@ -16,6 +17,8 @@ Json = dict[str, Any]
 PAGE_SEPARATOR: Final = "\n\n"
 _FENCE: Final = re.compile(r"(`{3,}+|~{3,}+)([^`]*)$")
 _TABLE_RULE: Final = re.compile(r"\|(?: *:?-+:? *\|)+ *")
+_ESCAPE: Final = re.compile(r"(`++)(?:.+?(?<!`)\1(?!`))?|\\([-+*_`~<>&#=|:.!()\[\]\\])|(<br>)")
+"""Inline code, which has no escapes; a sign that the local parser escapes; or the end of a line in a cell."""
 
 
 def _markdown(result: Json) -> Json:
@@ -28,7 +31,7 @@ def _text(result: Json) -> Json:
 
 def _items(result: Json) -> Json:
     pages = [
-        _page(page, {"items": _split_items(page["markdown"]), "page_width": UNKNOWN_SIZE, "page_height": UNKNOWN_SIZE})
+        _page(page, {"items": _page_items(page, result), "page_width": UNKNOWN_SIZE, "page_height": UNKNOWN_SIZE})
         for page in result["pages"]
     ]
     return {"pages": pages}
@@ -68,9 +71,26 @@ PART_BUILDERS: Final[Mapping[str, Callable[[Json], Any]]] = {
 """Builders by part name. Each takes the pages as `read_pages` returns them."""
 
 
-def _split_items(markdown: str) -> list[Json]:
-    """Split a page's Markdown into headings, tables, code and paragraphs."""
-    return [_item(block) for block in _blocks(markdown)]
+def _page_items(page: Json, result: Json) -> list[Json]:
+    """Split a page's Markdown into headings, tables, code and paragraphs.
+
+    The values of a local page are unescaped, unless they would lose a backslash that its plain text has. That shows
+    Markdown which was never escaped: that of a text or Markdown file, or of an earlier release.
+    """
+    markdown: str = page["markdown"]
+    text: str = page.get("text", markdown)
+    is_local = (page.get("provenance") or result.get("provenance")) not in FROM_PROVIDER
+    if is_local and markdown != text and ("\\" in markdown or "<br>" in markdown):
+        items = [_item(block, _unescape) for block in _blocks(markdown)]
+        if sum(item["csv" if item["type"] == "table" else "value"].count("\\") for item in items) >= text.count("\\"):
+            return items
+    return [_item(block, str) for block in _blocks(markdown)]
+
+
+def _unescape(markdown: str) -> str:
+    if "\\" not in markdown and "<br>" not in markdown:
+        return markdown
+    return _ESCAPE.sub(lambda found: "\n" if found[3] else found[2] or found[0], markdown)
 
 
 def _blocks(markdown: str) -> Iterator[str]:
@@ -103,16 +123,16 @@ def _awaited_end(line: str) -> str:
     return "$$" if line.strip() == "$$" else ""
 
 
-def _item(block: str) -> Json:
+def _item(block: str, unescape: Callable[[str], str]) -> Json:
     heading = re.fullmatch(r"(#{1,6}) (.+)", block)
     if heading is not None:
-        return {"type": "heading", "level": len(heading[1]), "md": block, "value": heading[2]}
+        return {"type": "heading", "level": len(heading[1]), "md": block, "value": unescape(heading[2])}
     first, *rest = block.split("\n")
     if (fence := _FENCE.match(first)) and rest and rest[-1].strip() == fence[1]:
         return {"type": "code", "md": block, "language": fence[2].strip() or None, "value": "\n".join(rest[:-1])}
     if rest and _TABLE_RULE.fullmatch(rest[0]) and all(line.startswith("|") for line in (first, *rest)):
-        return table_item(block, [_cells(line) for line in (first, *rest[1:])])
-    return {"type": "text", "md": block, "value": block}
+        return table_item(block, [list(map(unescape, _cells(line))) for line in (first, *rest[1:])])
+    return {"type": "text", "md": block, "value": block if first == "$$" else unescape(block)}
 
 
 def _cells(line: str) -> list[str]:

@@ -30,6 +30,8 @@ _SECOND_FRACTION: Final = re.compile(r"(?<=s)[.,]0+")
 _DATE_CODE: Final = re.compile(r"(?=.*[ymdhsega])(?:[ymdhs]|[egrab]|[tjz]|(?<=b)[12]|[^a-z0-9#?@])+", re.S)
 """The usual units; eras, weekdays and other calendars; and letters that programs leave unquoted or untranslated."""
 _PLAIN_DATE_CODE: Final = re.compile(r"(?:[ymdhs]|am/pm|[^a-z0上午오])+")
+_CLOCK_CODE: Final = re.compile(r"(?=.*[hs])(?:[hms]|am/pm|[^a-z0-9#?@上午오])+")
+_MAX_FRACTION_DIGITS: Final = 6
 _OTHER_CALENDAR: Final = re.compile(r"\[\$-(?:F[48]00|x-sys\w+|[0-9A-F]{5,8}|[\w-]+,\w+)\]", re.I)
 """Also the formats that the reader's system supplies."""
 
@@ -58,6 +60,19 @@ def is_plain_date(section: str) -> bool:
     """Whether a section has only the units of the Gregorian calendar, and no fraction of a second."""
     is_plain = _PLAIN_DATE_CODE.fullmatch(_unquoted(section)) is not None and not _OTHER_CALENDAR.search(section)
     return is_plain and iso_code(section) is not None
+
+
+def is_clock(section: str) -> bool:
+    """Whether a section shows a time of day or a duration, with nothing but hours, minutes and seconds."""
+    units = _unquoted(_DURATION.sub(lambda unit: "h" + unit[0][1], section))
+    is_plain = not _CONDITION.search(section) and not _OTHER_CALENDAR.search(section)
+    return is_plain and _CLOCK_CODE.fullmatch(_SECOND_FRACTION.sub("", units)) is not None
+
+
+def fraction_digits(section: str) -> int:
+    """Return how many digits a section shows after the whole seconds."""
+    fraction = _SECOND_FRACTION.search(_unquoted(_DURATION.sub(lambda unit: unit[0][1], section)))
+    return min(len(fraction[0]) - 1, _MAX_FRACTION_DIGITS) if fraction else 0
 
 
 def shows_bare_number(code: str) -> bool:

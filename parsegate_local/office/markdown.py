@@ -6,7 +6,8 @@ Anydoc's own renderer takes only whole documents, and has no plain text.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import groupby
 from typing import Final
@@ -14,20 +15,35 @@ from typing import Final
 from anydoc import Block, Inline, List, Note, Table
 
 from domain.job.documents import ParsedPage
-from parsegate_local.clean_text import clean, escape_markdown_line, markdown_table, plain_table
-from parsegate_local.inline_marks import Marks, marks_to_markdown, marks_to_plain
-from parsegate_local.office.numerals import replace_numerals
+from parsegate_local import markdown_writer
+from parsegate_local.clean_text import clean, plain_table
+from parsegate_local.inline_marks import Marks, marks_to_plain
+from parsegate_local.office.numerals import replace_numerals, write_numeral
 
 TAB: Final = "\ufdd0"
 """A noncharacter that stands in for a tab, which anydoc would turn into a space."""
 PAGE_BREAK: Final = "\ufdd7"
 """A noncharacter where a page ends within a paragraph. No emphasis, link or code block runs across it."""
+BEFORE_LINE: Final = "\ufdd8"
+"""The page begins with the line that has this, so that a heading, list item or row keeps its Markdown prefix."""
+BEFORE_ROW: Final = "\ufdd9"
+"""The same, in a table whose header Word repeats on each page."""
+NO_TEXT: Final = "\ufdeb"
+"""Fills a paragraph that shows only its number. anydoc would drop an empty heading."""
 
 _MARKDOWN_NUMBER: Final = re.compile(r"\d{1,9}[.)]")
 _STORED_NUMBER: Final = re.compile(r"\w.|[^\W\x00-\xff]")
 """A single Latin-1 letter is a bullet in a symbol font."""
+_NOT_IN_NOTE_MARK: Final = re.compile(r"[\s\[\]<`\\]")
 _SAFE_URL: Final = re.compile(r"https?://|mailto:", re.I)
-_URL_ESCAPES: Final = str.maketrans({" ": "%20", "(": "%28", ")": "%29"})
+_MARKERS: Final = {
+    "decimal": "decimal",
+    "decimalHalfWidth": "decimal",
+    "lowerLetter": "lower_alpha",
+    "upperLetter": "upper_alpha",
+    "lowerRoman": "lower_roman",
+    "upperRoman": "upper_roman",
+}
 _ROMAN: Final = (
     *((1000, "m"), (900, "cm"), (500, "d"), (400, "cd"), (100, "c"), (90, "xc"), (50, "l"), (40, "xl")),
     *((10, "x"), (9, "ix"), (5, "v"), (4, "iv"), (1, "i")),
@@ -36,41 +52,55 @@ _MAX_ROMAN: Final = 3999
 
 
 def render_page(
-    number: int, blocks: Sequence[Block], notes: Sequence[Note] = (), *, title: Block | None = None
+    number: int,
+    blocks: Sequence[Block],
+    notes: Sequence[Note] = (),
+    note_labels: Mapping[str, str] | None = None,
+    *,
+    title: Block | None = None,
 ) -> ParsedPage:
-    """Render blocks as a page, followed by the notes that they refer to. A page with only images is a failed page."""
-    plain = _Renderer(notes, markdown=False)
+    """Render blocks as a page, followed by the notes that they refer to. A page with only images is a failed page.
+
+    Args:
+        note_labels: the printed number of each note, by its id. Without it, the notes are counted.
+    """
+    plain = _Renderer(notes, note_labels, markdown=False)
     text = marks_to_plain(plain.page(blocks, title))
     if plain.has_images and not text:
         error = f"Page {number} contains only images. Convert the file to PDF, so that they can be read with OCR."
         return ParsedPage(number, success=False, error=error)
-    markdown = marks_to_markdown(_Renderer(notes, markdown=True).page(blocks, title))
-    return ParsedPage(number, markdown=markdown, text=text)
+    return ParsedPage(number, markdown=_Renderer(notes, note_labels, markdown=True).page(blocks, title), text=text)
 
 
-def render_with_notes(blocks: Sequence[Block], notes: Sequence[Note], *, markdown: bool) -> tuple[str, list[str]]:
-    """Render blocks as Markdown or as plain text. Return them, and the notes that they refer to by their numbers."""
-    renderer = _Renderer(notes, markdown=markdown)
-    replace_marks = marks_to_markdown if markdown else marks_to_plain
-    return replace_marks(renderer.blocks(blocks)), [replace_marks(note) for note in renderer.cited_notes()]
+def render_with_notes(
+    blocks: Sequence[Block], notes: Sequence[Note], note_labels: Mapping[str, str], *, markdown: bool
+) -> tuple[str, list[str]]:
+    """Render blocks as Markdown or as plain text. Return them, and the notes that they refer to."""
+    renderer = _Renderer(notes, note_labels, markdown=markdown)
+    return marks_to_plain(renderer.blocks(blocks)), [marks_to_plain(note) for note in renderer.cited_notes()]
 
 
 def plain_text(blocks: Sequence[Block]) -> str:
     """Return the text of blocks."""
-    return marks_to_plain(_Renderer((), markdown=False).blocks(blocks))
+    return marks_to_plain(_Renderer(markdown=False).blocks(blocks))
 
 
 def table_rows(table: Table) -> list[list[str]]:
     """Return the text of each cell, with its inline marks. A merged cell has its text in its first position."""
-    return _Renderer((), markdown=False).rows(table)
+    return _Renderer(markdown=False).rows(table)
 
 
 class _Renderer:
-    def __init__(self, notes: Sequence[Note], *, markdown: bool) -> None:
+    def __init__(
+        self, notes: Sequence[Note] = (), note_labels: Mapping[str, str] | None = None, *, markdown: bool
+    ) -> None:
         self._markdown = markdown
         self._separator = "\n\n" if markdown else "\n"
         self._notes = {note.id: note for note in notes}
-        self._note_numbers: dict[str, int] = {}
+        self._note_labels = note_labels or {}
+        self._note_marks: dict[str, str] = {}
+        self._note_counts: Counter[str] = Counter()
+        self._label_uses: Counter[str] = Counter()
         self._cited: list[Note] = []
         self.has_images = False
 
@@ -80,9 +110,10 @@ class _Renderer:
 
     def cited_notes(self) -> list[str]:
         parts = []
-        for number, note in enumerate(self._cited, start=1):  # the list grows if a note cites another
+        for note in self._cited:  # the list grows if a note cites another
+            mark = self._note_marks[note.id]
             body = self.blocks(note.blocks)
-            parts.append(f"[^{number}]: {_indent(body, 4)}" if self._markdown else f"[{number}] {body}")
+            parts.append(f"{mark}: {_indent(body, 4)}" if self._markdown else f"{mark} {body}")
         return parts
 
     def blocks(self, blocks: Sequence[Block], separator: str | None = None) -> str:
@@ -91,45 +122,49 @@ class _Renderer:
     def rows(self, table: Table) -> list[list[str]]:
         return [[self._cell(cell.blocks) if (cell := slot.cell) else "" for slot in row] for row in table.grid]
 
-    def _block(self, block: Block) -> str:
+    def _block(self, block: Block, label: str = "") -> str:
+        """Render a block. A `label` goes before the text of a paragraph."""
         if block.kind == "heading":
             return self._heading(block, block.level or 1)
         if block.kind == "paragraph":
-            text = self._inlines(block.content or []).strip()
-            return "\n".join(map(escape_markdown_line, text.split("\n"))) if self._markdown else text
+            text = f"{label} {self._inlines(block.content or []).strip()}".strip()
+            return _write(text, markdown_writer.paragraph) if self._markdown else text
         if items := block.list:
             return self._list(items)
         if table := block.table:
             return self._table(table)
         quoted: Sequence[Block] | None = block.blocks
-        text = self.blocks(quoted) if quoted else marks_to_plain(clean(block.text or "")).replace(TAB, "\t")
+        text = self.blocks(quoted) if quoted else marks_to_plain(_cleaned(block.text or ""))
         if not self._markdown or not text:
             return text
         if block.kind == "block_quote":
             return "\n".join(f"> {line}".rstrip() for line in text.split("\n"))
         if block.kind == "math":
             return f"$$\n{text}\n$$"
-        return _on_each_page(text, lambda code: f"```{block.lang or ''}\n{code}\n```")
+        return _on_each_page(text, partial(markdown_writer.code_block, language=block.lang or ""))
 
     def _heading(self, block: Block, level: int) -> str:
         text = self._inlines(block.content or [], emphasis=False).strip()
-        return f"{'#' * level} {' '.join(text.split())}" if text and self._markdown else text
+        return _write(text, partial(markdown_writer.heading, level=level)) if self._markdown else text
 
     def _list(self, items: List) -> str:
         lines = []
         for number, item in enumerate(items.items, start=items.start):
             label = _label(items.marker, item.marker_label, number)
-            blocks = item.blocks
-            body = self.blocks(blocks, "\n" if all(block.kind == "list" for block in blocks[1:]) else None)
-            if not body:
-                continue
-            if not self._markdown:
-                lines.append(f"{label} {body}".lstrip())
-            elif _MARKDOWN_NUMBER.fullmatch(label):
-                lines.append(f"{label} {_indent(body, len(label) + 1)}")
-            else:  # Markdown has no list marker such as "1.2" or "(a)"
-                lines.append("- " + _indent(f"{label} {body}".lstrip(), 2))
+            if self._markdown and _MARKDOWN_NUMBER.fullmatch(label):
+                lines.append(f"{label} {_indent(self._entry(item.blocks), len(label) + 1)}".rstrip())
+            elif body := self._entry(item.blocks, label):  # Markdown has no list marker such as "1.2" or "(a)"
+                lines.append(f"- {_indent(body, 2)}" if self._markdown else body)
         return "\n".join(lines)
+
+    def _entry(self, blocks: Sequence[Block], label: str = "") -> str:
+        separator = "\n" if all(block.kind == "list" for block in blocks[1:]) else self._separator
+        if blocks and blocks[0].kind == "paragraph":
+            first = self._block(blocks[0], label)
+            blocks = blocks[1:]
+        else:
+            first = markdown_writer.paragraph(label) if self._markdown else label
+        return separator.join(filter(None, (first, *map(self._block, blocks))))
 
     def _table(self, table: Table) -> str:
         if table.kind == "layout":
@@ -137,7 +172,7 @@ class _Renderer:
         rows = self.rows(table)
         if not any(map(any, rows)):
             return ""
-        return markdown_table(rows) if self._markdown else plain_table(rows)
+        return markdown_writer.table(rows) if self._markdown else plain_table(rows)
 
     def _cell(self, blocks: Sequence[Block]) -> str:
         """Flatten a cell's content into lines, because Markdown has no blocks inside a table."""
@@ -147,25 +182,35 @@ class _Renderer:
                 lines += [text for row in self.rows(nested) for text in row]
             elif (content := block.content) is not None:
                 lines.append(self._inlines(content, emphasis=False).strip())
+            elif items := block.list:
+                lines += self._cell_entries(items)
             else:
-                lines.append(self._block(block))
+                quoted: Sequence[Block] | None = block.blocks
+                lines.append(self._cell(quoted) if quoted else self._cell_text(block))
         return "\n".join(filter(None, lines))
 
-    def _inlines(self, inlines: Sequence[Inline], *, emphasis: bool = True) -> str:
-        parts = []
-        for is_struck, group in groupby(inlines, _is_struck):
-            run = list(group)
-            text = clean(self._emphasized(run) if emphasis and self._markdown else "".join(map(self._inline, run)))
-            parts.append(_on_each_page(text.replace(TAB, "\t"), Marks(is_struck=is_struck).wrap))
-        return "".join(parts)
+    def _cell_entries(self, items: List) -> list[str]:
+        bullet = "-" if self._markdown else ""
+        entries = []
+        for number, item in enumerate(items.items, start=items.start):
+            label = _label(items.marker, item.marker_label, number)
+            body = self._cell(item.blocks)
+            if label or body:
+                entries.append(f"{label or bullet} {body}".strip())
+        return entries
 
-    def _emphasized(self, inlines: Iterable[Inline]) -> str:
+    def _cell_text(self, block: Block) -> str:
+        text = _cleaned(block.text or "")
+        return self._formula(text) if block.kind == "math" else text
+
+    def _inlines(self, inlines: Sequence[Inline], *, emphasis: bool = True) -> str:
+        """Return unescaped text with marks, as `markdown_writer` takes it."""
         parts = []
-        for mark, run in groupby(inlines, _emphasis):
-            text = "".join(map(self._inline, run))
-            if mark == "`":  # tags have no effect in code
-                text = marks_to_plain(text)
-            parts.append(_on_each_page(text, partial(_enclose, mark)))
+        for (marks, is_code), run in groupby(inlines, partial(_style, emphasis=emphasis and self._markdown)):
+            text = _cleaned("".join(map(self._inline, run)))
+            if is_code:
+                text = _on_each_page(text, markdown_writer.code)
+            parts.append(_on_each_page(text, marks.wrap))
         return "".join(parts)
 
     def _inline(self, inline: Inline) -> str:
@@ -175,11 +220,11 @@ class _Renderer:
                 url = inline.target.value if inline.target else ""
                 if not self._markdown or not _SAFE_URL.match(url):
                     return text
-                return _on_each_page(text, lambda label: f"[{label}]({url.translate(_URL_ESCAPES)})")
+                return _on_each_page(text, partial(markdown_writer.link, url=url))
             case "note_ref":
                 return self._cite(inline.note_id or "")
             case "math":
-                return f"${inline.text}$" if self._markdown else inline.text or ""
+                return self._formula(inline.text or "")
             case "checkbox":
                 return "☒ " if inline.checked else "☐ "
             case "line_break":
@@ -188,13 +233,29 @@ class _Renderer:
                 self.has_images = True
         return replace_numerals(inline.text or "")
 
+    def _formula(self, latex: str) -> str:
+        return markdown_writer.verbatim(f"${latex}$") if self._markdown else latex
+
     def _cite(self, note_id: str) -> str:
         if note_id not in self._notes:
             return ""
-        if note_id not in self._note_numbers:
+        if note_id not in self._note_marks:
             self._cited.append(self._notes[note_id])
-            self._note_numbers[note_id] = len(self._cited)
-        return f"[{'^' if self._markdown else ''}{self._note_numbers[note_id]}]"
+            self._note_marks[note_id] = self._note_mark(self._notes[note_id])
+        mark = self._note_marks[note_id]
+        return markdown_writer.verbatim(mark) if self._markdown else mark
+
+    def _note_mark(self, note: Note) -> str:
+        """Return the mark of the next note. In Markdown, a number that is used again becomes 1-2, 1-3 and so on."""
+        self._note_counts[note.kind] += 1
+        counted = numeral("lower_roman" if note.kind == "endnote" else "decimal", self._note_counts[note.kind])
+        label = self._note_labels.get(note.id, counted)
+        if not self._markdown:
+            return f"[{label}]"
+        name = _NOT_IN_NOTE_MARK.sub("", label).replace("*", "\\*") or counted
+        self._label_uses[name] += 1
+        uses = self._label_uses[name]
+        return f"[^{name}]" if uses == 1 else f"[^{name}-{uses}]"
 
 
 def _label(marker: str, stored: str | None, number: int) -> str:
@@ -208,25 +269,37 @@ def _on_each_page(text: str, decorate: Callable[[str], str]) -> str:
     return PAGE_BREAK.join(decorate(piece) if piece else "" for piece in text.split(PAGE_BREAK))
 
 
-def _enclose(mark: str, text: str) -> str:
-    core = text.strip()
-    return text.replace(core, f"{mark}{core}{mark}", 1) if mark and core else text
+def _write(text: str, write: Callable[[str], str]) -> str:
+    """Write a paragraph or heading. The marks of pages would hide the start of a line from the writer."""
+    return BEFORE_LINE * text.count(BEFORE_LINE) + _on_each_page(text.replace(BEFORE_LINE, ""), write)
 
 
-def _is_struck(inline: Inline) -> bool:
-    return inline.style is not None and inline.style.strike
+def _cleaned(text: str) -> str:
+    return clean(text).replace(TAB, "\t").replace(NO_TEXT, "")
 
 
-def _emphasis(inline: Inline) -> str:
+def _style(inline: Inline, *, emphasis: bool) -> tuple[Marks, bool]:
+    """Return the marks of a piece of text, and whether it is code."""
     style = inline.style
     if style is None:
-        return ""
-    return "`" if style.code else "**" * style.bold + "*" * style.italic
+        return Marks(), False
+    if style.code or not emphasis:
+        return Marks(is_struck=style.strike), emphasis
+    return Marks(is_struck=style.strike, is_bold=style.bold, is_italic=style.italic), False
 
 
 def _indent(text: str, width: int) -> str:
     """Indent every line but the first."""
     return re.sub(r"\n(?=.)", "\n" + " " * width, text)
+
+
+def write_number(format_name: str, number: int) -> str:
+    """Write a number in one of Word's kinds of numerals."""
+    if format_name in {"none", "bullet"}:
+        return ""
+    if format_name not in _MARKERS:
+        return write_numeral(format_name, number)
+    return numeral(_MARKERS[format_name], number)
 
 
 def numeral(marker: str, number: int) -> str:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import calendar
+import math
 import re
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 from xml.etree.ElementTree import Element
 from xml.sax.saxutils import escape, quoteattr
@@ -16,6 +17,8 @@ from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.format_codes import (
     REGIONAL_DATES,
     first_section,
+    fraction_digits,
+    is_clock,
     is_plain_date,
     shows_bare_number,
     simplify_code,
@@ -28,13 +31,20 @@ _BATCH: Final = 50_000
 _BUILT_IN_DATES: Final = {
     **{"15": "d-mmm-yy", "16": "d-mmm", "17": "mmm-yy"},
     **{"18": "h:mm AM/PM", "19": "h:mm:ss AM/PM", "20": "h:mm", "21": "h:mm:ss"},
+    **{"45": "mm:ss", "46": "[h]:mm:ss", "47": "mm:ss.0"},
 }
 """Formats 14 and 22 follow the reader's locale, so they stay in ISO 8601."""
 _BUILT_IN_BARE: Final = {"0": "General", "49": "@"}
 _PROBES: Final = ("45366.0123456789", "0.000000000000123")
 """No format shows both as they are stored, so one that does was not understood."""
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\d)?|\d\d:\d\d:\d\d")
-_DATE_TOKEN: Final = re.compile(r'"[^"]*"|\[[^]]*\]|[\\_*].|AM/PM|y+|m+|d+|h+|s+|.', re.I)
+_DATE_TOKEN: Final = re.compile(r'"[^"]*"|\[[^]]*\]|[\\_*].|AM/PM|y+|m+|d+|h+|s+|(?<=[s\]])[.,]0+|.', re.I)
+_UNIT: Final = re.compile(r"y+|d+|\[?(?:h+|m+|s+)\]?", re.I)
+_SECONDS: Final = {"h": 3600, "m": 60, "s": 1}
+_MIDNIGHT: Final = datetime.fromisoformat("1900-01-01")
+_DAY_S: Final = 86_400
+_MAX_DAYS: Final = 2_958_465
+"""Excel's calendar ends with the year 9999."""
 
 
 class NumberFormats:
@@ -44,8 +54,10 @@ class NumberFormats:
         """Take the id of each style's format, and the codes that the workbook defines for ids."""
         codes = _BUILT_IN_DATES | _BUILT_IN_BARE | dict(custom)
         self._names = [codes.get(id_, f"built-in format {id_}") for id_ in ids]
-        sections = (first_section(codes.get(id_, "")) for id_ in ids)
+        sections = [first_section(codes.get(id_, "")) for id_ in ids]
         self._dates = {style: section for style, section in enumerate(sections) if is_plain_date(section)}
+        self._clocks = {style: section for style, section in enumerate(sections) if is_clock(section)}
+        self._fractions = {style: digits for style, digits in enumerate(map(fraction_digits, sections)) if digits}
         self._general = {style for style, id_ in enumerate(ids) if id_ == "0" and id_ not in custom}
         self._unchecked = {style for style, name in enumerate(self._names) if not shows_bare_number(name)}
         known = {str(id_): code for id_, code in REGIONAL_DATES.items()}
@@ -77,13 +89,27 @@ class NumberFormats:
         """Return the text for each pair of a style and a stored value."""
         self.check_understood({style for style, _ in numbers})
         shown = {number: number[1] for number in numbers if number[0] in self._general and number[1].isdigit()}
+        for style, value in numbers:
+            if style in self._clocks and _is_moment(value):
+                shown[style, value] = _as_clock(float(value), self._clocks[style], self._fractions.get(style, 0))
         remaining = list(numbers - shown.keys())
         for start in range(0, len(remaining), _BATCH):
             batch = remaining[start : start + _BATCH]
             for (style, value), text in zip(batch, self._convert(batch), strict=True):
                 # A format such as ";;;" hides the value, which is still content.
                 shown[style, value] = _as_date(text, self._dates.get(style, "")) or value
+        self._add_fractions(shown, [number for number in remaining if number[0] in self._fractions])
         return shown
+
+    def _add_fractions(self, shown: dict[tuple[int, str], str], numbers: list[tuple[int, str]]) -> None:
+        """Give dates the fraction of their second. anydoc rounds to whole seconds, so it converts only the day."""
+        moments = [(style, value) for style, value in numbers if _is_moment(value) and float(value) >= 1]
+        for start in range(0, len(moments), _BATCH):
+            batch = moments[start : start + _BATCH]
+            times = [_split_seconds(float(value), self._fractions[style]) for style, value in batch]
+            days = [(style, str(seconds // _DAY_S)) for (style, _), (seconds, _) in zip(batch, times, strict=True)]
+            for number, (seconds, fraction), day in zip(batch, times, self._convert(days), strict=True):
+                shown[number] = f"{day} {_as_clock(seconds / _DAY_S, 'hh:mm:ss', 0)}.{fraction}"
 
     def check_understood(self, styles: set[int]) -> None:
         """Note `Caveat.UNKNOWN_NUMBER_FORMAT` if one of these styles shows a bare number in place of its format."""
@@ -116,22 +142,55 @@ def _as_date(text: str, code: str) -> str:
     """Apply a date format to anydoc's output, which is ISO 8601 for every one. Other text is returned unchanged."""
     if not code or not _ISO_DATE.fullmatch(text):
         return text
-    tokens = _DATE_TOKEN.findall(code)
-    units = [(index, token[0].lower()) for index, token in enumerate(tokens) if token[0].lower() in "ymdhs"]
     try:
         moment = datetime.fromisoformat(text if "-" in text else f"1900-01-01 {text}")
     except ValueError:  # a number that only looks like a date, or Excel's 29 February 1900
         return text
+    return _format_moment(moment, code) or text
+
+
+def _is_moment(value: str) -> bool:
+    try:
+        return abs(float(value)) <= _MAX_DAYS
+    except ValueError:
+        return False
+
+
+def _split_seconds(days: float, digits: int) -> tuple[int, str]:
+    """Return the whole seconds, and so many digits of their fraction."""
+    seconds, fraction = divmod(math.floor(days * _DAY_S * 10**digits + 0.5), 10**digits)
+    return seconds, f"{fraction:0{digits}}"
+
+
+def _as_clock(days: float, code: str, digits: int) -> str:
+    """Format a time or a duration. anydoc would drop a time's sign, and the fraction of a second."""
+    seconds, fraction = _split_seconds(abs(days), digits)
+    text = _format_moment(_MIDNIGHT + timedelta(seconds=seconds % _DAY_S), code, seconds, fraction)
+    if days < 0 and (seconds or int(fraction)):
+        return "-" + text.removeprefix("+")
+    return text
+
+
+def _format_moment(moment: datetime, code: str, elapsed_s: int = 0, fraction: str = "") -> str:
+    """Apply a format. Return an empty string if it has no unit of time."""
+    tokens = _DATE_TOKEN.findall(code)
+    units = [(index, token.strip("[")[0].lower()) for index, token in enumerate(tokens) if _UNIT.fullmatch(token)]
     hour = (moment.hour % 12 or 12) if "AM/PM" in code.upper() else moment.hour
-    shown = [_literal(token, moment) for token in tokens]
+    shown = [_literal(token, moment, fraction) for token in tokens]
     letters = "".join(unit for _, unit in units)
     for place, (index, unit) in enumerate(units):
+        width = len(tokens[index].strip("[]"))
+        if tokens[index].startswith("[") and unit in _SECONDS:
+            shown[index] = f"{elapsed_s // _SECONDS[unit]:0{width}}"
+            continue
         is_minute = unit == "m" and (letters[:place].endswith("h") or letters[place + 1 :].startswith("s"))
-        shown[index] = _date_part("minute" if is_minute else unit, len(tokens[index]), moment.replace(hour=hour))
-    return "".join(shown).strip() if units else text
+        shown[index] = _date_part("minute" if is_minute else unit, width, moment.replace(hour=hour))
+    return "".join(shown).strip() if units else ""
 
 
-def _literal(token: str, moment: datetime) -> str:
+def _literal(token: str, moment: datetime, fraction: str) -> str:
+    if token.startswith((".0", ",0")):
+        return token[0] + fraction
     if token.upper() == "AM/PM":
         return "AM" if moment.hour < 12 else "PM"
     return {'"': token[1:-1], "\\": token[1:], "_": " ", "[": "", "*": ""}.get(token[0], token)

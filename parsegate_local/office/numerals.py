@@ -9,7 +9,8 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.office.package import Package, attribute, child, descendants
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.symbol_fonts import tick
 
 MAX_NUMBER: Final = 9999
 """Larger numbers need further units, and no list has as many items."""
@@ -147,17 +148,34 @@ _WRITERS: Final[Mapping[str, Callable[[int], str]]] = {
 
 
 def mark_numerals(package: Package, main: str) -> None:
-    """Enclose the numbers in each list's pattern, so that `replace_numerals` finds them once anydoc has counted."""
+    """Enclose the numbers in each list's pattern, so that `replace_numerals` finds them once anydoc has counted.
+
+    A list with ticks or crosses becomes a numbered one whose pattern is that sign, because anydoc drops all bullets.
+    """
     for name in package.related(main, "numbering"):
         root = package.read_optional(name)
-        if root is None or _KNOWN_TO_ANYDOC.issuperset(_value(entry) for entry in descendants(root, "numFmt")):
+        if root is None:
             continue
+        ticks = {level: sign for level in descendants(root, "lvl") if (sign := tick_of(level))}
+        if not ticks and _KNOWN_TO_ANYDOC.issuperset(_value(entry) for entry in descendants(root, "numFmt")):
+            continue
+        for level, sign in ticks.items():
+            for element in descendants(level, "numFmt", "lvlText"):
+                element.attrib = dict.fromkeys(element.attrib, sign if local_name(element) == "lvlText" else "decimal")
         definitions = {attribute(entry, "abstractNumId"): _formats(entry) for entry in descendants(root, "abstractNum")}
         for holder in descendants(root, "abstractNum", "num"):
             formats = definitions.get(_value(child(holder, "abstractNumId")), {}) | _formats(holder)
             for level in descendants(holder, "lvl"):
                 _mark_level(level, formats)
         package.write(name, root)
+
+
+def tick_of(level: Element) -> str:
+    """Return the bullet of a list's level if it is a tick, cross or box, and otherwise an empty string."""
+    if _value(child(level, "numFmt")) != "bullet":
+        return ""
+    fonts = child(level, "rPr", "rFonts")
+    return tick(attribute(fonts, "ascii") or attribute(fonts, "hAnsi"), _value(child(level, "lvlText")))
 
 
 def replace_numerals(text: str) -> str:

@@ -168,7 +168,8 @@ def local_name(element: Element) -> str:
 
 def descendants(element: Element, *names: str) -> list[Element]:
     """Return the elements with these local names, in document order."""
-    return [found for found in element.iter() if local_name(found) in names]
+    # Testing the end of a tag first is several times faster.
+    return [found for found in element.iter() if found.tag.endswith(names) and local_name(found) in names]
 
 
 def child(element: Element | None, *path: str) -> Element | None:

@@ -6,13 +6,16 @@ Anydoc joins all slides, so a separator slide is inserted after each one, and th
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from typing import Final
 from xml.etree.ElementTree import Element
+from xml.parsers.expat import ExpatError
 
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.inline_marks import Marks
+from parsegate_local.office.drawing import theme_colours
 from parsegate_local.office.markdown import plain_text, render_page
 from parsegate_local.office.package import (
     RELATIONSHIP_TYPES,
@@ -23,6 +26,9 @@ from parsegate_local.office.package import (
     local_name,
     relationships_part,
 )
+from parsegate_local.office.slide_layout import Slide, has_text, kind_of
+from parsegate_local.office.slide_visibility import remove_invisible_text
+from parsegate_local.symbol_fonts import tick
 
 SEPARATOR: Final = "end-of-slide-5f0c1e7a9b3d"
 _SEPARATOR_PART: Final = f"{SEPARATOR}.xml"
@@ -34,6 +40,9 @@ _SEPARATOR_SLIDE: Final = (
 _HIDDEN: Final = re.compile(rb"""<(?:\w+:)?sld\s[^>]*?\bshow=["'](?:0|false)["']""")
 _FOOTER: Final = re.compile(rb'<(?:\w+:)?ph\s[^<>]*?\btype="(?:ftr|dt)"[^<>]*/>')
 """Anydoc skips shapes that are marked as a footer or date."""
+_LEVELS: Final = {str(index): f"lvl{index + 1}pPr" for index in range(9)}
+_BULLETS: Final = frozenset({"buChar", "buNone", "buAutoNum", "buBlip"})
+_BULLET_FONTS: Final = frozenset({"buFont", "buFontTx"})
 _FORMATTING: Final = re.compile(rb"""\b(?:baseline=["']-?[1-9]|hidden=["'][1t])""")
 
 
@@ -55,9 +64,12 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
 
 def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     """Convert one or more slides to anydoc's model, with a separator after each. This changes `package`."""
-    for part in package.related(main, "slide"):
+    templates: dict[str, Element | None] = {}
+    for part in dict.fromkeys(link.part for link in package.relationships(main) if link.id in slides):
+        with suppress(ExpatError):  # anydoc repairs the slide, or reports the damage
+            _arrange(package, part, templates)
         package.parts[part] = _FOOTER.sub(b"", package.parts[part])
-        for name in (part, *package.related(part, "notesSlide", "diagramData")):
+        for name in package.related(part, "notesSlide", "diagramData"):
             if _FORMATTING.search(package.parts[name]):
                 package.write(name, _apply_formatting(package.read(name)))
     links, presentation = package.read(relationships_part(main)), package.read(main)
@@ -73,6 +85,35 @@ def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     package.write(relationships_part(main), links)
     package.write(main, presentation)
     return to_document(package.pack(), "pptx")
+
+
+def _arrange(package: Package, part: str, templates: dict[str, Element | None]) -> None:
+    """Rewrite a slide, so that anydoc reads what it shows, and in that order."""
+    slide = Slide(package, part, templates)
+    _apply_formatting(slide.root)
+    master = list(slide.layers)[-1]
+    remove_invisible_text(slide, theme_colours(package, master))
+    slide.sort_shapes()
+    for shape in descendants(slide.root, "sp", "graphicFrame"):
+        _write_ticks(slide, shape)
+    package.write(part, slide.root)
+
+
+def _write_ticks(slide: Slide, shape: Element) -> None:
+    """Begin a paragraph with its bullet if that is a tick or a cross. anydoc drops all bullets."""
+    styles = [child(found, "txBody", "lstStyle") for found in slide.with_patterns(shape)]
+    if kind_of(shape) in {"body", "obj", "subTitle"}:
+        styles += (child(root, "txStyles", "bodyStyle") for root in slide.layers.values())
+    for paragraph in filter(has_text, descendants(shape, "p")):
+        own = child(paragraph, "pPr")
+        level = _LEVELS.get("0" if own is None else own.get("lvl", "0"), "")
+        holders = [own, *(child(style, level) for style in styles)]
+        settings = [setting for holder in holders if holder is not None for setting in holder]
+        bullet = next((found.get("char", "") for found in settings if local_name(found) in _BULLETS), "")
+        font = next((found.get("typeface", "") for found in settings if local_name(found) in _BULLET_FONTS), "")
+        if sign := tick(font, bullet):
+            text = descendants(paragraph, "t")[0]
+            text.text = f"{sign} {text.text or ''}"
 
 
 def _apply_formatting(root: Element) -> Element:

@@ -22,8 +22,11 @@ from parsegate_local.office.package import (
     relationships_part,
     relationships_xml,
 )
+from parsegate_local.office.word_headers import shown_margins
+from parsegate_local.office.word_notes import label_notes
 from parsegate_local.office.word_ruby import restore_ruby_fields
 from parsegate_local.office.word_runs import RunFormatter
+from parsegate_local.symbol_fonts import symbol
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(
@@ -32,16 +35,6 @@ _NEEDS_SIMPLIFYING: Final = re.compile(
 """Most parts have none of these, and need not be parsed twice. ``\\o`` is in ruby, and a null byte in UTF-16."""
 _TAB: Final = re.compile(rb"<(\w+:)(?:tab ?|ptab\s[^<>]*)/>")
 _FALSE: Final = frozenset({"0", "false", "off"})
-_SYMBOLS: Final = {
-    "Wingdings": {0x6F: "☐", 0xA8: "☐", 0x78: "☒", 0xFD: "☒", 0xFE: "☑", 0xFB: "✗", 0xFC: "✓", 0xE0: "→"},
-    "Wingdings 2": {0xA3: "☐", 0x52: "☑", 0x53: "☒", 0x54: "☒", 0x4F: "✗", 0x50: "✓"},
-    "Symbol": {
-        **dict(enumerate("ΑΒΧΔΕΦΓΗΙϑΚΛΜΝΟΠΘΡΣΤΥςΩΞΨΖ", start=0x41)),
-        **dict(enumerate("αβχδεφγηιϕκλμνοπθρστυϖωξψζ", start=0x61)),
-        **{0xA3: "≤", 0xAE: "→", 0xB0: "°", 0xB1: "±", 0xB3: "≥", 0xB4: "×", 0xB9: "≠", 0xBB: "≈"},
-    },
-}
-"""The common characters of the symbol fonts, which have their own encodings."""
 
 
 class WordContent(NamedTuple):
@@ -50,12 +43,14 @@ class WordContent(NamedTuple):
     headers: list[Block]
     body: Document
     footers: list[Block]
+    note_labels: dict[str, str]
 
 
 def read_word(package: Package, main: str) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
     content = convert_word(package, main)
-    return render_page(1, [*content.headers, *content.body.blocks, *content.footers], content.body.notes)
+    blocks = [*content.headers, *content.body.blocks, *content.footers]
+    return render_page(1, blocks, content.body.notes, content.note_labels)
 
 
 def convert_word(package: Package, main: str) -> WordContent:
@@ -83,14 +78,18 @@ def simplify_word(package: Package, main: str) -> None:
 
 def convert_simplified(package: Package, main: str) -> WordContent:
     """Convert a document that `simplify_word` has prepared."""
+    note_labels = label_notes(package, main)
     body = to_document(package.pack(), "docx")
-    return WordContent(_margin_blocks(package, main, "header"), body, _margin_blocks(package, main, "footer"))
+    shown = shown_margins(package, main)
+    headers = _margin_blocks(package, [name for name in package.related(main, "header") if name in shown])
+    footers = _margin_blocks(package, [name for name in package.related(main, "footer") if name in shown])
+    return WordContent(headers, body, footers, note_labels)
 
 
-def _margin_blocks(package: Package, main: str, kind: str) -> list[Block]:
+def _margin_blocks(package: Package, parts: list[str]) -> list[Block]:
     """Convert each header or footer as a document of its own."""
     by_text: dict[str, list[Block]] = {}
-    for name in package.related(main, kind):
+    for name in parts:
         root, links = package.read(name), relationships_part(name)
         body = _sibling(root, "body")
         body.extend(root)
@@ -151,10 +150,9 @@ def _text_of(element: Element, name: str) -> str:
     return ""
 
 
-def symbol_text(symbol: Element) -> str:
+def symbol_text(element: Element) -> str:
     """Return the character that a `sym` element shows, or an empty string if it is not known."""
-    code = int(attribute(symbol, "char", "0"), 16)
-    return _SYMBOLS.get(attribute(symbol, "font"), {}).get(code & 0xFF, "")
+    return symbol(attribute(element, "font"), int(attribute(element, "char", "0"), 16) & 0xFF)
 
 
 def _form_value(field: Element) -> str:

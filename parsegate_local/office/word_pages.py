@@ -12,17 +12,13 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from domain.job.documents import ParsedPage
-from parsegate_local.office.markdown import PAGE_BREAK, TAB, render_with_notes
+from parsegate_local.office.markdown import BEFORE_LINE, BEFORE_ROW, NO_TEXT, PAGE_BREAK, TAB, render_with_notes
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word import convert_simplified, simplify_word
 from parsegate_local.office.word_fields import fields_in
 
-_BEFORE_LINE: Final = "\ufdd8"
-"""The page begins with the line that has this, so that a heading, list item or row keeps its Markdown prefix."""
-_BEFORE_ROW: Final = "\ufdd9"
-"""The same, in a table whose header Word repeats on each page."""
 _FALSE: Final = frozenset({"0", "false", "off"})
-_NOTE_MARK: Final = re.compile(r"\[\^(\d+)\]")
+_NOTE_MARK: Final = re.compile(r"\[\^[^\s\[\]]+\]")
 _TABLE_RULE: Final = re.compile(r"\|(?: --- \|)+")
 
 
@@ -38,12 +34,12 @@ def read_word_pages(package: Package, main: str) -> list[ParsedPage]:
     package.write(main, root)
     _set_page_numbers(package, package.related(main, "header"), 1)
     _set_page_numbers(package, package.related(main, "footer"), breaks.marked + 1)
-    headers, body, footers = convert_simplified(package, main)
+    headers, body, footers, note_labels = convert_simplified(package, main)
     blocks = [*headers, *body.blocks, *footers]
-    markdown, markdown_notes = render_with_notes(blocks, body.notes, markdown=True)
-    text, text_notes = render_with_notes(blocks, body.notes, markdown=False)
+    markdown, markdown_notes = render_with_notes(blocks, body.notes, note_labels, markdown=True)
+    text, text_notes = render_with_notes(blocks, body.notes, note_labels, markdown=False)
     markdown_pages = _cut(markdown)
-    notes = _notes_by_page(markdown_pages, len(markdown_notes))
+    notes = _notes_by_page(markdown_pages, markdown_notes)
     return [
         ParsedPage(
             index + 1,
@@ -79,7 +75,7 @@ class _BreakMarker:
             case "tbl":
                 self._mark_table(element)
             case "t":
-                self._write(element, _BEFORE_LINE if self._is_line_empty else PAGE_BREAK)
+                self._write(element, BEFORE_LINE if self._is_line_empty else PAGE_BREAK)
             case "br" if attribute(element, "type") == "page":
                 self._insert_break()
             case "lastRenderedPageBreak":
@@ -114,7 +110,7 @@ class _BreakMarker:
             breaks = max((len(descendants(cell, "lastRenderedPageBreak")) for cell in cells), default=0)
             for element in descendants(row, "t", "lastRenderedPageBreak"):
                 if local_name(element) == "t" and _has_text(element):
-                    self._write(element, _BEFORE_ROW if is_repeated else _BEFORE_LINE)
+                    self._write(element, BEFORE_ROW if is_repeated else BEFORE_LINE)
                     break
                 if local_name(element) != "t" and breaks:
                     self._record_break()
@@ -143,8 +139,7 @@ class _BreakMarker:
         if not _has_text(element):
             return
         text = element.text or ""
-        # A mark at the start of a line would hide a "#" there from the escaping.
-        position = len(text) - len(text.lstrip()) if mark == PAGE_BREAK else len(text.rstrip())
+        position = len(text) - len(text.lstrip())
         element.text = text[:position] + mark * self._pending + text[position:]
         self.marked += self._pending
         self._pending = 0
@@ -152,7 +147,7 @@ class _BreakMarker:
 
 
 def _has_text(element: Element) -> bool:
-    return bool((element.text or "").replace(TAB, "").strip())
+    return bool((element.text or "").replace(TAB, "").replace(NO_TEXT, "").strip())
 
 
 def _styles_that_start_a_page(package: Package, main: str) -> set[str]:
@@ -177,7 +172,7 @@ def _cut(document: str) -> list[str]:
     pages: list[list[str]] = [[]]
     header: list[str] = []
     for marked_line in document.split("\n"):
-        line = marked_line.replace(_BEFORE_LINE, "").replace(_BEFORE_ROW, "")
+        line = marked_line.replace(BEFORE_LINE, "").replace(BEFORE_ROW, "")
         if _TABLE_RULE.fullmatch(line) and pages[-1]:
             header = [pages[-1][-1], line]
         elif not line.startswith("|"):
@@ -186,7 +181,7 @@ def _cut(document: str) -> list[str]:
             pages += [[] for _ in range(breaks)]
             if header:
                 blank = header[1].replace("---", "")
-                pages[-1] += [header[0] if _BEFORE_ROW in marked_line else blank, header[1]]
+                pages[-1] += [header[0] if BEFORE_ROW in marked_line else blank, header[1]]
         first, *rest = line.split(PAGE_BREAK)
         pages[-1].append(first)
         pages += [[piece] for piece in rest]
@@ -205,13 +200,14 @@ def _dedented(lines: list[str]) -> list[str]:
     return result
 
 
-def _notes_by_page(pages: list[str], count: int) -> defaultdict[int, list[int]]:
+def _notes_by_page(pages: list[str], notes: list[str]) -> defaultdict[int, list[int]]:
     """Return the indexes of the notes for each page's index. One that only another note cites is on the last page."""
     first_cited: dict[str, int] = {}
     for index, page in enumerate(pages):
-        for number in _NOTE_MARK.findall(page):
-            first_cited.setdefault(number, index)
-    notes: defaultdict[int, list[int]] = defaultdict(list)
-    for note in range(count):
-        notes[first_cited.get(str(note + 1), len(pages) - 1)].append(note)
-    return notes
+        for mark in _NOTE_MARK.findall(page):
+            first_cited.setdefault(mark, index)
+    by_page: defaultdict[int, list[int]] = defaultdict(list)
+    for index, note in enumerate(notes):
+        mark = note.partition(": ")[0]
+        by_page[first_cited.get(mark, len(pages) - 1)].append(index)
+    return by_page

@@ -5,15 +5,18 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from typing import Final
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, SubElement
 
 from parsegate_local.inline_marks import Marks, Script
+from parsegate_local.office.markdown import NO_TEXT
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 
 MIN_SHIFT_HALF_POINTS: Final = 5
 """Text that is moved by less is only aligned with its neighbours."""
 
-_FORMATTING: Final = re.compile(rb"[<:](?:vertAlign|position|vanish|highlight|shd)[\s/>]|val=.(?:FFFFFF|ffffff)|\0")
+_FORMATTING: Final = re.compile(
+    rb"[<:](?:vertAlign|position|vanish|highlight|shd|numPr)[\s/>]|val=.(?:FFFFFF|ffffff)|\0"
+)
 _STYLE_REFERENCE: Final = re.compile(rb"""[<:][rp]Style\s[^<>]*?val=["']([^"']*)""")
 _BACKDROP: Final = re.compile(rb"[<:](?:background|anchor|pict)[\s/>]|\0")
 _FALSE: Final = frozenset({"0", "false", "off"})
@@ -38,13 +41,16 @@ class RunFormatter:
 
     def may_change(self, part: bytes) -> bool:
         """Whether a part is worth parsing. Most have no such formatting."""
-        styles = (self._style(name.decode(errors="replace"), "rPr") for name in set(_STYLE_REFERENCE.findall(part)))
-        return bool(_FORMATTING.search(part)) or any(
-            _script(style) or "vanish" in style or _value(style, "color").upper() == "FFFFFF" for style in styles
+        if _FORMATTING.search(part):
+            return True
+        style_ids = {name.decode(errors="replace") for name in _STYLE_REFERENCE.findall(part)}
+        fonts = (self._style(style_id, "rPr") for style_id in style_ids)
+        return any("numPr" in self._style(style_id, "pPr") for style_id in style_ids) or any(
+            _script(font) or "vanish" in font or _value(font, "color").upper() == "FFFFFF" for font in fonts
         )
 
     def apply(self, root: Element) -> None:
-        """Mark the raised and lowered text of a part, and remove its hidden text."""
+        """Mark raised and lowered text, remove hidden text, and fill empty numbered paragraphs."""
         run_tag = root.tag.removesuffix(local_name(root)) + "r"  # equations have runs of their own
         for element, inherited, background in self._walk(root, {}, self._paper):
             if element.tag != run_tag:
@@ -57,6 +63,25 @@ class RunFormatter:
             for text in element:
                 if local_name(text) == "t":
                     text.text = marks.wrap(text.text or "")
+        self._fill_numbered(root)
+
+    def _fill_numbered(self, root: Element) -> None:
+        """Keep the number of a paragraph without text. Word counts none that is hidden, or under a merged cell."""
+        prefix = root.tag.removesuffix(local_name(root))
+        covered = {paragraph for cell in root.iter(f"{prefix}tc") if _is_covered(cell) for paragraph in cell}
+        for paragraph in list(root.iter(f"{prefix}p")):
+            properties = child(paragraph, "pPr")
+            if properties is None or any((text.text or "").strip() for text in paragraph.iter(f"{prefix}t")):
+                continue
+            own = _children(properties)
+            style_id = _value(own, "pStyle")
+            if "numPr" not in own and "numPr" not in self._style(style_id, "pPr"):
+                continue
+            font = self._style(style_id, "rPr") | _children(own.get("rPr"))
+            if paragraph in covered or _is_hidden(font, ""):
+                properties[:] = [entry for entry in properties if local_name(entry) not in {"numPr", "pStyle"}]
+            elif attribute(child(properties, "numPr", "numId"), "val") != "0":
+                SubElement(SubElement(paragraph, f"{prefix}r"), f"{prefix}t").text = NO_TEXT
 
     def _walk(
         self, root: Element, inherited: _Properties, background: str
@@ -87,6 +112,11 @@ class RunFormatter:
                 current = attribute(child(self._styles[current], "basedOn"), "val")
             self._resolved[style_id, kind] = properties
         return self._resolved[style_id, kind]
+
+
+def _is_covered(cell: Element) -> bool:
+    merge = child(cell, "tcPr", "vMerge")
+    return merge is not None and attribute(merge, "val") != "restart"
 
 
 def _script(properties: _Properties) -> Script:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
-from functools import cache
 from typing import Final
 from xml.etree.ElementTree import Element
 
@@ -17,12 +16,15 @@ from anydoc import Document
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
+from parsegate_local import markdown_writer
 from parsegate_local.archives import xml_parser
-from parsegate_local.clean_text import clean, markdown_table, plain_table
-from parsegate_local.inline_marks import Marks, Script, marks_to_markdown, marks_to_plain
+from parsegate_local.clean_text import clean, plain_table
+from parsegate_local.inline_marks import Marks, Script, marks_to_plain
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.sheet_tables import split_sheet
+from parsegate_local.office.sheet_visibility import SheetVisibility, column_number
 
 MAX_CELLS: Final = 2_000_000
 """Per workbook. Empty cells count too, up to the last value of each row."""
@@ -60,15 +62,20 @@ def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]])
 
 
 def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[list[list[str]]]:
-    """Yield the rows of each worksheet part: every cell as Excel shows it, with its inline marks."""
+    """Yield the rows of each worksheet part: every cell as Excel shows it, with its inline marks.
+
+    One empty row stands for any number of them.
+    """
     workbook = package.read(main)
     styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
     formats = NumberFormats.of_styles(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
     fonts = _font_marks(styles)
-    reader = _CellReader(fonts, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
+    visibility = SheetVisibility(package, main, styles)
+    reader = _CellReader(fonts, visibility, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
     for part in package.related(main, "sharedStrings"):
         reader.read(package.parts[part])
     for part in parts:
+        visibility.open_sheet(part)
         rows = reader.read(package.parts[part])
         shown = formats.apply({cell for row in rows for cell in row if isinstance(cell, tuple)})
         shown = {cell: fonts.get(cell[0], _UNMARKED).wrap(text) for cell, text in shown.items()}
@@ -86,16 +93,24 @@ def sheets_in(document: Document) -> Iterator[tuple[str, list[list[str]]]]:
 
 
 def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:
-    """Render a sheet as its name and a table, without empty rows and leading empty columns."""
-    rows = [row for row in rows if any(row)]
-    if not rows:
+    """Render a sheet as its name, and its tables with their titles. Empty rows and leading columns are left out."""
+    filled = [row for row in rows if any(row)]
+    if not filled:
         return ParsedPage(number)
-    margin = min(next(index for index, cell in enumerate(row) if cell) for row in rows)
-    rows, name = [row[margin:] for row in rows], clean(name)
-    markdown, text = marks_to_markdown(markdown_table(rows)), marks_to_plain(plain_table(rows))
-    if not name:
-        return ParsedPage(number, markdown, text)
-    return ParsedPage(number, f"## {name}\n\n{markdown}", f"{name}\n{text}")
+    name = clean(name)
+    blocks = [markdown_writer.heading(name, 2)]
+    for part in split_sheet(rows):
+        if isinstance(part, str):
+            blocks.append(markdown_writer.paragraph(part))
+        else:
+            blocks.append(markdown_writer.table(_trimmed(part)))
+    text = marks_to_plain(plain_table(_trimmed(filled)))
+    return ParsedPage(number, "\n\n".join(filter(None, blocks)), f"{name}\n{text}" if name else text)
+
+
+def _trimmed(rows: list[list[str]]) -> list[list[str]]:
+    margin = min(next(index for index, cell in enumerate(row) if cell) for row in rows if row)
+    return [row[margin:] for row in rows]
 
 
 def too_many_cells_error() -> DocumentRefused:
@@ -132,8 +147,9 @@ def _with_property(marks: Marks, name: str, attributes: dict[str, str]) -> Marks
 class _CellReader:
     """Reads the shared strings first, and then any number of sheets."""
 
-    def __init__(self, fonts: dict[int, Marks], *, is_stale: bool) -> None:
+    def __init__(self, fonts: dict[int, Marks], visibility: SheetVisibility, *, is_stale: bool) -> None:
         self._fonts = fonts
+        self._visibility = visibility
         self._is_stale = is_stale
         self._cells_left = MAX_CELLS
         self._merged_left = MAX_CELLS
@@ -181,7 +197,10 @@ class _CellReader:
     def _start_row(self, reference: str) -> None:
         number = int(reference) if reference.isdecimal() else self._row_numbers[-1] + 1
         self._column = 0
-        if self._rows[-1]:
+        if self._rows[-1] and number > self._row_numbers[-1] + 1:
+            self._rows.append([])
+            self._row_numbers.append(number - 1)
+        if self._rows[-1] or len(self._rows) == 1 or self._rows[-2]:
             self._rows.append([])
             self._row_numbers.append(number)
         else:
@@ -191,7 +210,7 @@ class _CellReader:
         """Remove the values under a merged cell, which Excel does not show."""
         if not (corners := _RANGE.fullmatch(reference)):
             return
-        left, right = _column_number(corners[1]), _column_number(corners[3])
+        left, right = column_number(corners[1]), column_number(corners[3])
         top, bottom = int(corners[2]), int(corners[4])
         for index in range(bisect_left(self._row_numbers, top), bisect_right(self._row_numbers, bottom)):
             row = self._rows[index]
@@ -211,8 +230,8 @@ class _CellReader:
         match tag.rpartition(":")[2]:
             case "c":
                 letters = self._attributes.get("r", "").rstrip("0123456789")
-                self._column = _column_number(letters) if letters else self._column + 1
-                if cell := self._cell():
+                self._column = column_number(letters) if letters else self._column + 1
+                if (cell := self._cell()) and self._is_shown():
                     self._place(cell)
             case "si":
                 self._strings.append(self._string())
@@ -250,6 +269,14 @@ class _CellReader:
                 return value.removesuffix("Z").replace("T", " ").removesuffix(" 00:00:00").strip()
         return self._marked(self._string())
 
+    def _is_shown(self) -> bool:
+        if not self._visibility.may_hide:
+            return True
+        string = self._strings[int("".join(self._value))] if self._attributes.get("t") == "s" else self._string()
+        has_own_font = not isinstance(string, str) and any(marks is not None for marks, _ in string)
+        style = None if has_own_font else int(self._attributes.get("s", 0))
+        return self._visibility.shows(self._row_numbers[-1], self._column, style)
+
     def _place(self, cell: Cell) -> None:
         row = self._rows[-1]
         added = max(0, self._column - len(row))
@@ -264,13 +291,6 @@ class _CellReader:
             )
         row += [""] * added
         row[self._column - 1] = cell
-
-
-@cache
-def _column_number(letters: str) -> int:
-    if not re.fullmatch("[A-Za-z]{1,3}", letters):
-        raise ValueError("invalid cell reference")
-    return sum((ord(letter) - ord("A") + 1) * 26**place for place, letter in enumerate(reversed(letters.upper())))
 
 
 def _unescape(text: str) -> str:

@@ -20,6 +20,11 @@ _PROPERTIES: Final = {
     **dict.fromkeys(("background", "background-color"), "background"),
     "background-image": "background-image",
     "font": "font-size",
+    "font-variant-position": "vertical-align",
+    **{name: name for name in ("font-family", "bottom", "width", "min-width")},
+    **{f"{box}-{side}": f"{box}-{side}" for box in ("margin", "padding") for side in ("left", "right")},
+    **{f"{box}-inline-start": f"{box}-left" for box in ("margin", "padding")},
+    **{f"{box}-inline-end": f"{box}-right" for box in ("margin", "padding")},
 }
 """The properties of interest, each with the name under which it is returned."""
 _COMMENT: Final = re.compile(r"/\*.*?(?:\*/|\Z)|<!--|-->", re.S)
@@ -30,6 +35,11 @@ _CLASS_OR_ID: Final = re.compile(r"[#.][\w-]+")
 _ARGUMENTS: Final = re.compile(r"\[[^\[\]]*\]|\([^()]*\)")
 _COMBINATOR: Final = re.compile(r"[\s>+~]+")
 _IMPORTANT: Final = re.compile(r"\s*!\s*important$")
+_FONT_FAMILY: Final = re.compile(r"(?:[\d.](?:[a-z]+|%)|small|medium|large)(?: ?/ ?\S+)? (.+)")
+"""In the shorthand `font`, the families follow the size and the height of a line."""
+_LENGTH: Final = re.compile(r"([-+]?(?:\d{1,9}(?:\.\d*)?|\.\d+))([a-z%]*)")
+_UNITS_EM: Final = {"px": 1 / 16, "pt": 1 / 12, "mm": 0.24, "cm": 2.4, "in": 6.0, "ex": 0.5, "ch": 0.5, "%": 0.01}
+"""In text of the default size."""
 
 
 class _Rule(NamedTuple):
@@ -93,10 +103,38 @@ def _blocks(sheet: str) -> Iterator[tuple[str, str]]:
 
 
 def _declarations(body: str) -> dict[str, str]:
-    pairs = (declaration.partition(":") for declaration in body.lower().split(";"))
-    return {
-        _PROPERTIES[name.strip()]: " ".join(value.split()) for name, _, value in pairs if name.strip() in _PROPERTIES
-    }
+    declarations = {}
+    for declaration in body.lower().split(";"):
+        name, _, value = declaration.partition(":")
+        name = name.strip()
+        value = " ".join(value.split())
+        if name in _PROPERTIES:
+            declarations[_PROPERTIES[name]] = value
+        if name == "font" and (family := _FONT_FAMILY.search(value)):
+            declarations["font-family"] = family[1]
+        elif name in {"margin", "padding", "margin-inline", "padding-inline"} and value:
+            declarations |= _sides(name, value)
+    return declarations
+
+
+def _sides(shorthand: str, value: str) -> dict[str, str]:
+    """Return the left and right values of a margin or padding."""
+    plain, is_important = _IMPORTANT.subn("", value)
+    values = plain.split() or ["0"]
+    box, _, axis = shorthand.partition("-")
+    if axis:
+        left, right = values[0], values[-1]
+    else:  # top, right, bottom, left
+        right = values[min(1, len(values) - 1)]
+        left = values[3] if len(values) > 3 else right
+    suffix = "!important" * is_important
+    return {f"{box}-left": left + suffix, f"{box}-right": right + suffix}
+
+
+def length_em(value: str) -> float:
+    """Return a length as a multiple of the font's size, or 0 if it is no plain length."""
+    length = _LENGTH.fullmatch(value)
+    return float(length[1]) * _UNITS_EM.get(length[2], 1.0) if length else 0.0
 
 
 def _index_key(selector: str) -> str:

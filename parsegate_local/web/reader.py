@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from bs4 import BeautifulSoup
 from bs4.element import PageElement, PreformattedString, Tag
-from markdownify import MarkdownConverter
 
 from domain.job.documents import ParsedPage
+from parsegate_local import markdown_writer
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.clean_text import clean, text_page
-from parsegate_local.inline_marks import marks_to_markdown, marks_to_plain
+from parsegate_local.clean_text import clean, text_blocks
+from parsegate_local.inline_marks import marks_to_plain
 from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
+from parsegate_local.web.markdown import to_markdown
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
-from parsegate_local.web.tables import Table, check_table_sizes, read_table
+from parsegate_local.web.tables import check_table_sizes, read_table
 from parsegate_local.web.visibility import apply_styles
 
 SMALL_PAGE_CHARACTERS: Final = 4 * 1024 * 1024
@@ -29,86 +30,9 @@ MAX_CONVERSION_STEPS: Final = 15_000_000
 
 _WHITESPACE: Final = re.compile(r"\s+")
 _SPACES: Final = re.compile(" {2,}")
-_PIPE: Final = re.compile(r"(?<!\\)\|")
 _UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
 _LIST_START: Final = re.compile(r"[0-9]{1,9}")
 """Markdownify fails on other digits."""
-_MARKDOWNIFY: Final[Any] = MarkdownConverter
-
-
-class _Converter(MarkdownConverter):
-    def process_tag(self, node: Tag, parent_tags: set[str] | None = None) -> str:
-        """Lay out tables here. Markdownify ignores `rowspan`, and mixes nested rows with the outer ones."""
-        parents = parent_tags or set()
-        if node.name != "table":
-            return str(_MARKDOWNIFY.process_tag(self, node, parents))
-        table = read_table(node)
-        outside = [self._content(element, parents).strip() for element in table.outside]
-        if "td" in parents:
-            rows = ("; ".join(self._cell(cell, parents) for cell in row if cell is not None) for row in table.rows)
-            return f" {'<br>'.join(filter(None, (*outside, *rows)))} "
-        if table.is_layout:
-            for cell in table.cells:
-                cell.name = "div"  # markdownify puts the content of a cell on one line
-            blocks = [self._content(cell, parents).strip() for cell in table.cells]
-        else:
-            blocks = [self._pipe_table(table, parents)]
-        return "\n\n{}\n\n".format("\n\n".join(filter(None, (*outside, *blocks))))
-
-    def _pipe_table(self, table: Table, parents: set[str]) -> str:
-        if not table.rows:
-            return ""
-        width = max(map(len, table.rows))
-        lines = [
-            "|" + "".join(" |" if cell is None else f" {self._cell(cell, parents)} |" for cell in row)
-            for row in table.rows
-        ]
-        # Markdown drops the cells beyond the width of the header.
-        header = lines.pop(0) + " |" * (width - len(table.rows[0])) if table.has_header else "|" + "  |" * width
-        return "\n".join([header, "|" + " --- |" * width, *lines])
-
-    def _cell(self, cell: Tag, parents: set[str]) -> str:
-        text = self._content(cell, parents | {"td", "_inline"})
-        return _PIPE.sub(r"\\|", text.strip().replace("\n", " "))
-
-    def _content(self, element: PageElement, parents: set[str]) -> str:
-        return str(_MARKDOWNIFY.process_element(self, element, parents))
-
-    def convert_unchanged(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        """Add nothing, because the text is already marked."""
-        return text
-
-    def convert_code(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        """Use the plain form of marks, because tags have no effect in code."""
-        return str(_MARKDOWNIFY.convert_code(self, el, marks_to_plain(text), parent_tags))
-
-    def convert_heading(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        """Keep a heading in a cell apart from the text after it."""
-        heading = str(_MARKDOWNIFY.convert_hN(self, int(el.name[1]), el, text, parent_tags))
-        return f" {heading} " if "_inline" in parent_tags else heading
-
-    def convert_template(self, *_: object, **__: object) -> str:
-        """Drop templates. Markdownify drops only scripts and styles."""
-        return ""
-
-    def convert_pre(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        """Replace markdownify's version, which takes quadratic time on blank lines."""
-        lines = marks_to_plain(text).strip("\n").rstrip()
-        return f"\n\n```\n{lines}\n```\n\n" if lines else ""
-
-    def convert_block(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        """Treat as a block. Markdownify would join this element's text with its neighbours'."""
-        return str(_MARKDOWNIFY.convert_div(self, el, text, parent_tags))
-
-    convert_del = convert_s = convert_sub = convert_sup = convert_unchanged
-    convert_kbd = convert_samp = convert_code
-    convert_h1 = convert_h2 = convert_h3 = convert_h4 = convert_h5 = convert_h6 = convert_heading
-    convert_td = convert_th = convert_tr = convert_block
-    convert_address = convert_aside = convert_center = convert_details = convert_fieldset = convert_figure = (
-        convert_block
-    )
-    convert_footer = convert_form = convert_header = convert_main = convert_nav = convert_option = convert_block
-    convert_summary = convert_title = convert_block
 
 
 def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
@@ -130,20 +54,25 @@ def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
             "The page is too large for its styles to be applied, so it was read as plain text. "
             "Hidden text is included, and raised or struck-out text is not marked.",
         )
-        return text_page(1, strip_tags(markup))
+        return unstructured_page(strip_tags(markup))
     soup = parse_html(markup)
     apply_styles(soup, stylesheets)
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
     text, depth, tags = _visible_text(soup)
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:
-        return text_page(1, text)
-    converter = _Converter(heading_style="ATX", bullets="-", escape_underscores=False)
+        return unstructured_page(text)
     try:
-        markdown = converter.convert_soup(soup)
+        markdown = to_markdown(soup)
     except ValueError:  # a heading level with thousands of digits
-        return text_page(1, text)
-    return ParsedPage(1, markdown=_tidy(marks_to_markdown(clean(markdown))).strip(), text=text)
+        return unstructured_page(text)
+    return ParsedPage(1, markdown=_tidy(markdown).strip(), text=text)
+
+
+def unstructured_page(text: str) -> ParsedPage:
+    """Return a page that has only the text, without headings, lists or tables."""
+    text = text.strip("\n")
+    return ParsedPage(1, "\n".join(map(markdown_writer.paragraph, text_blocks(text, before="\n"))), text)
 
 
 def _is_too_large_for_tree(markup: str) -> bool:

@@ -1,5 +1,6 @@
 """Applies a page's styles to its text: removes what no reader sees, and marks what is raised or struck out.
 
+It also writes the signs that a symbol font shows, and a space where a style leaves a gap.
 The readings of ruby are removed too, because they would run into the words that they annotate.
 """
 
@@ -7,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from bs4 import BeautifulSoup
@@ -15,7 +16,9 @@ from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 from PIL import ImageColor
 
 from parsegate_local.inline_marks import Marks, Script
-from parsegate_local.web.css import Stylesheet
+from parsegate_local.symbol_fonts import decode_symbols, is_symbol_font
+from parsegate_local.web.css import Stylesheet, length_em
+from parsegate_local.web.gaps import Gaps
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, READING_TAGS
 
 _ROOTS: Final = frozenset({"[document]", "html", "body"})
@@ -26,6 +29,10 @@ _SCRIPTS: Final[Mapping[str, Script]] = {"sup": "sup", "super": "sup", "sub": "s
 _ZERO: Final = re.compile(r"(?:0+\.?0*|\.0+)(?:[a-z]+|%)?(?:/.*)?")
 _RELATIVE_SIZE: Final = re.compile(r"[\d.]+(?:em|%)|inherit|smaller|larger")
 _OFF_SCREEN: Final = re.compile(r"-\d{4,}(?:px|pt|r?em)|-\d{3}r?em")
+_MIN_SHIFT_EM: Final = 0.18
+"""Text that is moved by less is only aligned with its neighbours."""
+_MAX_SHIFTED_CHARACTERS: Final = 12
+"""A longer text that is moved up or down is a label or a button."""
 _WHITE: Final = (255, 255, 255)
 
 _Colour = tuple[int, ...] | None
@@ -39,6 +46,8 @@ class _Inherited:
     background: _Colour
     is_visible: bool = True
     has_size: bool = True
+    symbol_font: str = ""
+    is_flex: bool = False
 
     @property
     def shows_text(self) -> bool:
@@ -56,6 +65,7 @@ def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
     # A missing style sheet may give any element another colour.
     lacks_styles = soup.find("link", rel="stylesheet") is not None or any("@import" in sheet for sheet in own)
     is_changed = False
+    gaps = Gaps()
     stack: list[tuple[Tag, _Inherited]] = [(soup, _Inherited(Marks(), None, None if lacks_styles else _WHITE))]
     while stack:
         tag, outer = stack.pop()
@@ -66,10 +76,11 @@ def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
         elif tag.name not in _UNMARKED:
             inherited = _inherit(tag, properties, outer)
             if lacks_styles and inherited.background is not None:
-                inherited = _Inherited(inherited.marks, None, None, inherited.is_visible, inherited.has_size)
+                inherited = replace(inherited, colour=None, background=None)
+            gaps.add(tag, properties, is_flex_item=outer.is_flex)
             is_changed |= _rewrite_text(tag, inherited)
             stack.extend((child, inherited) for child in tag.contents if isinstance(child, Tag))
-    return is_changed
+    return gaps.insert_spaces(soup) or is_changed
 
 
 def _is_hidden(tag: Tag, properties: Mapping[str, str]) -> bool:
@@ -96,10 +107,10 @@ def _hide(tag: Tag) -> None:
 
 def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inherited:
     if not properties and not tag.attrs and tag.name not in _STRUCK_TAGS and tag.name not in _SCRIPTS:
-        return outer
+        return replace(outer, is_flex=False) if outer.is_flex else outer
     script = _SCRIPTS.get(tag.name, "")
     if tag.name not in BLOCK_TAGS and tag.name not in CELL_TAGS:
-        script = _SCRIPTS.get(properties.get("vertical-align", ""), script)
+        script = _SCRIPTS.get(properties.get("vertical-align", ""), script) or _shift(tag, properties)
     is_struck = tag.name in _STRUCK_TAGS or "line-through" in properties.get("text-decoration", "")
     marks = Marks(script or outer.marks.script, is_struck or outer.marks.is_struck)
     is_visible, has_size = outer.is_visible, outer.has_size
@@ -107,7 +118,34 @@ def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inh
         is_visible = properties["visibility"] not in {"hidden", "collapse"}
     if "font-size" in properties and not _RELATIVE_SIZE.fullmatch(properties["font-size"]):
         has_size = not _ZERO.fullmatch(properties["font-size"])
-    return _Inherited(marks, _colour(tag, properties, outer), _background(tag, properties, outer), is_visible, has_size)
+    colour = _colour(tag, properties, outer)
+    background = _background(tag, properties, outer)
+    font = _symbol_font(tag, properties, outer)
+    return _Inherited(marks, colour, background, is_visible, has_size, font, "flex" in properties.get("display", ""))
+
+
+def _shift(tag: Tag, properties: Mapping[str, str]) -> Script:
+    """Return whether a short text is raised or lowered by a length, or is small and at the top of its line."""
+    if not properties or properties.get("display") in {"block", "table-cell"}:
+        return ""
+    alignment = properties.get("vertical-align", "")
+    raised_em = length_em(alignment)
+    if properties.get("position") == "relative":
+        raised_em += length_em(properties.get("bottom", "")) - length_em(properties.get("top", ""))
+    size = properties.get("font-size", "")
+    is_small = tag.name == "small" or "small" in size or 0 < length_em(size) < 1
+    is_at_top = is_small and alignment in {"top", "text-top"}
+    if (abs(raised_em) < _MIN_SHIFT_EM and not is_at_top) or len(tag.get_text().strip()) > _MAX_SHIFTED_CHARACTERS:
+        return ""
+    return "sub" if raised_em < 0 else "sup"
+
+
+def _symbol_font(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> str:
+    families = properties.get("font-family") or str(tag.get("face", ""))
+    if families in {"", "inherit"}:
+        return outer.symbol_font
+    font = families.partition(",")[0].strip(" \"'")
+    return font if is_symbol_font(font) else ""
 
 
 def _colour(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Colour:
@@ -135,15 +173,18 @@ def _parse_colour(value: str) -> _Colour:
 
 def _rewrite_text(tag: Tag, inherited: _Inherited) -> bool:
     """Mark or remove the text that is directly in an element. Return whether there was any."""
-    if (inherited.shows_text and inherited.marks == Marks()) or not any(map(_is_text, tag.contents)):
+    is_plain = inherited.shows_text and inherited.marks == Marks() and not inherited.symbol_font
+    if is_plain or not any(map(_is_text, tag.contents)):
         return False
     children = list(tag.contents)
     tag.clear()
     for child in children:
         if not _is_text(child):
             tag.append(child)
+        elif inherited.shows_text:
+            tag.append(inherited.marks.wrap(decode_symbols(inherited.symbol_font, str(child))))
         else:
-            tag.append(inherited.marks.wrap(str(child)) if inherited.shows_text else " ")
+            tag.append(" ")
     return True
 
 

@@ -12,15 +12,15 @@ from urllib.parse import unquote
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate_local.office.package import Package
+from parsegate_local.symbol_fonts import is_symbol_font
 
 MAX_LOGO_SHARE: Final = 0.03
 """Of a page's area, as in a PDF. A larger picture may be a letterhead or a figure."""
 MAX_WORDLESS_SHAPES: Final = 3
 """A few rules and panels decorate a page. More may be a chart or a diagram that was drawn by hand."""
 
-_NOT_COMPARED: Final = re.compile(r"[\s~^_()\\\u00ad\u200b\u2060\ufeff]+")
+_NOT_COMPARED: Final = re.compile(r"[\s~^_*()\\\u00ad\u200b\u2060\ufeff]+")
 """Spacing, and the signs that the readers add to mark or escape text."""
-_SYMBOL_FONT: Final = re.compile(r"symbol|(?:wing|web)dings.*|.*dingbats|mt extra|marlett", re.I)
 _POSSIBLE_ADDRESS: Final = re.compile(r"[^\s()<>]+")
 _NOT_IN_ADDRESS: Final = re.compile(r"^(?:https?://|mailto:|tel:)|/?(?:#.*)?$")
 """What people leave out when they write an address."""
@@ -91,11 +91,6 @@ def check_font(font: str, text: str) -> None:
         raise NeedsProvider(PageReason.GARBLED)
 
 
-def is_symbol_font(font: str) -> bool:
-    """Whether a font has an encoding of its own."""
-    return _SYMBOL_FONT.fullmatch(font) is not None
-
-
 def check_nothing_lost(stories: Iterable[Sequence[str]], result: str) -> None:
     """Raise `NeedsProvider` unless the result has every piece of each story, in the story's order.
 
@@ -124,7 +119,7 @@ def check_addresses(package: Package, parts: Iterable[str], pages: Iterable[Pars
 
 
 def _comparable_address(address: str) -> str:
-    return unquote(_NOT_IN_ADDRESS.sub("", address.lower()))
+    return unquote(_NOT_IN_ADDRESS.sub("", address.lower())).replace("\\", "")
 
 
 def _comparable(text: str) -> str:

@@ -41,6 +41,10 @@ _EXTENSION: Final = re.compile(r"\.[a-z][a-z0-9]{1,7}")
 _CAVEAT_REASONS: Final = {
     Caveat.GUESSED_ENCODING: PageReason.GARBLED,
     Caveat.UNKNOWN_NUMBER_FORMAT: PageReason.NUMBER_FORMAT,
+    Caveat.SYMBOL_FONT: PageReason.GARBLED,
+    Caveat.HIDDEN_TEXT: PageReason.OMITTED_CONTENT,
+    Caveat.COVERED_TEXT: PageReason.LAYOUT,
+    Caveat.UNCERTAIN_LAYOUT: PageReason.LAYOUT,
 }
 _UNDECODED: Final = re.compile("[\ufffd\ue000-\uf8ff]")
 """The replacement character, and the private ones, which mean something only in their font."""

@@ -10,10 +10,11 @@ from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_nothing_lost, names
-from parsegate_local.clean_text import text_page
 from parsegate_local.encoding import declared_encoding, decode_text
 from parsegate_local.text import read_html
 from parsegate_local.web.css import Stylesheet
+from parsegate_local.web.gaps import JOINT
+from parsegate_local.web.reader import unstructured_page
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, parse_html
 
 _ELEMENTS: Final = Elements(
@@ -46,8 +47,6 @@ _CSS_REASONS: Final = {
 """Styles that add a picture or words, number a list in other numerals, arrange text, or print other signs."""
 _SEPARATED_TAGS: Final = BLOCK_TAGS | CELL_TAGS | DROPPED_TAGS
 """The reader never joins the text of these to that of their neighbours."""
-_JOINT: Final = re.compile(r"[^\s(\[][^\s)\].,;:!?]")
-"""Two characters that may have needed a space between them."""
 
 
 def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage]:
@@ -67,7 +66,7 @@ def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage
         for pattern, reason in _CSS_REASONS.items() if css else ():
             if pattern.search(css):
                 raise NeedsProvider(reason)
-    if soup.find(["table", "ol"]) is not None and page == text_page(1, page.text):
+    if soup.find(["table", "ol"]) is not None and page == unstructured_page(page.text):
         raise NeedsProvider(PageReason.LAYOUT)  # The page was too deep or too long to be converted to Markdown.
     pieces = [str(piece) for piece in soup.descendants if isinstance(piece, NavigableString) and _is_text(piece)]
     check_nothing_lost([pieces], page.text)
@@ -105,7 +104,7 @@ def _check_structure(tag: Tag) -> None:
 def _touches_neighbour(tag: Tag) -> bool:
     """Whether the reader joins an element's text to the text before or after it, other than a space or punctuation."""
     before, own, after = map(_inline_text, (tag.previous_sibling, tag, tag.next_sibling))
-    return any(_JOINT.fullmatch(left[-1:] + right[:1]) for left, right in ((before, own), (own, after)))
+    return any(JOINT.fullmatch(left[-1:] + right[:1]) for left, right in ((before, own), (own, after)))
 
 
 def _inline_text(element: PageElement | None) -> str:

@@ -24,6 +24,7 @@ from parsegate_local.classifier.files.word_numbers import ClauseNumbers
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word import symbol_text
 from parsegate_local.office.word_fields import fields_in
+from parsegate_local.office.word_headers import enabled_types, margins_of, shown_margins
 from parsegate_local.office.word_pages import read_word_pages
 
 _LINKS: Final = names(
@@ -73,6 +74,9 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
     }
     numbering = next(map(package.read, package.related(main, "numbering")), Element("numbering"))
     running = running_margins(package, main, roots[main])
+    # The header of later pages is not shown in a document of one page.
+    unshown = margins_of(package, main, roots[main], enabled_types(package, main, roots[main]))
+    unshown -= shown_margins(package, main, roots[main])
     stories: list[list[str]] = []
     texts: dict[str, str] = {}
     for name, root in roots.items():
@@ -82,13 +86,14 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
         _check_bound_texts(package, root)
         drawings = Drawings(may_have_logo=name in running)
         part = _Part(root, styles, ClauseNumbers(numbering, styles), drawings, is_margin=name in margins)
-        stories += part.stories
+        if name not in unshown:
+            stories += part.stories
         texts[name] = "".join(piece for story in part.stories for piece in story)
     check_margins(package, main, roots[main], texts)
 
     pages = read_word_pages(package, main)
     check_nothing_lost(stories, "\n".join(page.text for page in pages))
-    check_addresses(package, roots, pages)
+    check_addresses(package, roots.keys() - unshown, pages)
     return pages
 
 
@@ -146,6 +151,8 @@ class _Part:
                 if text.strip():
                     yield label + text
                     label = ""
+        if label:
+            yield label
 
     def _check_content(self, element: Element, name: str) -> None:
         if name == "tbl":

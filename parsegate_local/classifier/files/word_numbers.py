@@ -9,20 +9,10 @@ import re
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from parsegate_local.office.markdown import numeral
-from parsegate_local.office.numerals import write_numeral
+from parsegate_local.office.markdown import write_number
+from parsegate_local.office.numerals import tick_of
 from parsegate_local.office.package import attribute, child, descendants
 
-_MARKERS: Final = {
-    "decimal": "decimal",
-    "decimalHalfWidth": "decimal",
-    "lowerLetter": "lower_alpha",
-    "upperLetter": "upper_alpha",
-    "lowerRoman": "lower_roman",
-    "upperRoman": "upper_roman",
-}
-_TICKS: Final = frozenset("☐☑☒✗✘")
-"""A bullet that is one of these, or a word, says something about its item."""
 _PLACEHOLDER: Final = re.compile(r"%([1-9])")
 
 
@@ -53,13 +43,13 @@ class ClauseNumbers:
             return ""
         if _value(level, "numFmt") == "bullet":
             bullet = _value(level, "lvlText")
-            return bullet if len(bullet) > 1 or bullet in _TICKS else ""
+            return bullet if len(bullet) > 1 else tick_of(level)
         is_legal = child(level, "isLgl") is not None
 
         def write(placeholder: re.Match[str]) -> str:
             index = int(placeholder[1]) - 1
             name = "decimal" if is_legal else _format(levels.get(index))
-            return _write_number(name, counts.get(index, 0))
+            return write_number(name, counts.get(index, 0))
 
         return _PLACEHOLDER.sub(write, _value(level, "lvlText"))
 
@@ -102,14 +92,6 @@ def _format(level: Element | None) -> str:
     """Return a level's kind of numerals. A custom one comes first, and its stand-in for older programs second."""
     formats = [] if level is None else descendants(level, "numFmt")
     return attribute(formats[0], "val") if formats else "decimal"
-
-
-def _write_number(format_name: str, number: int) -> str:
-    if format_name in {"none", "bullet"}:
-        return ""
-    if format_name not in _MARKERS:
-        return write_numeral(format_name, number)
-    return numeral(_MARKERS[format_name], number)
 
 
 def _setting(holders: list[Element], name: str) -> str:

@@ -15,11 +15,12 @@ from parsegate_local.classifier.files.checks import (
     NeedsProvider,
     check_addresses,
     check_links,
-    is_symbol_font,
     names,
 )
 from parsegate_local.office.package import Package, child, descendants
+from parsegate_local.office.sheet_visibility import style_entries
 from parsegate_local.office.workbook import read_sheets, visible_sheets
+from parsegate_local.symbol_fonts import is_symbol_font
 from parsegate_local.xml_stream import Attributes, XmlReader, read_xml
 
 _WORKBOOK_LINKS: Final = names(
@@ -83,13 +84,13 @@ class _Styles:
     """
 
     def __init__(self, root: Element) -> None:
-        fonts = [child(font, "name") for font in _entries(root, "fonts")]
+        fonts = [child(font, "name") for font in style_entries(root, "fonts")]
         symbols = {str(i) for i, font in enumerate(fonts) if font is not None and is_symbol_font(font.get("val", ""))}
-        codes = {entry.get("numFmtId"): entry.get("formatCode", "") for entry in _entries(root, "numFmts")}
+        codes = {entry.get("numFmtId"): entry.get("formatCode", "") for entry in style_entries(root, "numFmts")}
         self.symbols: set[str] = set()
         self.worded: set[str] = set()
         self.unsigned: set[str] = set()
-        for index, style in enumerate(_entries(root, "cellXfs")):
+        for index, style in enumerate(style_entries(root, "cellXfs")):
             if style.get("fontId") in symbols:
                 self.symbols.add(str(index))
             code = codes.get(style.get("numFmtId"), "")
@@ -98,7 +99,9 @@ class _Styles:
             section = _TEXT_FORMAT.search(code)
             if section and _PADDING.sub("", section[0]):
                 self.worded.add(str(index))
-        self.conditional = {str(index) for index, style in enumerate(_entries(root, "dxfs")) if _changes_text(style)}
+        self.conditional = {
+            str(index) for index, style in enumerate(style_entries(root, "dxfs")) if _changes_text(style)
+        }
 
 
 class _SheetChecker(XmlReader):
@@ -177,11 +180,6 @@ class _SheetChecker(XmlReader):
             values = self._row_of_each_value
             if bisect_right(values, int(rows[2])) - bisect_left(values, int(rows[1])) > 1:
                 raise NeedsProvider(PageReason.TABLE)
-
-
-def _entries(styles: Element, name: str) -> list[Element]:
-    section = child(styles, name)
-    return [] if section is None else list(section)
 
 
 def _hides_sign(code: str) -> bool:

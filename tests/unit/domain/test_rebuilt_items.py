@@ -17,3 +17,17 @@ def test_blank_lines_inside_a_block_do_not_split_it():
 def test_a_padded_table_keeps_a_row_of_dashes():
     (table,) = items("| a   | b |\n| :-- | - |\n| --- | 2 |")
     assert table["rows"] == [["a", "b"], ["---", "2"]]
+
+
+def values(provenance, markdown, text):
+    result = {"provenance": provenance, "pages": [{"page_number": 1, "markdown": markdown, "text": text}]}
+    return [item["value"] for item in PART_BUILDERS["items"](result)["pages"][0]["items"]]
+
+
+def test_only_the_escapes_of_the_local_parser_are_removed():
+    assert values("local", r"6\*4\*3", "6*4*3") == ["6*4*3"]
+    assert values("real", r"\(x\)", "x") == [r"\(x\)"]
+
+
+def test_a_result_of_an_earlier_release_keeps_its_backslashes():
+    assert values("local", r"**Open** \\host\*", r"Open \\host\*") == [r"**Open** \\host\*"]

@@ -148,8 +148,8 @@ def test_word_footnotes_and_endnotes_follow_the_text():
     body = f'<w:p>{run("a")}<w:r><w:footnoteReference w:id="7"/><w:endnoteReference w:id="7"/></w:r></w:p>'
     notes = {f"{kind}s": f'<w:{kind} w:id="7">{paragraph(kind)}</w:{kind}>' for kind in ("footnote", "endnote")}
     page = one_page(word(body, **notes), "a.docx")
-    assert page.markdown == "a[^1][^2]\n\n[^1]: footnote\n\n[^2]: endnote"
-    assert page.text == "a[1][2]\n[1] footnote\n[2] endnote"
+    assert page.markdown == "a[^1][^i]\n\n[^1]: footnote\n\n[^i]: endnote"
+    assert page.text == "a[1][i]\n[1] footnote\n[i] endnote"
 
 
 def test_each_distinct_word_header_and_footer_appears_once():

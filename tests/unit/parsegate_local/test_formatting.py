@@ -246,7 +246,8 @@ def test_html_that_no_reader_sees_is_omitted(html):
 def test_every_html_cell_stays_in_its_column(rows, expected):
     page = one_page(f"<table><thead><tr><th>a<th>b<th>c</thead>{rows}</table>", "a.html")
     assert [line.split("\t") for line in page.text.split("\n")[1:]] == expected
-    header, _, *body = ([" ".join(c.split()) for c in line.split("|")[1:-1]] for line in page.markdown.split("\n"))
+    lines = page.markdown.replace("<br>", " ").split("\n")
+    header, _, *body = ([" ".join(c.split()) for c in line.split("|")[1:-1]] for line in lines)
     assert body == expected
     assert len(header) >= max(map(len, expected))
 

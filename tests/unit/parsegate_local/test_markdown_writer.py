@@ -1,12 +1,20 @@
 """Text that is written as Markdown is rendered as the same text."""
 
+import csv
+import html
+import io
 import random
 
+import docx
 import pytest
 from markdown_it import MarkdownIt
 
+from domain.result.rebuilt_parts import PART_BUILDERS
+from domain.result.stored import page_fields
 from parsegate_local import markdown_writer as writer
 from parsegate_local.inline_marks import Marks
+from tests.support.samples.local_parsing import one_page, saved
+from tests.support.samples.routed_files import workbook
 
 RENDERER = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 PIECES = [
@@ -70,7 +78,8 @@ def test_generated_text_is_rendered_as_it_was_written(seed):
     "text",
     [
         "snake_case and first_name@example.com",
-        "5 * 3 < 20 > 4, x<y",
+        "5 * 3 < 20 > 4",
+        "x<y",
         "Price*, tax* and a 5* hotel",
         r"C:\Users\ann",
         "R&D; AT&T",
@@ -95,3 +104,84 @@ def test_signs_that_are_not_markup_are_not_escaped(text):
 )
 def test_stars_go_where_a_renderer_recognizes_them(before, bold, after, expected):
     assert writer.paragraph(before + Marks(is_bold=True).wrap(bold) + after) == expected
+
+
+def as_docx(rows):
+    document = docx.Document()
+    for row, texts in zip(document.add_table(len(rows), 2).rows, rows, strict=True):
+        for cell, text in zip(row.cells, texts, strict=True):
+            cell.text = text
+    return saved(document)
+
+
+def as_xlsx(rows):
+    book = workbook(*rows)
+    for row in book.active.iter_rows():
+        for cell in row:
+            cell.data_type = "s"  # not a formula
+    return saved(book)
+
+
+def as_csv(rows):
+    output = io.StringIO()
+    csv.writer(output, quoting=csv.QUOTE_ALL).writerows(rows)
+    return "sep=,\n" + output.getvalue()
+
+
+def as_html(rows):
+    written = ("".join(f"<th>{html_text(cell)}</th>" for cell in row) for row in rows)
+    return "<table><tr>" + "<tr>".join(written) + "</table>"
+
+
+def html_text(text):
+    return html.escape(text).replace("\n", "<br>")
+
+
+def words(text):
+    return [line.split() for line in lines(text)]
+
+
+def items(page):
+    return PART_BUILDERS["items"]({"provenance": "local", "pages": [page_fields(page)]})["pages"][0]["items"]
+
+
+@pytest.mark.parametrize("write", [as_docx, as_xlsx, as_csv, as_html])
+def test_generated_cells_are_the_same_when_rendered_in_the_text_and_in_the_items(write):
+    generator = random.Random(62)
+    cells = [text for _ in range(400) if (text := random_text(generator).strip())][:300]
+    page = one_page(write(list(zip(cells[::2], cells[1::2], strict=True))), write.__name__.replace("_", "."))
+    expected = list(map(words, cells))
+    assert list(map(words, shown(page.markdown)[-300:])) == expected
+    assert [words(cell) for row in items(page)[-1]["rows"] for cell in row] == expected
+    assert page.text.removeprefix("Sheet").split() == " ".join(cells).split()
+
+
+@pytest.mark.parametrize("name", ["a.docx", "a.html"])
+def test_generated_paragraphs_are_the_same_when_rendered(name):
+    generator = random.Random(62)
+    document = docx.Document()
+    markup = text = ""
+    for _ in range(200):
+        paragraph = document.add_paragraph()
+        markup += "<p>"
+        for _ in range(3):
+            run = paragraph.add_run(random_text(generator))
+            run.bold = generator.random() < 0.3
+            run.italic = generator.random() < 0.3
+            markup += "<b>" * run.bold + "<i>" * run.italic + html_text(run.text) + "</i></b>"
+        text += paragraph.text + "\n"
+    page = one_page(saved(document) if name == "a.docx" else markup, name)
+    assert words("\n".join(shown(page.markdown))) == words(page.text) == words(text)
+
+
+def test_items_have_unescaped_values_and_keep_the_backslashes_of_code():
+    page = one_page(r"<h1>&lt;b> 6*4*3</h1><p>- \\host <code>a\*</code></p><pre>b\_</pre>", "a.html")
+    assert [item["value"] for item in items(page)] == ["<b> 6*4*3", r"- \\host `a\*`", r"b\_"]
+
+
+@pytest.mark.parametrize("name", ["a.txt", "a.py", "a.md"])
+def test_items_keep_the_backslashes_of_text_source_and_markdown_files(name):
+    text = r"glob('\\host\*') <b> 6*4*3"
+    page = one_page(f"# Title\n\n{text}", name)
+    assert page.markdown.endswith(text)
+    assert items(page)[-1]["value"] == text

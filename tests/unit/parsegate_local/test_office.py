@@ -344,7 +344,7 @@ def test_html_too_complex_for_markdown_falls_back_to_text(markup: str) -> None:
 
 def test_html_cells_that_claim_to_be_wide_do_not_fill_the_memory() -> None:
     assert len(one_page("<table><tr>" + "<td colspan=999>a" * 1000, "a.html").markdown) < 20_000
-    assert one_page("<table><tr><th colspan=2>a<tr><td>b<td>c", "a.html").markdown.startswith("| a | |\n| --- | --- |")
+    assert one_page("<table><tr><th colspan=2>a<tr><td>b<td>c", "a.html").markdown.startswith("| a |  |\n| --- | --- |")
 
 
 @cache

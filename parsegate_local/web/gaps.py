@@ -1,0 +1,80 @@
+"""Writes a space where only a style keeps two texts apart, so that "4.1" and "30 days" never read as "4.130 days"."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from bs4.element import NavigableString, PageElement, PreformattedString, Tag
+
+from parsegate_local.web.css import length_em
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS
+
+JOINT: Final = re.compile(r"[^\s(\[][^\s)\].,;:!?]")
+"""Two characters that may have needed a space between them."""
+_MIN_GAP_EM: Final = 0.24
+"""The width of a space."""
+_SHADED_TAGS: Final = frozenset({"code", "kbd", "mark"})
+"""Their padding only makes room for a background, also within a word."""
+_INLINE: Final = frozenset({"inline", "inline-block", "contents", "initial", "inherit", "unset"})
+
+
+class Gaps:
+    """The elements of a page that have a gap before or after them."""
+
+    def __init__(self) -> None:
+        self._before: set[int] = set()
+        self._after: set[int] = set()
+
+    def add(self, tag: Tag, properties: Mapping[str, str], *, is_flex_item: bool) -> None:
+        """Note the gaps that an element's own style leaves."""
+        if not (properties or is_flex_item) or tag.name in BLOCK_TAGS or tag.name in CELL_TAGS:
+            return
+        is_floating = properties.get("float", "none") != "none"
+        if is_floating and str(tag.string or "").isalpha() and len(str(tag.string)) == 1:
+            return  # a drop cap
+        display = properties.get("display", "inline")
+        has_width = display == "inline-block" and ("width" in properties or "min-width" in properties)
+        is_box = is_flex_item or is_floating or has_width or display not in _INLINE
+        for side, tags in (("left", self._before), ("right", self._after)):
+            if is_box or (tag.name not in _SHADED_TAGS and _width_em(properties, side) >= _MIN_GAP_EM):
+                tags.add(id(tag))
+
+    def insert_spaces(self, page: Tag) -> bool:
+        """Put a space before each text that follows a gap and would touch the last one. Return whether any did."""
+        texts = list(self._texts_after_gaps(page)) if self._before or self._after else []
+        spaced = set(map(id, texts))
+        # Replacing one child takes time in proportion to its siblings, so each parent is filled again once.
+        for parent in {id(text.parent): text.parent for text in texts if text.parent}.values():
+            children = list(parent.contents)
+            parent.clear()
+            for child in children:
+                parent.append(f" {child}" if id(child) in spaced else child)
+        return bool(texts)
+
+    def _texts_after_gaps(self, page: Tag) -> Iterator[NavigableString]:
+        last = ""
+        has_gap = False
+        stack: list[tuple[PageElement, bool]] = [(page, False)]
+        while stack:
+            element, is_end = stack.pop()
+            if isinstance(element, Tag):
+                has_gap |= id(element) in (self._after if is_end else self._before)
+                if element.name in BLOCK_TAGS or element.name in CELL_TAGS:
+                    last = ""
+                if not is_end and element.name not in DROPPED_TAGS:
+                    stack += [(element, True), *((child, False) for child in reversed(element.contents))]
+            elif isinstance(element, NavigableString) and not isinstance(element, PreformattedString) and element:
+                if has_gap and JOINT.fullmatch(last + element[0]):
+                    yield element
+                last = element[-1]
+                has_gap = False
+
+
+def _width_em(properties: Mapping[str, str], side: str) -> float:
+    """Return the room on one side. A share of the page's width, or a computed length, is taken to be wide."""
+    values = [properties.get(f"{box}-{side}", "") for box in ("margin", "padding")]
+    if any("(" in value or (value.endswith("%") and length_em(value) > 0) for value in values):
+        return _MIN_GAP_EM
+    return sum(map(length_em, values))
