@@ -1,4 +1,4 @@
-"""Normalize extracted text and render it as Markdown, without adding content."""
+"""Normalize extracted text and render plain text and tables, without adding content."""
 
 from __future__ import annotations
 
@@ -54,12 +54,6 @@ def text_blocks(text: str, *, before: str) -> Iterator[str]:
     yield text[start:]
 
 
-def escape_markdown_line(line: str) -> str:
-    """Escape a line of plain text so that Markdown does not read it as a heading, quote or rule."""
-    marker = _BLOCK_START.match(line)
-    return f"{marker[0]}\\{line[marker.end() :]}" if marker else line
-
-
 def text_page(number: int, text: str) -> ParsedPage:
     """Return a page of plain text. Its Markdown is the same text with block markers escaped."""
     text = text.strip("\n")
@@ -67,22 +61,6 @@ def text_page(number: int, text: str) -> ParsedPage:
     return ParsedPage(number, markdown=markdown, text=text)
 
 
-def markdown_table(rows: list[list[str]]) -> str:
-    """Render rows as a Markdown table with the first row as its header. Short rows are not padded."""
-    if not rows:
-        return ""
-    width = max(len(row) for row in rows)
-    header = rows[0] + [""] * (width - len(rows[0]))
-    lines = [markdown_row(header), "|" + " --- |" * width, *(markdown_row(row) for row in rows[1:])]
-    return "\n".join(lines)
-
-
 def plain_table(rows: list[list[str]]) -> str:
     """Render rows as tab-separated lines."""
     return "\n".join("\t".join(" ".join(cell.split()) for cell in row) for row in rows)
-
-
-def markdown_row(cells: list[str]) -> str:
-    """Render one row of a Markdown table."""
-    escaped = (cell.strip().replace("|", "\\|").replace("\n", "<br>") for cell in cells)
-    return "| " + " | ".join(escaped) + " |"
