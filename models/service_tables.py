@@ -229,6 +229,7 @@ class UsageEntry(Base):
     billed = BigIntegerField()
     cached = BigIntegerField()
     routed = BigIntegerField()
+    privacy_cost = BigIntegerField(default=0)
     job_pages = BigIntegerField()
     job_id = UUIDField()
     user_id = UUIDField()
@@ -264,6 +265,11 @@ class DirectBill(Base):
     """
     spent = BigIntegerField(default=0)
     """What Parsegate has paid for all the requests that the bill covers."""
+    highest_cost = BigIntegerField(default=0)
+    """The most that one of their jobs has cost."""
+    has_private_job = BooleanField(default=False)
+    excess = BigIntegerField(default=0)
+    """The part of `spent` beyond the direct bill. It is also on the attempts that paid it."""
     job_id = UUIDField(null=True)
     """The first job that delivered a full result. The other fields describe it."""
     own_cost = BigIntegerField(default=0)

@@ -300,6 +300,8 @@ class Attempt(Base):
 
     `target_pages` is the `PageSet` that the attempt asks for, and `page_limit` its size. It is empty if a restore lost
     that knowledge. `parsed_pages` is set once the attempt's pages are in the job's result.
+
+    `privacy_cost` and `routing_cost` are what the job paid beyond a direct bill (`models.money.direct_bills`).
     """
 
     job_id: UUID
@@ -335,6 +337,8 @@ class Attempt(Base):
     unreachable_since = OptionalUtcField()
     target_pages = TextField(null=True)
     parsed_pages = IntegerField(null=True)
+    privacy_cost = BigIntegerField(default=0)
+    routing_cost = BigIntegerField(default=0)
 
 
 class Result(Base):

@@ -224,6 +224,7 @@ class Usage(Record):
     saved_credits: float = field(default=0, repr=False)
     saved_usd: float = field(default=0, repr=False)
     routing_saved_credits: float = field(default=0, repr=False)
+    privacy_cost_credits: float = field(default=0, repr=False)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -29,6 +29,8 @@ OTHER_PRICES: Final = (HIGH_CONFIDENCE, "forms", "sheet", "thousand_cells")
 
 FORMS_PRICE: Final = from_credits(10)
 """Reported by a user; not on the provider's price page."""
+LOWEST_SHEET_PRICE: Final = from_credits(1)
+"""What small workbooks were billed per filled sheet, on any tier. A large sheet or a CSV file may cost more."""
 
 _NUMBER: Final = re.compile(r"[0-9]{1,15}(?:\.[0-9]{1,15})?")
 _DATED: Final = re.compile(r"(?:([0-9]{4}-[0-9]{2}-[0-9]{2})\s*:)?(.*)", re.DOTALL)

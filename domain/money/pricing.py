@@ -13,7 +13,7 @@ from typing import Any, Final
 from domain.job.options import OPTIONS_SCHEMA, check_options, check_tier
 from domain.job.page_ranges import billable_pages, count_target_pages, parse_target_pages, take_target_pages
 from domain.money.amounts import Millicredits, to_credits
-from domain.money.prices import LATEST_PRICES, Prices
+from domain.money.prices import LATEST_PRICES, LOWEST_SHEET_PRICE, Prices
 
 __all__ = [
     "DEFAULT_TIER",
@@ -25,7 +25,6 @@ __all__ = [
     "check_options",
     "count_target_pages",
     "has_mixed_prices",
-    "lowest_page_price",
     "parse_target_pages",
     "price",
     "price_counted",
@@ -69,6 +68,7 @@ class Terms:
         page_price: as in `Quote`.
         ranges: the submission's `page_ranges`.
         sheet_price, cells_price: millicredits per spreadsheet sheet, and per 1,000 non-empty cells.
+        lowest_page_price, lowest_sheet_price: the least that the provider bills, which is what a saving counts.
     """
 
     tier: str
@@ -76,6 +76,8 @@ class Terms:
     ranges: Mapping[str, Any]
     sheet_price: Millicredits
     cells_price: Millicredits
+    lowest_page_price: Millicredits
+    lowest_sheet_price: Millicredits
 
     def quote(self, pages: int) -> Quote:
         """Return the maximum cost of a document with `pages` pages."""
@@ -99,22 +101,19 @@ def pricing_terms(tier: str, options: Mapping[str, Any], prices: Prices) -> Term
         RequestRejected: a tier has no price.
     """
     processing = options.get("processing_options") or {}
-    surcharge = _surcharge_on_every_page(processing, prices)
-    surcharge += prices.forms if processing.get("forms") == "enrich" else 0
-    page_price = Millicredits(max(_reachable_prices(tier, processing, prices)) + surcharge)
+    tier_prices = _reachable_prices(tier, processing, prices)
+    on_every_page = _surcharge_on_every_page(processing, prices)
+    surcharge = on_every_page + (prices.forms if processing.get("forms") == "enrich" else 0)
+    page_price = Millicredits(max(tier_prices) + surcharge)
     return Terms(
         tier,
         page_price,
         options.get("page_ranges") or {},
         sheet_price=page_price if prices.sheet is None else Millicredits(prices.sheet + surcharge),
         cells_price=page_price if prices.thousand_cells is None else prices.thousand_cells,
+        lowest_page_price=Millicredits(min(tier_prices) + on_every_page),
+        lowest_sheet_price=LOWEST_SHEET_PRICE if prices.sheet is None else prices.sheet,
     )
-
-
-def lowest_page_price(tier: str, options: Mapping[str, Any], prices: Prices) -> Millicredits:
-    """Return the least that the provider can bill for a page. Raises `RequestRejected` if a tier has no price."""
-    processing = options.get("processing_options") or {}
-    return Millicredits(min(_reachable_prices(tier, processing, prices)) + _surcharge_on_every_page(processing, prices))
 
 
 def _reachable_prices(tier: str, processing: Mapping[str, Any], prices: Prices) -> list[Millicredits]:

@@ -17,7 +17,7 @@ from domain.job.documents import PageCount
 from domain.job.duplicates import effective_options
 from domain.job.provider_options import to_provider_options
 from domain.money.prices import Prices
-from domain.money.pricing import has_mixed_prices, lowest_page_price, pricing_terms
+from domain.money.pricing import Terms, has_mixed_prices, pricing_terms
 
 PROVIDER_CACHE: Final = timedelta(hours=48)
 """How long the provider serves the same file with the same options for free, according to its docs."""
@@ -101,16 +101,27 @@ def price_of_free_pages(
     Raises:
         RequestRejected: a tier has no price.
     """
-    if last_bill is not None and not pages.bought and not pages.local:
-        return Saving(reuse=min(last_bill, highest_price(request, pages.copied, count, prices)))
-    page_price = lowest_page_price(request.tier, request.options, prices)
-    if count is not None and count.sheets:
-        # The rate is a guess unless it is configured, so the cells are left out.
-        sheet_price = page_price if prices.sheet is None else prices.sheet
-        return Saving(min(pages.copied, count.sheets) * sheet_price, min(pages.local, count.sheets) * sheet_price)
+    is_spreadsheet = count is not None and count.sheets > 0
+    if last_bill is not None and not pages.bought:
+        known = min(last_bill, highest_price(request, pages.copied + pages.local, count, prices))
+        if not pages.local:
+            return Saving(reuse=known)
+        if is_spreadsheet:
+            return Saving(routing=known)  # It is local as a whole.
+    terms = pricing_terms(request.tier, request.options, prices)
     # The local parser breaks an estimated document into pages in its own way.
     local = pages.local if count is None else min(pages.local, count.pages)
-    return Saving(pages.copied * page_price, local * page_price)
+    return Saving(lowest_price(pages.copied, count, terms), lowest_price(local, count, terms))
+
+
+def lowest_price(pages: float, count: PageCount | None, terms: Terms) -> int:
+    """The least that the provider bills for some of a document's pages. A sample may give a fraction of a page."""
+    if count is None or not count.sheets:
+        return round(pages * terms.lowest_page_price)
+    # An empty sheet is free, and has no block of cells. The cells themselves are left out, as their count may be high.
+    cell_blocks = count.pages - count.sheets
+    filled_sheets = min(count.sheets, cell_blocks or count.sheets)
+    return round(min(pages, filled_sheets) * terms.lowest_sheet_price)
 
 
 def highest_price(request: Request, pages: int, count: PageCount | None, prices: Prices) -> int:

@@ -67,15 +67,19 @@ class Savings:
     total: Amount
     reused: Amount
     routed: Amount
+    privacy_cost: Amount | None
     percent: int
     has_any: bool
 
     @classmethod
     def from_total(cls, total: UsageRow) -> Savings:
+        reused = total.saved + total.privacy_cost - total.routing_saved
+        reused_usd = total.saved_usd + total.privacy_cost_usd - total.routing_saved_usd
         return cls(
             total=Amount.of(total.saved_usd, total.saved),
-            reused=Amount.of(total.saved_usd - total.routing_saved_usd, total.saved - total.routing_saved),
+            reused=Amount.of(reused_usd, reused),
             routed=Amount.of(total.routing_saved_usd, total.routing_saved),
+            privacy_cost=Amount.of(total.privacy_cost_usd, total.privacy_cost) if total.privacy_cost else None,
             percent=total.saved * 100 // ((total.saved + total.billed) or 1),
             has_any=total.saved > 0,
         )

@@ -3,6 +3,9 @@
 One direct bill covers a request and its repetitions for as long as the provider's cache would have served them. The
 first of their jobs to deliver a full result reports the saving: the price of its free pages, less whatever else
 Parsegate pays for these requests. The saving is kept here and not on the job, so that no job has to lock another.
+
+Parsegate may pay more for the requests than the whole direct bill. That excess is recorded on the attempts that paid
+it, and usage reports deduct it.
 """
 
 from __future__ import annotations
@@ -45,7 +48,7 @@ def record_job(job: Job, *, cost_change: int, prices: Prices | None, now: dateti
     if delivered := next(filter(_has_reported_saving, earlier_jobs), None):
         # A direct caller would also pay to parse failed pages again, but not for pages that were local at first.
         if cost_change and job.local_pages < delivered.local_pages:
-            _enter(delivered, now, cost_change)
+            _enter(job, now, cost_change, delivered=delivered)
     elif prices is not None and _has_full_result(job):
         _enter(job, now, cost_change, prices, earlier_jobs)
     elif cost_change:
@@ -64,9 +67,18 @@ def predict_saving(
 
 
 def _enter(
-    job: Job, now: datetime, cost_change: int, prices: Prices | None = None, earlier_jobs: Sequence[Job] = ()
+    payer: Job,
+    now: datetime,
+    cost_change: int,
+    prices: Prices | None = None,
+    earlier_jobs: Sequence[Job] = (),
+    delivered: Job | None = None,
 ) -> None:
-    """Add a cost, and with `prices` the job's result, to the bill that covers the job's request."""
+    """Add a cost, and with `prices` the job's result, to the bill that covers the job's request.
+
+    A retry or redo of a job that has `delivered` a result belongs to that job's request.
+    """
+    job = delivered or payer
     if job.document.raw_sha256 is None:
         return  # A restored job may adopt a result before its file is fetched.
     request = _request_of(job)
@@ -81,6 +93,7 @@ def _enter(
         if bill.may_be_uncached and not request.disables_cache and request.sent_at >= bill.sent_at:
             bill.may_be_uncached = False
             bill.cached_until = max(bill.cached_until, request.cached_until(now))
+        _record_excess(bill, payer)
         return _save(bill, before)
 
     # Most requests are the first of their kind and save nothing. They take one statement.
@@ -107,6 +120,25 @@ def _claim(bill: DirectBill, job: Job, earlier_jobs: Sequence[Job], prices: Pric
         return  # The tier has lost its price while the job ran.
     bill.copied_price = free.reuse
     bill.local_price = free.routing
+
+
+def _record_excess(bill: DirectBill, payer: Job) -> None:
+    """Put a change of the bill's excess on the job that caused it. A new bill has one job, and so no excess."""
+    bill.has_private_job = bill.has_private_job or payer.is_private
+    bill.highest_cost = max(bill.highest_cost, payer.cost)
+    if bill.job_id is None:
+        return
+    # Free pages count at their lowest price, so a job that bought them may show that the direct bill is higher.
+    direct = max(bill.own_cost + bill.copied_price + bill.local_price, bill.highest_cost)
+    change = max(0, bill.spent - direct) - bill.excess
+    if not change:
+        return
+    # Without a private job, a request for only some of the pages has missed the provider's cache.
+    column = Attempt.privacy_cost if bill.has_private_job else Attempt.routing_cost
+    settled = Attempt.select(Attempt.attempt_id).where(Attempt.job == payer.job_id, Attempt.settled_at.is_null(False))
+    last_settled = settled.order_by(Attempt.number.desc()).limit(1)
+    if Attempt.update({column: column + change}).where(Attempt.attempt_id == last_settled).execute():
+        bill.excess += change
 
 
 def _save(bill: DirectBill, before: dict[str, Any] | None) -> bool:
@@ -251,11 +283,13 @@ def _origins_of(job: Job, earlier_jobs: Sequence[Job]) -> PageOrigins:
 
 def _price_of_free_pages(request: Request, pages: PageOrigins, count: PageCount | None, prices: Prices) -> Saving:
     last_bill = None
-    if pages.copied and has_uncertain_price(request, count):
+    if (pages.copied or pages.local) and has_uncertain_price(request, count):
+        assumed = Attempt.select().where(Attempt.job == DirectBill.job_id, Attempt.assumed)
         bought_in_full = DirectBill.select(DirectBill.own_cost).where(
             DirectBill.request_key == request.key,
             DirectBill.own_cost > 0,
             DirectBill.copied_price + DirectBill.local_price == 0,
+            ~fn.EXISTS(assumed),
         )
         last_bill = bought_in_full.order_by(DirectBill.number.desc()).limit(1).scalar()
     return price_of_free_pages(request, pages, count, prices, last_bill=last_bill)

@@ -22,7 +22,7 @@ BATCH: Final = 4_000
 """Changes per transaction. On SQLite, other writers wait for it."""
 COLUMNS: Final = (
     "at, document_id, job_id, user_id, tenant, tier, provenance, token, user_key, tags, "
-    "pages, job_pages, billed, cached, routed"
+    "pages, job_pages, billed, cached, routed, privacy_cost"
 )
 """The columns of `select_entries`."""
 INDEX_LOOKUPS: Final = (

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
-from typing import Final
+from typing import Final, TypeVar
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -26,13 +26,15 @@ from models.jobs.user_names import UserName, latest_user_names
 from models.money import usage_entries
 from models.money.price_history import rate_history
 from models.money.usage_entries import span_of_entries
-from models.money.usage_sums import Grouping, Sums, bucket_of, sum_amounts, sum_by_key
+from models.money.usage_sums import Amounts, Grouping, Sums, bucket_of, sum_amounts, sum_by_key
 from models.money.usage_sums import UsageFilter as UsageFilter
 
 MAX_ROWS: Final = 10_000
 NO_TAG: Final = "(no tag)"
 NO_TOKEN: Final = usage_entries.NO_TOKEN
 TOTAL: Final = "total"
+
+_Amount = TypeVar("_Amount", int, Decimal)
 
 
 class GroupBy(StrEnum):
@@ -74,7 +76,8 @@ class UsageRow:
         billed: millicredits.
         usd: at the price at the time of each settlement.
         saved, saved_usd: what going straight to the provider would have cost more, in millicredits and dollars.
-        routing_saved, routing_saved_usd: routing's part of `saved`.
+        routing_saved, routing_saved_usd: what routing added to `saved`.
+        privacy_cost, privacy_cost_usd: what private tokens took from it. The rest comes from reuse.
         user: in a report by user, what an app last called the user.
     """
 
@@ -87,17 +90,39 @@ class UsageRow:
     saved_usd: Decimal = Decimal(0)
     routing_saved: int = 0
     routing_saved_usd: Decimal = Decimal(0)
+    privacy_cost: int = 0
+    privacy_cost_usd: Decimal = Decimal(0)
     user: UserName | None = None
 
-    def add_amounts(self, billed: int, cached: int, routed: int, usd_per_credit: Decimal) -> None:
-        """Add millicredits that were billed, saved by reuse, and saved by routing."""
-        saved = cached + routed
+    def add_amounts(self, amounts: Amounts) -> None:
+        """Add the millicredits of one price. Call `limit_deductions` after the last."""
+        billed, cached, routed, privacy_cost, usd_per_credit = amounts
+        saved = cached + routed - privacy_cost
         self.routing_saved += routed
         self.routing_saved_usd += to_usd(routed, usd_per_credit)
+        self.privacy_cost += privacy_cost
+        self.privacy_cost_usd += to_usd(privacy_cost, usd_per_credit)
         self.billed += billed
         self.usd += to_usd(billed, usd_per_credit)
         self.saved += saved
         self.saved_usd += to_usd(saved, usd_per_credit)
+
+    def limit_deductions(self) -> None:
+        """Deduct no more than was saved, so that no part is negative and the parts add up."""
+        self.saved, self.routing_saved, self.privacy_cost = _not_negative(
+            self.saved, self.routing_saved, self.privacy_cost, zero=0
+        )
+        self.saved_usd, self.routing_saved_usd, self.privacy_cost_usd = _not_negative(
+            self.saved_usd, self.routing_saved_usd, self.privacy_cost_usd, zero=Decimal(0)
+        )
+
+
+def _not_negative(
+    saved: _Amount, routing: _Amount, privacy_cost: _Amount, *, zero: _Amount
+) -> tuple[_Amount, _Amount, _Amount]:
+    before_privacy = max(zero, saved + privacy_cost)
+    deducted = min(max(zero, privacy_cost), before_privacy)
+    return before_privacy - deducted, max(zero, routing), deducted
 
 
 @dataclass(frozen=True)
@@ -159,7 +184,11 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
         _add_user_names(rows, filters.reach.tenant)
         _show_given_ids(rows)
     rows.sort(key=lambda row: row.key if by.is_period else _by_cost(row))
-    return Usage(_to_row(TOTAL, found.total), rows, found.omitted)
+    total = _to_row(TOTAL, found.total)
+    # A job with several tags is in several rows, so those need not add up.
+    for adding_up in ([row] for row in rows) if by is GroupBy.TAG else [rows]:
+        _share_deductions(adding_up, total)
+    return Usage(total, rows, found.omitted)
 
 
 def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: Calendar) -> Breakdown:
@@ -170,19 +199,34 @@ def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: C
     for sums in by_day:
         index = int(sums.key) - 1
         day_rows[index] = _to_row(days[index].name, sums)
-    return Breakdown(
+    breakdown = Breakdown(
         _to_row(TOTAL, total[0]),
         day_rows,
         sorted((_to_row(sums.key, sums) for sums in tenants), key=_by_cost),
         sorted((_to_row(sums.key, sums) for sums in tiers), key=_by_cost),
     )
+    for rows in (breakdown.days, breakdown.tenants, breakdown.tiers):
+        _share_deductions(rows, breakdown.total)
+    return breakdown
 
 
 def _to_row(key: str, sums: Sums) -> UsageRow:
     row = UsageRow(key, sums.documents, sums.pages)
     for amounts in sums.amounts:
-        row.add_amounts(*amounts)
+        row.add_amounts(amounts)
+    row.limit_deductions()
     return row
+
+
+def _share_deductions(rows: Sequence[UsageRow], total: UsageRow) -> None:
+    """Make the rows add up to the total: what one row cannot deduct comes off those that saved the most."""
+    left = total.saved
+    left_usd = total.saved_usd
+    for row in sorted(rows, key=lambda row: (row.saved, row.key)):
+        row.saved = min(row.saved, left)
+        row.saved_usd = min(row.saved_usd, left_usd)
+        left -= row.saved
+        left_usd -= row.saved_usd
 
 
 def _by_cost(row: UsageRow) -> tuple[int, str]:

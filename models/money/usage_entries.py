@@ -37,7 +37,8 @@ class Entries:
     Attributes:
         billed: in millicredits, like the savings.
         cached: saved by copying.
-        routed: saved by routing.
+        routed: saved by routing. Negative where routing made Parsegate pay more than a direct caller.
+        privacy_cost: paid more than a direct caller, because private tokens share no pages.
     """
 
     table: type[Attempt] | type[Job]
@@ -48,6 +49,7 @@ class Entries:
     billed: Any = 0
     cached: Any = 0
     routed: Any = 0
+    privacy_cost: Any = 0
 
     def select(self, *conditions: Any) -> Any:
         """A query for these entries, with columns that are named as in `UsageEntry`."""
@@ -69,6 +71,7 @@ class Entries:
             "billed": Cast(self.billed, "BIGINT"),
             "cached": Cast(self.cached, "BIGINT"),
             "routed": Cast(self.routed, "BIGINT"),
+            "privacy_cost": Cast(self.privacy_cost, "BIGINT"),
         }
         query = Job.select(*(column.alias(name) for name, column in columns.items())).join(Document)
         if self.table is Attempt:
@@ -178,6 +181,8 @@ def _attempt_entries() -> Entries:
         provenance=Case(None, [(was_cached, Provenance.CACHED.value)], Attempt.provenance),
         pages=_attempt_pages(),
         billed=Attempt.billed,
+        routed=0 - Attempt.routing_cost,
+        privacy_cost=Attempt.privacy_cost,
     )
 
 

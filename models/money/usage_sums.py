@@ -15,7 +15,7 @@ from decimal import Decimal
 from functools import cache
 from typing import Any, Final, NamedTuple
 
-from peewee import SQL
+from peewee import SQL, chunked
 
 from domain.clock import format_utc
 from domain.money.prices import RateHistory
@@ -26,7 +26,7 @@ from models.money.usage_entries import select_entries
 from models.tables import Job
 
 _CHANGED: Final = "SELECT document_id FROM usage_change"
-_SAVINGS: Final = ("cached", "routed")
+_SAVINGS: Final = ("cached", "routed", "privacy_cost")
 _AMOUNTS: Final = ("billed", *_SAVINGS)
 _POSTGRES_SETTINGS: Final = f"SET LOCAL work_mem = '64MB'; {INDEX_LOOKUPS}"
 """With room to group by many users in memory."""
@@ -104,11 +104,12 @@ class Grouping:
 
 
 class Amounts(NamedTuple):
-    """The millicredits that were billed, saved by reuse and saved by routing, at one price."""
+    """The millicredits that were billed, saved by reuse, saved by routing and paid for privacy, at one price."""
 
     billed: int
     cached: int
     routed: int
+    privacy_cost: int
     usd_per_credit: Decimal
 
 
@@ -151,11 +152,12 @@ class _AmountColumns:
         self.billed = " + ".join(f"billed_{index}" for index in range(len(periods)))
 
     def read(self, values: Sequence[int | None]) -> list[Amounts]:
-        found = [
-            Amounts(billed or 0, cached or 0, routed or 0, rate)
-            for billed, cached, routed, rate in zip(values[::3], values[1::3], values[2::3], self._rates, strict=True)
-        ]
-        return [amounts for amounts in found if amounts.billed or amounts.cached or amounts.routed]
+        found = []
+        for rate, at_rate in zip(self._rates, chunked(values, len(_AMOUNTS)), strict=True):
+            if any(at_rate):
+                billed, cached, routed, privacy_cost = (value or 0 for value in at_rate)
+                found.append(Amounts(billed, cached, routed, privacy_cost, rate))
+        return found
 
 
 def sum_by_key(grouping: Grouping, filters: UsageFilter, rates: RateHistory, limit: int) -> KeyedSums:

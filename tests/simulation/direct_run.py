@@ -19,7 +19,7 @@ from domain.job.states import JobState
 from domain.money.prices import RateHistory
 from models.money.job_savings import saved_by_job
 from models.money.usage import Calendar, GroupBy, UsageFilter, usage_report
-from models.tables import Job
+from models.tables import Attempt, Job
 from tests.simulation.documents import is_counted
 from tests.simulation.people import People
 from tests.simulation.provider import PAGE_CREDITS, Provider
@@ -42,7 +42,7 @@ class _Bill:
 
     @property
     def difference(self) -> int:
-        # Documented: a saving is never negative.
+        # Documented: a job's saving is never negative.
         return max(0, self.direct - self.paid)
 
 
@@ -52,15 +52,18 @@ def misreported_savings(provider: Provider, people: People, *, is_calm: bool) ->
     saved = {job_id: saving.total / 1000 for job_id, saving in saved_by_job(jobs).items()}
     calendar = Calendar(ZoneInfo("UTC"), RateHistory([], [Decimal(1)]))
     in_usage = usage_report(GroupBy.TENANT, UsageFilter(), calendar).total.saved / 1000
-    if in_usage != sum(saved.values()):
-        yield f"usage reports {in_usage} credits saved, and the jobs {sum(saved.values())}"
+    excess = sum(attempt.routing_cost + attempt.privacy_cost for attempt in Attempt.select()) / 1000
+    if in_usage != max(0, sum(saved.values()) - excess):
+        yield f"usage reports {in_usage} credits saved, and the jobs {sum(saved.values())} less {excess}"
 
     by_request: dict[str, list[Any]] = defaultdict(list)
     for job in jobs:
         fields = people.submissions[job.document_id]
         by_request[request_key(people.texts[job.document_id], fields["tier"], fields.get("options", {}))].append(job)
+    all_bills = []
     for key, equal_jobs in by_request.items():
         bills = _send_directly(key, equal_jobs, provider, people)
+        all_bills += bills
         reported = sum(saved[job.job_id] for job in equal_jobs)
         difference = sum(bill.difference for bill in bills)
         if reported > difference:
@@ -68,6 +71,9 @@ def misreported_savings(provider: Provider, people: People, *, is_calm: bool) ->
         expected = sum(max(0, bill.difference - bill.uncertain) for bill in bills)
         if is_calm and reported < expected and not _follows_a_forced_parse(bills):
             yield f"only {reported} credits are reported as saved, and going direct cost {expected} more: {key}"
+    total_difference = max(0, sum(bill.direct - bill.paid for bill in all_bills))
+    if is_calm and in_usage > total_difference:
+        yield f"usage reports {in_usage} credits saved, but going direct cost {total_difference} more in all"
 
 
 def _send_directly(key: str, jobs: Sequence[Any], provider: Provider, people: People) -> list[_Bill]:

@@ -101,7 +101,7 @@ class UsageResponse(UsageSums):
     """Settled usage, in total and per group. Rows beyond the row limit are omitted.
 
     `saved_credits` and `saved_usd` are what the same requests would have cost more if sent straight to
-    LlamaParse. `routing_saved_credits` is routing's part, if it has one.
+    LlamaParse. That is what reuse and routing saved, less `privacy_cost_credits`, and never below 0.
     """
 
     by: GroupBy = Field(description="What the rows are grouped by.")
@@ -112,7 +112,10 @@ class UsageResponse(UsageSums):
     saved_credits: Number = Field(description="What going straight to LlamaParse would have cost more, in credits.")
     saved_usd: Number = Field(description="What going straight to LlamaParse would have cost more, in dollars.")
     routing_saved_credits: Omittable[Number] = Field(
-        default=None, description="The part of `saved_credits` that routing saved."
+        default=None, description="What routing added to `saved_credits`, if anything."
+    )
+    privacy_cost_credits: Omittable[Number] = Field(
+        default=None, description="What was deducted from it, because users with private tokens paid for the same file."
     )
 
     @classmethod
@@ -133,6 +136,8 @@ class UsageResponse(UsageSums):
         )
         if total.routing_saved:
             response.routing_saved_credits = to_credits(total.routing_saved)
+        if total.privacy_cost:
+            response.privacy_cost_credits = to_credits(total.privacy_cost)
         return response
 
 

@@ -41,7 +41,7 @@ class Division:
     """Where routing would parse the pages of some files.
 
     Args:
-        verdicts: for each file. Those of a sampled file have the proportions of the whole sample.
+        verdicts: for each file. Those of a sampled file have the proportions of the sample.
         classified_pages: how many pages were classified.
         margin: of the local share of all pages, from 0 to 1, at 95% confidence. None if nothing was sampled.
     """
@@ -78,8 +78,7 @@ def divide_pages(readers: Readers, files: Sequence[CountedFile], deadline: float
     counted_pages = sum(file.pages for file in routed if file in known)
     rest = [file for file in routed if file not in known]
     sample = _classify_sample(readers, rest, max(deadline - time.monotonic(), MIN_SAMPLE_S)) if rest else []
-    proportions = _weighted_sum((run.file, verdicts) for run, verdicts in sample)
-    verdicts = known | {file: _scale(proportions, file.pages) for file in rest}
+    verdicts = known | _extrapolate(sample, rest)
     sampled_pages = sum(len(run.numbers) for run, _ in sample)
     margin = None
     if sampled_pages < sum(file.pages for file in rest) or any(file.weight > 1 for file in files):
@@ -136,6 +135,15 @@ def _classify_sample(readers: Readers, files: Sequence[CountedFile], limit_s: fl
     return list(
         readers.run(activity, classify_run, _draw_runs(files), size=lambda run: len(run.numbers), limit_s=limit_s)
     )
+
+
+def _extrapolate(sample: Sequence[tuple[_Run, Verdicts]], files: Sequence[CountedFile]) -> dict[CountedFile, Verdicts]:
+    """Give files the proportions of the sample. Spreadsheets have their own, because their pages save much less."""
+    sampled = [(run.file, verdicts) for run, verdicts in sample]
+    of_all = _weighted_sum(sampled)
+    of_spreadsheets = _weighted_sum((file, verdicts) for file, verdicts in sampled if file.count.sheets) or of_all
+    of_others = _weighted_sum((file, verdicts) for file, verdicts in sampled if not file.count.sheets) or of_all
+    return {file: _scale(of_spreadsheets if file.count.sheets else of_others, file.pages) for file in files}
 
 
 def _draw_runs(files: Sequence[CountedFile]) -> list[_Run]:

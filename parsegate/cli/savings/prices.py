@@ -10,6 +10,7 @@ from domain.money.amounts import Millicredits, to_usd
 from domain.money.page_limits import plan_pages
 from domain.money.prices import CreditRate
 from domain.money.pricing import Terms
+from domain.money.savings import lowest_price
 from parsegate.cli.savings.files import CountedFile
 from parsegate.cli.savings.pages import LOCAL, SURPLUS, Verdicts
 
@@ -38,7 +39,10 @@ class Saving:
 
 
 def price_saving(verdicts: Mapping[CountedFile, Verdicts], terms: Terms, rate: CreditRate) -> Saving:
-    """Price the files together. A file whose pages are estimated counts at its expected price, without headroom."""
+    """Price the files together. A file whose pages are estimated counts at its expected price, without headroom.
+
+    Local pages count at the lowest price, as in a job's saving.
+    """
     pages = local_pages = full = saved = 0.0
     for file, file_verdicts in verdicts.items():
         local = file_verdicts.get(LOCAL, 0)
@@ -46,6 +50,7 @@ def price_saving(verdicts: Mapping[CountedFile, Verdicts], terms: Terms, rate: C
         counted = file.pages - file_verdicts.get(SURPLUS, 0)
         pages += file.weight * counted
         local_pages += file.weight * local
-        full += file.weight * price * counted / file.pages
-        saved += file.weight * price * local / file.pages
+        local_price = lowest_price(local, file.count, terms)
+        full += file.weight * (local_price + price * (counted - local) / file.pages)
+        saved += file.weight * local_price
     return Saving(round(pages), round(local_pages), Millicredits(round(full)), Millicredits(round(saved)), rate)

@@ -57,7 +57,8 @@ INSERT INTO past_message SELECT job_id, 'start_parse', 'done', 1, created_at, cr
 ANALYZE past_call, past_message"""
 """The timeline rows that worker middleware writes for each job."""
 INSERT_DIRECT_BILLS: Final = """
-INSERT INTO direct_bill SELECT job_id, 1, created_at, created_at, FALSE, 0, job_id, 0, 0, 0, 0, 0, 0 FROM job;
+INSERT INTO direct_bill
+SELECT job_id, 1, created_at, created_at, FALSE, 0, job_id, 0, 0, 0, 0, 0, 0, FALSE, 0, 0 FROM job;
 ANALYZE direct_bill"""
 
 

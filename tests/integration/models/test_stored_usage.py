@@ -295,12 +295,15 @@ def test_the_migration_covers_existing_jobs(kind, tmp_path):
     with database_of(kind, tmp_path) as url:
         open_database(url)
         # The jobs are written with today's columns, so only the tables of the reports come late.
-        column = "ALTER TABLE job ADD COLUMN blank_pages INTEGER NOT NULL DEFAULT 0;"
-        without_column = [(number, name, sql.replace(column, "")) for number, name, sql in steps()]
-        all_steps = [*without_column, (0, "blank_pages", column)]
-        in_order = sorted(all_steps, key=lambda step: step[1] in {"usage_entries", "direct_bills"})
-        known = [(number, name, sql) for number, (_, name, sql) in enumerate(in_order, 1)]
-        migrate(known[:-2])
+        column = re.compile(r"ALTER TABLE (?:job|attempt) ADD COLUMN .*;")
+        late = [step for step in steps() if step[1] in {"usage_entries", "direct_bills", "cost_of_privacy"}]
+        in_order = [
+            *((name, sql) for number, name, sql in steps() if (number, name, sql) not in late),
+            ("columns", "\n".join(added for *_, sql in late for added in column.findall(sql))),
+            *((name, column.sub("", sql)) for _, name, sql in late),
+        ]
+        known = [(number, name, sql) for number, (name, sql) in enumerate(in_order, 1)]
+        migrate(known[: -len(late)])
         Writer(0).write(20)
         migrate(known)
         check_all()

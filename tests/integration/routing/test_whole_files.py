@@ -42,9 +42,9 @@ def large_workbook():
     [
         ("a.docx", lambda: LEASE, 3, 30),
         ("a.pptx", lambda: saved(presentation("Plan", "Costs")), 2, 20),
-        ("a.xlsx", large_workbook, 2, 10),
+        ("a.xlsx", large_workbook, 2, 1),
         ("a.txt", lambda: b"A line of a long note.\n" * 500, 1, 10),
-        ("a.csv", lambda: b"item,price\ntea,3\n", 1, 10),
+        ("a.csv", lambda: b"item,price\ntea,3\n", 1, 1),
     ],
 )
 def test_an_understood_file_is_free_and_saves_the_lower_figure_as_quoted(site, name, make, pages, saved_credits):
