@@ -28,6 +28,7 @@ from llamaparse.simulator import RunningSimulator
 from models.db.database import database, transaction
 from models.jobs.counts import count_by_state
 from models.jobs.listing import JobFilter, list_jobs
+from models.jobs.local_only import find_by_content, uploaded_documents
 from models.money.budgets import find_balances, set_budget
 from models.money.usage import Calendar, UsageFilter, recent_days, spending_breakdown
 from models.money.usage_entries import select_entries
@@ -104,6 +105,8 @@ def test_no_query_scans_a_growing_table(simulator: RunningSimulator, tmp_path: P
         list_jobs(JobFilter(Reach("default")), 50)
         list_jobs(JobFilter(Reach("default"), text="a name that no document has"), 50)
         assert list_jobs(JobFilter(Reach("default"), id_prefix=prefix), 11)
+        find_by_content(["0" * 64, "1" * 64], Reach("default"))
+        uploaded_documents([UUID(int=1), UUID(int=2)])
         find_balances([GLOBAL_DAY], now, zone_info)
         for look in dashboard(world).values():
             look()
@@ -153,6 +156,18 @@ def test_changed_documents_are_read_by_their_ids_on_sqlite(tmp_path: Path) -> No
     reads = [step for step in steps if step.startswith(("SEARCH", "SCAN"))]
     assert reads
     assert [step for step in reads if not re.search(r"\((document|job)_id=", step)] == []
+
+
+def test_documents_are_found_by_their_content_without_a_scan_on_sqlite(tmp_path: Path) -> None:
+    queries: dict[str, Any] = {}
+    with state_of("sqlite", tmp_path):
+        database.obj.query_hooks.append(lambda event: queries.setdefault(event.sql, event.params))
+        find_by_content([f"{number:064x}" for number in range(1000)], Reach("default"))
+        database.obj.query_hooks.clear()
+        [(sql, params)] = [query for query in queries.items() if query[0].startswith("SELECT")]
+        steps = [row[3] for row in database.execute_sql(f"EXPLAIN QUERY PLAN {sql}", params)]
+    assert "document_by_content" in steps[0]
+    assert [step for step in steps if step.startswith("SCAN")] == []
 
 
 def test_repeated_search_does_not_switch_to_a_full_scan(simulator: RunningSimulator, tmp_path: Path) -> None:
