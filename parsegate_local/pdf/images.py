@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import BinaryIO, Final
 
 from PIL import Image
@@ -29,7 +30,7 @@ def read_image(
     """Read the selected frames. The arguments are those of `read_pdf`.
 
     Raises:
-        DocumentRefused: the image is damaged or of an unsupported type, or has too many frames.
+        DocumentRefused: the image is damaged or of an unsupported type, or has too many pixels or frames.
     """
     numbers = select_pages(check_page_count(_count_frames(content)))
     reader = PageReader(languages, steps)
@@ -47,7 +48,7 @@ def _count_frames(content: BinaryIO) -> int:
         file = open_image(content)
     except IMAGE_ERRORS:
         raise DocumentRefused(
-            f"The image is damaged, too large, or of a type that the local parser cannot read. It reads {IMAGE_NAMES}.",
+            f"The image is damaged, or of a type that the local parser cannot read. It reads {IMAGE_NAMES}.",
             reason="NO_DATA_FOUND_IN_FILE",
         ) from None
     with file:
@@ -66,6 +67,8 @@ def _count_frames(content: BinaryIO) -> int:
 def _read_frame(content: BinaryIO, number: int, reader: PageReader) -> ParsedPage:
     try:
         picture = _grey_frame(content, number - 1)
+    except Image.DecompressionBombError:  # only the first frame is checked when the file is opened
+        return replace(damaged_page(number), error=f"Page {number} has too many pixels for the local parser.")
     except IMAGE_ERRORS:
         return damaged_page(number)
     dpi = OCR_DPI / 2 if max(picture.size) <= _MAX_SMALL_EDGE_PX else OCR_DPI

@@ -12,11 +12,14 @@ from parsegate_local.clean_text import clean
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.engine import open_engine
 from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink.marks import Kind, Mark
+from parsegate_local.pdf.layout.grids import find_grids
 from parsegate_local.pdf.layout.rough_words import size_of_word
 from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 from parsegate_local.pdf.ocr.languages import is_right_to_left
 from parsegate_local.pdf.ocr.reading import ReadLine, ReadWord
 from parsegate_local.pdf.ocr.scanner import Scan
+from parsegate_local.pdf.ocr.view import scaled_box
 from parsegate_local.pdf.second_opinion import found_tables
 from parsegate_local.pdf.style import Font, Style
 from parsegate_local.pdf.writing_systems import is_unspaced
@@ -40,13 +43,22 @@ def draft_scan(scan: Scan, page: Box) -> Draft:
         draft.notes = list(_block_texts(scan.reading.lines))
         return draft
     lines = [line for line in scan.reading.lines if not line.is_sideways]
-    draft.words = _words(lines, min(page.width / picture.width, page.height / picture.height))
+    scale = min(page.width / picture.width, page.height / picture.height)
+    draft.words = _words(lines, scale)
     draft.notes = list(_block_texts([line for line in scan.reading.lines if line.is_sideways]))
-    draft.arrange()
+    rules = [_mark(scaled_box(rule, scale)) for rule in scan.view.rules]
+    draft.arrange([grid.table for grid in find_grids(rules, draft.words)])
     if draft.may_have_unruled_table:
         _add_tables(draft)
     draft.doubts.clear()  # nothing verifies these words, so the doubts about their order say little
     return draft
+
+
+def _mark(rule: Box) -> Mark:
+    """Return a rule as a PDF would draw it: level or upright, and thin."""
+    if rule.width > rule.height:
+        return Mark(rule.left, rule.middle, rule.right, rule.middle, Kind.RECTANGLE)
+    return Mark(rule.centre, rule.top, rule.centre, rule.bottom, Kind.RECTANGLE)
 
 
 def _block_texts(lines: list[ReadLine]) -> Iterator[str]:

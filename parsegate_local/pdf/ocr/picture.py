@@ -54,7 +54,7 @@ _MAX_LINE_UNEVENNESS: Final = 0.3
 """The share of a line's height that its ascenders take, or its descenders."""
 _MIN_TEXT_HEIGHT_PX: Final = 5
 """Anything lower is a rule or dust."""
-_INKED_ROWS: Final = re.compile(rb"[^\x00-\x04]{%d,}" % _MIN_TEXT_HEIGHT_PX)
+INKED_ROWS: Final = re.compile(rb"[^\x00-\x04]{%d,}" % _MIN_TEXT_HEIGHT_PX)
 """Consecutive rows of a column in which at least 2% of the pixels are ink."""
 
 
@@ -86,6 +86,11 @@ def turned(picture: Image.Image, degrees: float) -> Image.Image:
         return picture
     paper = ImageStat.Stat(picture).median[0]
     return picture.rotate(degrees, Image.Resampling.BICUBIC, expand=True, fillcolor=paper)
+
+
+def cut(picture: Image.Image, box: Box) -> Image.Image:
+    """Return the part of a picture in a box."""
+    return picture.crop((box.left, box.top, box.right, box.bottom))
 
 
 def stacked(parts: Sequence[Image.Image], margin: int) -> Image.Image:
@@ -196,12 +201,16 @@ def text_pieces(ink: Image.Image) -> list[Box]:
     columns = [
         [
             Box(index * width, rows.start(), (index + 1) * width, rows.end())
-            for rows in _INKED_ROWS.finditer(pixels[index::_TEXT_COLUMNS])
+            for rows in INKED_ROWS.finditer(pixels[index::_TEXT_COLUMNS])
         ]
         for index in range(_TEXT_COLUMNS)
     ]
     pieces = [piece for column, following in pairwise(columns) for piece in column if _is_continued(piece, following)]
-    usual = median([piece.height for piece in pieces] or [0])
+    return of_usual_height(pieces, median([piece.height for piece in pieces] or [0]))
+
+
+def of_usual_height(pieces: list[Box], usual: float) -> list[Box]:
+    """Return the pieces of ink that may be text of the `usual` height, and are neither specks nor figures."""
     return [piece for piece in pieces if usual / 2 <= piece.height <= usual * 2]
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 from parsegate_local.pdf.geometry import Box
@@ -140,6 +141,17 @@ class Reading:
                 lines = [*lines[:place], line, *(own for own in lines[place:] if own not in rivals)]
         return Reading(lines, self.languages)
 
+    def within(self, boxes: Sequence[Box]) -> Reading:
+        """Return the upright words that touch any of the boxes."""
+        lines = [line for line in self.lines if not line.is_sideways and any(map(line.overlaps, boxes))]
+        return Reading(_with_words(lines, lambda word: any(map(word.overlaps, boxes))), self.languages)
+
+    def patched_with(self, other: Reading, boxes: Sequence[Box]) -> Reading:
+        """Return this reading with the words of another one in each box where that is surer."""
+        better = [box for box in boxes if other.within([box]).confidence > self.within([box]).confidence]
+        kept = _with_words(self.lines, lambda word: not any(map(word.overlaps, better)))
+        return Reading(kept + other.within(better).lines, self.languages)
+
     @property
     def is_sideways(self) -> bool:
         return 2 * sum(len(line.text) for line in self.lines if line.is_sideways) > self.characters
@@ -153,6 +165,11 @@ class Reading:
 def stands_on_end(box: Box, text: str) -> bool:
     """Whether the text in a box runs up or down. Tesseract reads such text, often without saying that it did."""
     return len(text) >= _MIN_SIDEWAYS_CHARACTERS and box.height > box.width
+
+
+def _with_words(lines: list[ReadLine], is_kept: Callable[[ReadWord], bool]) -> list[ReadLine]:
+    reduced = (replace(line, words=list(filter(is_kept, line.words))) for line in lines)
+    return [line for line in reduced if line.words]
 
 
 def _place_of(line: ReadLine, lines: list[ReadLine]) -> int:

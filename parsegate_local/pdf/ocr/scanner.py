@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
 from math import ceil
@@ -184,6 +185,11 @@ class Scanner:
             best, picture = self._better(best, picture, view.retouched())
         if self._program and view.unread_share(best) > _MAX_UNREAD_SHARE:
             best, picture = self._better(best, picture, picture, as_one_block=True)
+        if unsure := view.unsure_cell_lines(best):
+            # In its search for columns, the engine drops short cells, or reads a column of digits as a word.
+            with suppress(OcrFailed):
+                tables = self._read(view.only_tables(), best.languages, as_one_block=True)
+                best = best.patched_with(tables, unsure)
         return Scan(view, best)
 
     def _better(

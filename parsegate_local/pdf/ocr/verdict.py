@@ -41,6 +41,10 @@ def find_problem(scan: Scan) -> str | None:
         return f"OCR was unsure of much of its text. {likely_cause(scan)}"
     if scan.view.unread_share(scan.reading) > _MAX_UNREAD_SHARE:
         return f"OCR left out some of what looks like text. {likely_cause(scan)}"
+    if scan.view.unsure_cell_lines(scan.reading):
+        return (
+            "OCR left out some cells of a table, or was unsure of them. Compare it with the page, or use the provider."
+        )
     if other_language := _other_language(scan):
         return f"OCR may have misread its accented letters. {other_language}"
     return None

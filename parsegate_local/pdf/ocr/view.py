@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from statistics import median
 from typing import Final
 
 from PIL import Image, ImageChops, ImageFilter, ImageStat
 
-from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.ocr import picture as pictures
-from parsegate_local.pdf.ocr.reading import Reading, ReadLine
+from parsegate_local.pdf.ocr.grids import find_grids, without_grids
+from parsegate_local.pdf.ocr.reading import SURE_CONFIDENCE, Reading, ReadLine
 
 _TEXT_HEIGHT_PX: Final = 32
 """Tesseract finds lines of this height most reliably. It drops whole lines of Chinese that are 25 pixels high."""
@@ -43,23 +44,45 @@ class View:
         pieces: where it seems to have text.
         text_height: in pixels of the original.
         has_rows_of_ink: ink and paper alternate much more sharply from top to bottom than from left to right.
+        rules: those of its tables, which are erased from both pictures.
+        cell_lines: the ink of each line of text between the rules.
     """
 
     even: Image.Image
     uneven: Image.Image | None
     pieces: list[Box]
     text_height: float
-    is_on_its_side: bool
+    is_on_its_side: bool = False
     has_rows_of_ink: bool = False
+    rules: list[Box] = field(default_factory=list)
+    cell_lines: list[Box] = field(default_factory=list)
 
     def upside_down(self) -> View:
         """Return the view turned by 180 degrees."""
         width, height = self.even.size
-        pieces = [
-            Box(width - box.right, height - box.bottom, width - box.left, height - box.top) for box in self.pieces
-        ]
-        uneven = self.uneven and pictures.turned(self.uneven, 180)
-        return replace(self, even=pictures.turned(self.even, 180), uneven=uneven, pieces=pieces)
+
+        def turned(boxes: list[Box]) -> list[Box]:
+            return [Box(width - box.right, height - box.bottom, width - box.left, height - box.top) for box in boxes]
+
+        return replace(
+            self,
+            even=pictures.turned(self.even, 180),
+            uneven=self.uneven and pictures.turned(self.uneven, 180),
+            pieces=turned(self.pieces),
+            rules=turned(self.rules),
+            cell_lines=turned(self.cell_lines),
+        )
+
+    def unsure_cell_lines(self, reading: Reading) -> list[Box]:
+        """Return the lines in the cells of tables that `reading` lacks, or is unsure of."""
+        return [line for line in self.cell_lines if reading.within([line]).confidence < SURE_CONFIDENCE]
+
+    def only_tables(self) -> Image.Image:
+        """Return the picture without what lies above, below or beside all of its tables."""
+        box = around(self.rules)
+        result = Image.new("L", self.even.size, pictures.WHITE)
+        result.paste(pictures.cut(self.even, box), (round(box.left), round(box.top)))
+        return result
 
     def unread_share(self, reading: Reading) -> float:
         """Return the share of the apparent text on which `reading` has no word."""
@@ -96,26 +119,38 @@ def views_of(original: Image.Image) -> Iterator[View]:
     original = pictures.dark_on_light(original)
     paper = pictures.paper_map(original)
     even = pictures.evened(original, paper)
-    uneven = original if pictures.is_uneven(paper) else None
+    is_uneven = pictures.is_uneven(paper)
     tilt, has_rows_of_ink = pictures.find_tilt(pictures.ink_of(even))
-    yield replace(_view(even, uneven, tilt, is_on_its_side=False), has_rows_of_ink=has_rows_of_ink)
-    yield _view(even, uneven, tilt, is_on_its_side=True)
+    view = _view(even, original, tilt, is_uneven=is_uneven)
+    yield replace(view, has_rows_of_ink=has_rows_of_ink)
+    view = _view(even, original, tilt + 90, is_uneven=is_uneven)
+    yield replace(view, is_on_its_side=True)
 
 
-def _view(even: Image.Image, uneven: Image.Image | None, tilt: float, *, is_on_its_side: bool) -> View:
-    degrees = tilt + 90 if is_on_its_side else tilt
+def _view(even: Image.Image, original: Image.Image, degrees: float, *, is_uneven: bool) -> View:
     shrink = min(pictures.scale_for_turning(even, degrees), 1)
     even = pictures.turned(pictures.scaled(even, shrink), degrees)
-    pieces = pictures.text_pieces(pictures.ink_of(even))
-    text_height = median([piece.height for piece in pieces] or [_TEXT_HEIGHT_PX])
+    original = pictures.turned(pictures.scaled(original, shrink), degrees)
+    grids = find_grids(even, original)
+    even = without_grids(even, original, grids)
+    ink = pictures.ink_of(even)
+    pieces = pictures.text_pieces(ink)
+    cell_lines = [line for grid in grids for line in grid.cell_lines(ink)]
+    text_height = median([piece.height for piece in pieces + cell_lines] or [_TEXT_HEIGHT_PX])
     zoom = _zoom(even, text_height)
     return View(
         pictures.scaled(even, zoom),
-        uneven and pictures.scaled(pictures.turned(pictures.scaled(uneven, shrink), degrees), zoom),
-        [Box(box.left * zoom, box.top * zoom, box.right * zoom, box.bottom * zoom) for box in pieces],
+        pictures.scaled(without_grids(original, original, grids), zoom) if is_uneven else None,
+        [scaled_box(piece, zoom) for piece in pieces],
         text_height,
-        is_on_its_side,
+        rules=[scaled_box(rule, zoom) for grid in grids for rule in grid.rules],
+        cell_lines=[scaled_box(line, zoom) for line in pictures.of_usual_height(cell_lines, text_height)],
     )
+
+
+def scaled_box(box: Box, factor: float) -> Box:
+    """Return the place of a box in a picture of `factor` times the size."""
+    return Box(box.left * factor, box.top * factor, box.right * factor, box.bottom * factor)
 
 
 def _zoom(picture: Image.Image, text_height: float) -> float:

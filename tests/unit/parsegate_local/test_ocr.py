@@ -121,6 +121,64 @@ def test_a_scanned_table_keeps_its_rows() -> None:
     assert "| Theft | 400 | 25 |" in one_page(encoded(tilted(table(), 3)), "a.png").markdown
 
 
+PRICES = [
+    ("Item", "Count", "Price", "Note"),
+    ("Oak plank", "4", "12.50", "Sold by the\nfull metre"),
+    ("Hinge", "7", "8.00", ""),
+    ("Door stop", "2", "3.20", "Rubber"),
+    ("Wood glue", "9", "11.75", ""),
+]
+
+
+def ruled_table(size: int, rule_px: int, *, has_dark_header: bool = False) -> Image.Image:
+    """`PRICES` in a grid, with letters of `size` pixels."""
+    font = ImageFont.truetype("LiberationSans-Regular.ttf", size)
+    xs = [size * ems for ems in (3, 14, 20, 27, 36)]
+    ys = [size * ems for ems in (3, 5, 8, 10, 12, 14)]
+    picture = Image.new("L", (40 * size, 17 * size), 255)
+    pen = ImageDraw.Draw(picture)
+    if has_dark_header:
+        pen.rectangle((xs[0], ys[0], xs[-1], ys[1]), fill=70)
+    for y, row in zip(ys, PRICES, strict=False):
+        ink = 255 if has_dark_header and row is PRICES[0] else 0
+        for x, cell in zip(xs, row, strict=False):
+            pen.text((x + size / 2, y + size / 2), cell, font=font, fill=ink)
+    for y in ys:
+        pen.line((xs[0], y, xs[-1], y), fill=0, width=rule_px)
+    for x in xs:
+        pen.line((x, ys[0], x, ys[-1]), fill=0, width=rule_px)
+    return picture
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        pytest.param(lambda: ruled_table(18, 1), id="small"),
+        pytest.param(lambda: ruled_table(42, 8), id="thick rules"),
+        pytest.param(lambda: tilted(ruled_table(30, 2), 92), id="tilted on its side"),
+        pytest.param(lambda: ruled_table(30, 2, has_dark_header=True), id="dark header"),
+    ],
+)
+def test_a_table_with_a_grid_keeps_every_cell(make) -> None:
+    lines = one_page(encoded(make()), "a.png").markdown.replace("<br>", " ").splitlines()
+    del lines[1]
+    assert lines == [f"| {' | '.join(row)} |".replace("\n", " ") for row in PRICES]
+
+
+def test_a_cell_that_cannot_be_read_gets_a_warning() -> None:
+    picture = ruled_table(30, 2)
+    ImageDraw.Draw(picture).text((825, 255), "停水", font=ImageFont.truetype("wqy-microhei.ttc", 30))
+    text, (warning,) = read(picture)
+    assert ("Wood glue" in text, "table" in warning) == (True, True)
+
+
+def test_a_later_frame_with_too_many_pixels_is_not_called_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
+    content = encoded(scan(), "TIFF", save_all=True, append_images=[Image.new("L", (900, 900))], compression="packbits")
+    monkeypatch.setattr(Image, "MAX_IMAGE_PIXELS", 200_000)
+    first, second = parse(content, "a.tif").pages
+    assert (first.text, second.success, "pixels" in second.error) == (SENTENCE, False, True)
+
+
 def test_a_line_that_the_engine_splits_at_a_bend_stays_in_order() -> None:
     def line(text: str, left: int, right: int, top: int, bottom: int) -> ReadLine:
         return ReadLine(left, top, right, bottom, [ReadWord(left, top, right, bottom, text, 0.9)], bottom - 4, 42)
