@@ -10,6 +10,7 @@ from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.heading_looks import is_in_capitals, tag_of
 from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted, numbering_of
+from parsegate_local.pdf.layout.lines import Line
 
 MAX_LEVEL: Final = 6
 """Markdown has no more."""
@@ -19,6 +20,8 @@ _MAX_OFF_CENTRE_EM: Final = 1.5
 """From the middle of the widest line of text, which may be ragged."""
 _MIN_CENTRED_INDENT_EM: Final = 2.0
 """A line that is indented less may only happen to fill the width."""
+_MIN_CHROMA: Final = 40
+"""Between the strongest and the weakest of red, green and blue. A rich black has less."""
 _UNTAGGED: Final = 0
 _BELOW_NUMBERS: Final = 99
 
@@ -38,6 +41,7 @@ class _Style(NamedTuple):
     is_lower_case: bool = False
     is_light: bool = False
     numbering: int = Numbering.ARABIC
+    is_uncoloured: bool = True
     is_italic: bool = False
 
 
@@ -75,6 +79,9 @@ class Outline:
         for style, _ in self._uses:
             by_size[style.negated_size].add(style)
         completed = {style: _completed(style, styles) for styles in by_size.values() for style in styles}
+        # Numbers of one depth are one rank, although an author set some of them in another size.
+        usual = {style.number_depth: completed[style] for (style, _), _ in self._uses.most_common()[::-1]}
+        completed |= {style: usual[style.number_depth] for style in completed if style.number_depth}
         suggested: defaultdict[_Style, Counter[int]] = defaultdict(Counter)
         for (style, level), count in self._uses.items():
             suggested[completed[style]][level] += count
@@ -160,9 +167,16 @@ def _style(heading: Block, numbering: int, text: Box) -> _Style:
         is_off_centre=not is_centred,
         is_lower_case=not is_in_capitals(line.text),
         is_light=not line.is_bold,
+        is_uncoloured=not _is_coloured(line),
         numbering=numbering,
         is_italic=all(word.style.is_italic for word in line.words),
     )
+
+
+def _is_coloured(line: Line) -> bool:
+    """Whether a line is in a colour other than grey, and not because it is a link."""
+    colours = [word.colour for word in line.words if word.colour and not word.is_underlined]
+    return bool(colours) and all(max(colour) - min(colour) >= _MIN_CHROMA for colour in colours)
 
 
 def _negated(size: float) -> float:

@@ -47,7 +47,7 @@ class MainText:
     """How most of a page is set.
 
     Args:
-        is_bold: half of it is, so that weight sets nothing apart.
+        is_bold: half of it is and no paragraph is not, so that weight sets nothing apart.
     """
 
     size: float
@@ -100,7 +100,7 @@ def find_main_text(lines: list[Line], blocks: list[Block]) -> MainText:
     prose = [line for block in blocks if _is_prose(block) for line in block.lines]
     return MainText(
         size=max(_usual_size(lines), _usual_size(prose)),
-        is_bold=2 * bold_count >= fonts.total(),
+        is_bold=2 * bold_count >= fonts.total() and not prose,
         colour=max(colours, key=colours.__getitem__, default=None),
         font=max(fonts, key=fonts.__getitem__, default=""),
     )

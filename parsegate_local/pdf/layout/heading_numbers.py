@@ -38,7 +38,7 @@ _NUMERAL_OR_LETTER: Final = re.compile(r"(\(?)([IVXivx])([.)] )")
 def numbering_of(text: str, others: Collection[str] = ()) -> int:
     """Return a `Numbering`. "I." is a letter if one of `others`, the nearby headings, begins with "H." or "J."."""
     if dotted := _DOTTED.match(text):
-        return Numbering.ARABIC + dotted[1].count(".")
+        return Numbering.ARABIC + dotted[1].removesuffix(".0").count(".")
     if found := _NUMERAL_OR_LETTER.match(text):
         neighbours = tuple(f"{found[1]}{chr(ord(found[2]) + step)}{found[3]}" for step in (-1, 1))
         if any(other.startswith(neighbours) for other in others):

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from itertools import groupby
 from typing import Final, TypeGuard
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.heading_looks import tag_of
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import have_one_size, list_marker
@@ -15,6 +17,8 @@ _MAX_PITCH_EM: Final = 1.5
 """From baseline to baseline. Lines that belong together are this close, and a new heading has more space above it."""
 _MAX_OFF_CENTRE_EM: Final = 1.0
 """Stray spaces at one end of a centred line shift it by less."""
+_MIN_LABELS: Final = 4
+"""An outline may go down three levels at once, in one type."""
 _MAX_DATELINE_WORDS: Final = 6
 """As in "Last updated on 5 August 2024"."""
 _DATE_AT_END: Final = re.compile(r"\b\d{1,2}(?:[-./]\d{1,2}[-./]|\w{0,2}[.,]? (?:[^\W\d]+\.? )?)(?:19|20)\d\d$")
@@ -25,6 +29,7 @@ _DIVISION: Final = re.compile(r"[^\W\d_]+ (?:\d{1,2}|[IVX]+|[A-Z])\b[.:]?")
 
 def settle_heading_runs(parts: list[Block | Table]) -> list[Block | Table]:
     """Join the pieces of each title, and make paragraphs of the names and dates that only stand under a heading."""
+    _unmark_labels(parts)
     settled: list[Block | Table] = []
     for index, part in enumerate(parts):
         if _is_heading(part) and settled and _is_heading(last := settled[-1]):
@@ -39,6 +44,25 @@ def settle_heading_runs(parts: list[Block | Table]) -> list[Block | Table]:
                 part.level = 0
         settled.append(part)
     return settled
+
+
+def _unmark_labels(parts: list[Block | Table]) -> None:
+    """Make paragraphs of a stack of headings that are set alike: the labels of a form, or a list of names."""
+    for look, group in groupby(parts, key=_label_look):
+        labels = [part for part in group if _is_heading(part)]
+        if look and len(labels) >= _MIN_LABELS:
+            for label in labels:
+                label.kind = Kind.PARAGRAPH
+                label.level = 0
+
+
+def _label_look(part: Block | Table) -> tuple[object, ...] | None:
+    """Return a key that the labels of one stack share, or None if the part cannot be a label."""
+    if not _is_heading(part) or not _is_unnumbered(part) or tag_of(part.lines[0]) or part.lines[-1].text.endswith("?"):
+        return None
+    line = part.lines[0]
+    word = line.words[0]
+    return round(line.left), word.style, word.colour, word.is_underlined, line.text.isupper()
 
 
 def _is_heading(part: Block | Table) -> TypeGuard[Block]:

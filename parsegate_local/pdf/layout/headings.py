@@ -7,20 +7,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from dataclasses import dataclass, replace
-from functools import reduce
-from itertools import groupby, pairwise
-from operator import and_
+from dataclasses import replace
+from itertools import groupby
 from typing import Final
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
-from parsegate_local.pdf.layout.contents import page_number
 from parsegate_local.pdf.layout.heading_levels import MAX_LEVEL
-from parsegate_local.pdf.layout.heading_looks import Look, MainText, tag_of
-from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted, numbering_of
-from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.heading_looks import Look, MainText
+from parsegate_local.pdf.layout.heading_numbers import is_dotted
+from parsegate_local.pdf.layout.heading_pieces import MAX_NAMED_LINES, MAX_SENTENCE_WORDS, Piece, cut_block
 from parsegate_local.pdf.layout.markers import is_number
-from parsegate_local.pdf.layout.paragraphs import ends_clause, ends_sentence, list_marker, would_have_fitted
+from parsegate_local.pdf.layout.paragraphs import (
+    ends_clause,
+    ends_sentence,
+    have_one_size,
+    list_marker,
+)
 
 _MIN_SIZE_RATIO: Final = 1.15
 """To the main text. Type this much larger is a heading even if it is not bold: 14 points on 12."""
@@ -36,54 +38,26 @@ _MAX_CHARACTERS: Final = 200
 """The same, for wide lines."""
 _MAX_SAME_SIZE_CHARACTERS: Final = 110
 """About one line. Weight alone is a weaker sign than size."""
-_MAX_SENTENCE_WORDS: Final = 8
-"""A longer bold text that ends in a full stop is a sentence."""
 _MAX_FAINT_CHARACTERS: Final = 80
 """A longer line that is only italic or in capitals is more often a remark."""
 _MIN_TEXT_WIDTH_EM: Final = 15.0
 """The text under a heading is wider than the lines of an address or a signature."""
 _MAX_GAP_EM: Final = 3.0
 """Between a heading and its text: two empty lines."""
-_MAX_MINOR_WORD_LETTERS: Final = 4
-"""Title case leaves words such as "and" or "with" in small letters."""
 _CLEAR_LOOKS: Final = Look.BOLD | Look.UNDERLINED | Look.COLOURED
 _LINK_LOOK: Final = Look.UNDERLINED | Look.COLOURED
-_CAPTION: Final = re.compile(r"(?:fig(?:ure|\.)?|table|chart|diagram|graph|abb\.|tabelle) ?[A-Z]?[\d:]|source:", re.I)
+_CAPTION: Final = re.compile(
+    r"(?:fig(?:ure|\.)?|table|chart|diagram|graph|abb\.|tabelle) ?(?-i:[A-Z]*[.-]?)[\d:]|source:", re.I
+)
 _NO_TITLE: Final = re.compile(r"___|^\([^()]*\)$")
 """A blank to fill in, or a remark in brackets."""
-_OPEN_END: Final = re.compile(r" (?:that|follows|following|are|is|if|to|shall|must|will|may|includes?|including):$")
-_INNER_STOP: Final = re.compile(r"[a-z]{4} ?\. ")
+_PLAIN_TITLE: Final = re.compile(r"(?!Dear )[^\d.:]+")
+"""No salutation, date, sentence or label."""
 _ADDRESS_OR_VALUE: Final = re.compile(r"://|www\.|\w@\w|^[^:]+: .*\d")
+"""A web or email address, or a label with its figure."""
 
 
-@dataclass(slots=True, eq=False)
-class _Piece:
-    """Lines of a block that may be a heading, or the lines between such.
-
-    Args:
-        look: what all its lines have in common.
-        tag_level: None unless the file calls all its lines a heading.
-    """
-
-    block: Block
-    lines: list[Line]
-    text: str
-    look: Look
-    tag_level: int | None
-    numbering: int
-    is_heading: bool = False
-
-    @property
-    def is_numbered(self) -> bool:
-        return self.numbering != Numbering.NONE
-
-    @property
-    def title(self) -> str:
-        """The text after its number."""
-        return self.text.removeprefix(list_marker(self.lines[0])).lstrip()
-
-
-_Neighbour = _Piece | Block | Table | None
+_Neighbour = Piece | Block | Table | None
 
 
 def with_headings(
@@ -94,62 +68,21 @@ def with_headings(
     Args:
         in_text, in_margin: the blocks that may be headings. Those in the margin may be running headers instead.
     """
-    pieces_of: dict[Block | Table, list[_Piece]] = {
-        block: _pieces(block, main) for block in (*in_margin, *in_text) if block.kind is not Kind.CODE
+    pieces_of: dict[Block | Table, list[Piece]] = {
+        block: cut_block(block, main) for block in (*in_margin, *in_text) if block.kind is not Kind.CODE
     }
     row = [piece for part in parts for piece in pieces_of.get(part, [part])]
     padded: list[_Neighbour] = [None, *row, None]
     # From the end, because a heading may head a lower one.
     for index in range(len(row), 0, -1):
         before, piece, after = padded[index - 1 : index + 2]
-        if isinstance(piece, _Piece) and _may_be_title(piece):
+        if isinstance(piece, Piece) and _may_be_title(piece):
             is_in_text = piece.block not in in_margin
             piece.is_heading = _stands_out(piece, main) or _heads(piece, before, after, main, is_in_text=is_in_text)
     return [block for part in parts for block in _blocks(part, pieces_of.get(part, []), main)]
 
 
-def _pieces(block: Block, main: MainText) -> list[_Piece]:
-    right = max(line.right for line in block.lines)
-    groups = [[block.lines[0]]]
-    for upper, lower in pairwise(block.lines):
-        if _may_part(upper, lower, right, main):
-            groups.append([])
-        groups[-1].append(lower)
-    return [_piece(block, lines, main) for lines in groups]
-
-
-def _piece(block: Block, lines: list[Line], main: MainText) -> _Piece:
-    first_lines = lines[: _MAX_LINES + 1]
-    look = main.look_of(lines[0])
-    if look:
-        look = reduce(and_, map(main.look_of, first_lines[1:]), look)
-    tag = tag_of(lines[0])
-    tag_level = tag.level if tag and all(map(tag_of, first_lines)) else None
-    text = " ".join(line.text for line in first_lines)
-    return _Piece(block, lines, text, look, tag_level, numbering_of(text))
-
-
-def _may_part(upper: Line, lower: Line, right: float, main: MainText) -> bool:
-    """Whether a heading may end or begin between two lines of a block."""
-    if lower.text[0].islower():
-        return False
-    is_ended = would_have_fitted(upper, lower, right)
-    if tag_of(upper) is not tag_of(lower) and (is_ended or not (tag_of(upper) and tag_of(lower))):
-        return True
-    if not is_ended and not ends_sentence(upper):
-        return False
-    upper_look = main.look_of(upper)
-    lower_look = main.look_of(lower)
-    if upper_look & lower_look & (Look.BOLD | Look.LARGER):
-        return Look.CAPITALS in upper_look and Look.CAPITALS not in lower_look and not _is_centred(upper, lower)
-    return upper_look != lower_look or (is_ended and numbering_of(upper.text) != Numbering.NONE)
-
-
-def _is_centred(upper: Line, lower: Line) -> bool:
-    return abs(upper.centre - lower.centre) < upper.size < abs(upper.left - lower.left)
-
-
-def _blocks(part: Block | Table, pieces: list[_Piece], main: MainText) -> list[Block | Table]:
+def _blocks(part: Block | Table, pieces: list[Piece], main: MainText) -> list[Block | Table]:
     """Return a block for each heading among a part's pieces, and one for the text between them."""
     if isinstance(part, Table) or not any(piece.is_heading for piece in pieces):
         return [part]
@@ -164,9 +97,10 @@ def _blocks(part: Block | Table, pieces: list[_Piece], main: MainText) -> list[B
     return blocks
 
 
-def _may_be_title(piece: _Piece) -> bool:
+def _may_be_title(piece: Piece) -> bool:
     text = piece.text
-    if len(piece.lines) > _MAX_LINES or len(text) > _MAX_CHARACTERS or sum(map(str.isalpha, text)) < 2:
+    max_lines = MAX_NAMED_LINES if piece.is_named else _MAX_LINES
+    if len(piece.lines) > max_lines or len(text) > _MAX_CHARACTERS or sum(map(str.isalpha, text)) < 2:
         return False
     has_bullet = list_marker(piece.lines[0]) and not is_number(list_marker(piece.lines[0]))
     if has_bullet or _CAPTION.match(text) or _NO_TITLE.search(text) or text[-1] in ",;":
@@ -175,105 +109,88 @@ def _may_be_title(piece: _Piece) -> bool:
     return is_tagged_name or not (text[0].islower() and piece.title.split()[0].islower())
 
 
-def _stands_out(piece: _Piece, main: MainText) -> bool:
+def _stands_out(piece: Piece, main: MainText) -> bool:
     """Whether its type makes it a heading, whatever is around it."""
     first = piece.lines[0]
-    text = piece.text
+    text = piece.text.rstrip('"”’')
     is_short = len(text) <= _MAX_SAME_SIZE_CHARACTERS
     if first.size >= _MIN_SIZE_RATIO * main.size:
         # Where notes or a table fill the page, its own sentences are larger than the main text.
         is_display = Look.BOLD in piece.look or first.size >= _MIN_TITLE_RATIO * main.size
-        is_sentence = text.endswith((".", ":")) and len(text.split()) > _MAX_SENTENCE_WORDS
-        return not is_sentence or (is_short and is_display) or _is_in_title_case(piece)
-    if len(first.parts) > 2 or _is_contents_entry(piece) or _runs_in(piece):
+        is_sentence = text.endswith((".", ":")) and len(text.split()) > MAX_SENTENCE_WORDS
+        return not is_sentence or (is_short and is_display) or piece.is_in_title_case
+    if len(first.parts) > 2 or piece.is_contents_entry or piece.runs_in:
         return False
-    is_named = piece.tag_level is not None or (is_dotted(piece.numbering) and _has_capital(piece))
     if Look.BOLD in piece.look and first.size >= _MIN_BOLD_RATIO * main.size:
         if text.endswith(":"):
-            return is_short and not _leads_in(piece)
+            return is_short and not piece.leads_in
         if text.endswith("."):
-            return is_short and (len(text.split()) <= _MAX_SENTENCE_WORDS or _is_in_title_case(piece))
-        return is_short or piece.tag_level is not None or text.endswith("?") or _is_in_title_case(piece)
-    is_unpunctuated = not ends_clause(piece.lines[-1])
-    return (
-        is_named and is_unpunctuated and bool(piece.look & ~Look.OTHER_FONT) and (is_short or Look.BOLD in piece.look)
-    )
+            return is_short and (len(text.split()) <= MAX_SENTENCE_WORDS or piece.is_in_title_case)
+        return is_short or piece.tag_level is not None or text.endswith("?") or piece.is_in_title_case
+    if not piece.is_named or ends_clause(piece.lines[-1]):
+        return False
+    return Look.BOLD in piece.look or (is_short and bool(piece.look & ~Look.OTHER_FONT))
 
 
-def _heads(
-    piece: _Piece,
-    before: _Neighbour,
-    after: _Neighbour,
-    main: MainText,
-    *,
-    is_in_text: bool,
-) -> bool:
+def _heads(piece: Piece, before: _Neighbour, after: _Neighbour, main: MainText, *, is_in_text: bool) -> bool:
     """Whether a title that does not stand out is a heading, because it differs from the text that it introduces."""
     first = piece.lines[0]
     if first.size < _MIN_SMALL_RATIO * main.size and piece.tag_level is None:
         return False
     if _are_alike(piece, before) or _are_alike(piece, after) or not _introduces(piece, after):
         return False
+    if piece.runs_in and piece.tag_level is None:
+        return False
     if _is_thesis(piece, after):
         return True
-    if len(piece.text) > _MAX_SAME_SIZE_CHARACTERS or _is_contents_entry(piece) or _is_clause(piece):
+    if len(piece.text) > _MAX_SAME_SIZE_CHARACTERS or piece.is_contents_entry or _is_clause(piece):
         return False
     return piece.tag_level is not None or _looks_like_heading(piece, before, after, is_in_text=is_in_text)
 
 
-def _looks_like_heading(piece: _Piece, before: _Neighbour, after: _Neighbour, *, is_in_text: bool) -> bool:
+def _looks_like_heading(piece: Piece, before: _Neighbour, after: _Neighbour, *, is_in_text: bool) -> bool:
     """Whether the look or the number of an untagged title is that of a heading. A fainter one takes more signs."""
     first = piece.lines[0]
-    if _ADDRESS_OR_VALUE.search(piece.text) or _runs_in(piece) or len(first.parts) > 1 + piece.is_numbered:
+    if _ADDRESS_OR_VALUE.search(piece.text) or len(first.parts) > 1 + piece.is_numbered:
         return False
-    if _LINK_LOOK in piece.look and not piece.is_numbered:
+    if _LINK_LOOK in piece.look and not (piece.is_named or list_marker(first)):
         return False
     if piece.look & _CLEAR_LOOKS:
         return is_in_text or Look.UNDERLINED in piece.look or piece.is_numbered
     if len(piece.lines) > 1 or len(piece.text) > _MAX_FAINT_CHARACTERS:
         return False
     if piece.is_numbered:
-        return _has_capital(piece) and (bool(piece.look) or is_dotted(piece.numbering) or _is_plain_title(piece, after))
+        return piece.has_capital and (bool(piece.look) or is_dotted(piece.numbering) or _is_plain_title(piece, after))
     # Under a title, such a line is its subtitle, author or date.
-    is_after_text = before is None or isinstance(before, Table) or ends_sentence(before.lines[-1])
-    return bool(piece.look) and is_in_text and is_after_text and piece.text[0].isupper()
+    is_after_text = not isinstance(before, Piece) or ends_sentence(before.lines[-1])
+    if not (is_in_text and is_after_text and piece.text[0].isupper()):
+        return False
+    return bool(piece.look) or _is_plain_title(piece, after)
 
 
-def _is_thesis(piece: _Piece, after: _Neighbour) -> bool:
+def _is_thesis(piece: Piece, after: _Neighbour) -> bool:
     """Whether a bold sentence heads the paragraph that explains it, as in a court's opinion or a list of risks."""
     if Look.BOLD not in piece.look or Look.CAPITALS in piece.look or ":" in piece.text or ". " in piece.title:
         return False
     return _is_prose(after) and len(piece.lines) == len(piece.block.lines)
 
 
-def _is_plain_title(piece: _Piece, after: _Neighbour) -> bool:
-    """Whether a numbered line in the type of the text is a title, and no item of a list."""
-    is_division = not list_marker(piece.lines[0]) and not piece.text[0].isdecimal()
-    is_counted = is_division or (bool(list_marker(piece.lines[0])) and _is_prose(after))
-    return is_counted and _is_in_title_case(piece)
+def _is_plain_title(piece: Piece, after: _Neighbour) -> bool:
+    """Whether a line in the type of the text is a title, and no item of a list, date or salutation."""
+    if not piece.is_in_title_case:
+        return False
+    if list_marker(piece.lines[0]):
+        return _is_prose(after)
+    if piece.is_numbered:
+        return not piece.text[0].isdecimal()  # such as "Article 3"
+    return _is_prose(after) and len(piece.block.lines) == 1 and _PLAIN_TITLE.fullmatch(piece.text) is not None
 
 
 def _is_prose(part: _Neighbour) -> bool:
-    return isinstance(part, _Piece) and len(part.lines) > 1 and not part.look and not list_marker(part.lines[0])
+    return isinstance(part, Piece) and len(part.lines) > 1 and not part.look and not list_marker(part.lines[0])
 
 
-def _has_capital(piece: _Piece) -> bool:
-    """Whether the word after its number begins with a capital. "2.5 million" and "Section 4.1 applies" do not."""
-    words = piece.text.split()
-    return next((word[0].isupper() for word in words[1:] if word[0].isalpha()), not is_dotted(piece.numbering))
-
-
-def _runs_in(piece: _Piece) -> bool:
-    """Whether a bold title goes on as plain text in the same line."""
-    words = [word for word in piece.lines[0].words if word.text.rstrip(".:").isalpha() and not is_number(word.text)]
-    return bool(words) and words[0].style.is_bold and not words[-1].style.is_bold and Look.BOLD not in piece.look
-
-
-def _is_contents_entry(piece: _Piece) -> bool:
-    return page_number(piece.lines[-1]) is not None
-
-
-def _is_clause(piece: _Piece) -> bool:
+def _is_clause(piece: Piece) -> bool:
     """Whether it ends like a sentence, an item of a list or the words that lead into one."""
     if not ends_clause(piece.lines[-1]):
         return False
@@ -281,34 +198,21 @@ def _is_clause(piece: _Piece) -> bool:
     if piece.text.endswith("?"):
         return not piece.look and piece.tag_level is None
     if piece.text.endswith(":") and is_marked:
-        return _leads_in(piece)
+        return piece.leads_in
     is_named = piece.tag_level is not None or (piece.is_numbered and (is_marked or is_dotted(piece.numbering)))
-    return not (is_named and _is_in_title_case(piece))
+    return not (is_named and piece.is_in_title_case)
 
 
-def _leads_in(piece: _Piece) -> bool:
-    """Whether the words before a colon are a sentence that goes on below, and no label."""
-    words = piece.text.split()
-    is_long = len(words) > _MAX_SENTENCE_WORDS and words[-1][0].islower()
-    return (is_long and not piece.is_numbered) or _OPEN_END.search(piece.text) is not None
-
-
-def _is_in_title_case(piece: _Piece) -> bool:
-    """Whether all its longer words begin with a capital. A warning in capitals does not count."""
-    words = [word for word in piece.title.split() if len(word) > _MAX_MINOR_WORD_LETTERS]
-    if not words or any(word[0].islower() for word in words) or _INNER_STOP.search(piece.title):
-        return False
-    return not piece.text.isupper() or len(piece.text.split()) <= _MAX_SENTENCE_WORDS
-
-
-def _are_alike(piece: _Piece, other: _Neighbour) -> bool:
+def _are_alike(piece: Piece, other: _Neighbour) -> bool:
     """Whether two neighbours are set alike, as the items of a list or a run of clauses are."""
-    if not isinstance(other, _Piece) or (piece.look, piece.tag_level) != (other.look, other.tag_level):
+    if not isinstance(other, Piece) or (piece.look, piece.tag_level) != (other.look, other.tag_level):
         return False
-    return piece.numbering == other.numbering
+    if not piece.look and piece.tag_level is None and not piece.is_numbered:
+        return False  # any text is like it
+    return piece.numbering == other.numbering and have_one_size(piece.lines[0], other.lines[0])
 
 
-def _introduces(piece: _Piece, after: _Neighbour) -> bool:
+def _introduces(piece: Piece, after: _Neighbour) -> bool:
     """Whether text, a list, a table or a lower heading follows closely."""
     if after is None or not after.lines:
         return False
@@ -316,7 +220,7 @@ def _introduces(piece: _Piece, after: _Neighbour) -> bool:
     following = after.lines[0]
     if not 0 < following.baseline - last.baseline < (_MAX_GAP_EM + 1) * last.size:
         return False
-    if not isinstance(after, _Piece):
+    if not isinstance(after, Piece):
         return piece.tag_level is not None or piece.is_numbered
     if after.is_heading:
         is_named = piece.tag_level is not None or piece.is_numbered or Look.CAPITALS in piece.look
@@ -327,7 +231,7 @@ def _introduces(piece: _Piece, after: _Neighbour) -> bool:
     return is_text and not following.text[0].islower()
 
 
-def _level(piece: _Piece, main: MainText) -> int:
+def _level(piece: Piece, main: MainText) -> int:
     """Return the highest level that a heading can have. `Outline` may lower it."""
     if piece.tag_level:
         return min(piece.tag_level, MAX_LEVEL)

@@ -203,3 +203,28 @@ def test_the_way_of_counting_gives_the_levels_of_headings_that_look_alike(outlin
 def test_a_centred_title_is_above_the_headings_in_its_type():
     page = text(240, 110, "Lease", font="B") + between_paragraphs(text(60, 200, "Repairs", font="B"))
     assert headings(pdf(page)) == ["### Lease", "#### Repairs"]
+
+
+def test_numbers_of_one_depth_have_one_level_whatever_their_size():
+    outline = [("3.0 Rent", 14), ("3.1 Amount", 11), ("3.2 Index", 12), ("3.3 Interest", 11)]
+    page = b"".join(
+        text(60, 140 + 90 * index, title, font="B", size=size) + paragraph(60, 162 + 90 * index, LEASE)
+        for index, (title, size) in enumerate(outline)
+    )
+    assert headings(pdf(page)) == ["## 3.0 Rent", "### 3.1 Amount", "### 3.2 Index", "### 3.3 Interest"]
+
+
+def test_a_coloured_heading_is_above_the_black_ones_in_its_type():
+    page = blue(text(60, 110, "Lease", font="B")) + between_paragraphs(text(60, 200, "Repairs", font="B"))
+    assert headings(pdf(page)) == ["### Lease", "#### Repairs"]
+
+
+def test_a_stack_of_bold_labels_is_no_outline():
+    labels = lines(60, 200, ["Name", "Department", "Email", "Phone"], font="B", pitch=30)
+    assert headings(pdf(paragraph(60, 140, RENT) + labels)) == []
+
+
+def test_the_end_of_a_sentence_is_no_heading_although_it_spells_a_bookmark():
+    sentence = ["The owner and the tenant agree that any dispute is settled by the court of", "Northport"]
+    page = lines(60, 140, sentence, font="T") + paragraph(60, 180, LEASE, font="T")
+    assert headings(bookmarked([page], (b"Northport", 0, b""))) == []
