@@ -318,6 +318,7 @@ def endless_program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     program.write_text(f"#!/bin/sh\necho $$ >> {tmp_path}/runs\nwhile :; do :; done\n")
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("PARSEGATE_SANDBOX", "off")  # A confined program could not write that file.
     return tmp_path / "runs"
 
 
