@@ -38,7 +38,9 @@ _CUT_WORD: Final = re.compile(r"[^\W\d_]{4,}\n[a-z]{1,2}")
 """The last letters of a word that is wider than its cell. The words of the document decide whether they are."""
 _NUMBER: Final = re.compile(r"\d+(?:[.,]\d+)*")
 _LETTERS: Final = re.compile(r"[^\W\d]+")
-_OPEN_ENDS: Final = frozenset({"a", "an", "the", "of", "to", "at", "by", "for", "from", "with", "within", "than"})
+_OPEN_ENDS: Final = frozenset(
+    {"a", "an", "the", "and", "or", "of", "to", "at", "by", "for", "from", "with", "within", "than"}
+)
 """After these words a sentence goes on, also before a name or a number."""
 _LABEL: Final = re.compile(r"[^\W\d][\w .-]{0,24}: ")
 

@@ -13,6 +13,8 @@ _MIN_COLUMN_GAP_EM: Final = 2.0
 """The left, middle and right parts of a header stand further apart than the words of one part."""
 _MAX_VALUE_GAP_EM: Final = 20.0
 """A value stands closer to its label. Texts that are further apart are at opposite sides of the page."""
+_MAX_PAGE_DIGITS: Final = 3
+"""A longer number on a line of its own is more likely a postcode or a year."""
 _MAX_LABEL_WORDS: Final = 4
 _LABEL: Final = re.compile(r"[^\d,/@|]+")
 """The lines of an address have numbers, commas or slashes."""
@@ -50,11 +52,19 @@ def _sections(lines: list[Line]) -> list[list[Line]]:
     """Cut above and below each row that runs across the gap between two columns."""
     sections: list[list[Line]] = []
     for row in level_groups(lines):
-        if sections and not _bridges(row, sections[-1]) and not _bridges(sections[-1], row):
+        if sections and _continues_columns(sections[-1], row):
             sections[-1] += row
         else:
             sections.append(row)
     return sections
+
+
+def _continues_columns(above: list[Line], row: list[Line]) -> bool:
+    # A line with tabs may be too long, so that the page number at its end wraps to below its first part.
+    is_lone_number = len(row) == 1 and row[0].text.isdecimal() and len(row[0].text) <= _MAX_PAGE_DIGITS
+    if is_lone_number and all(line.last_drawn < row[0].first_drawn for line in above):
+        return False
+    return not _bridges(row, above) and not _bridges(above, row)
 
 
 def _bridges(lines: list[Line], others: list[Line]) -> bool:

@@ -121,3 +121,8 @@ def test_a_page_number_does_not_land_inside_a_wrapped_address(name, texts, joint
     content = pages_with(lambda number: FOOTERS[name](top, texts, number))
     for page in parse(content, "a.pdf").pages:
         assert joint.join(texts) in page.markdown.replace("\n", " ")
+
+
+def test_a_page_number_that_wraps_stays_after_its_word():
+    content = pages_with(lambda number: row(750, "Northlight", "May 2026", "Page") + text(60, 764, f"{number}"))
+    assert parse(content, "a.pdf").pages[1].text.endswith("Northlight\nMay 2026\nPage\n2")
