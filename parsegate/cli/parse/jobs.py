@@ -29,7 +29,7 @@ from parsegate.cli.parse.decision import (
 )
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
-from parsegate.cli.parse.paid_results import find_paid, has_paid_files
+from parsegate.cli.parse.paid_results import has_paid_files
 from parsegate.cli.parse.plan import Task, file_signature
 from parsegate.cli.parse.quote import is_renewal_free
 from parsegate.cli.parse.records import Job
@@ -114,9 +114,11 @@ class Jobs:
 
     def _find_copy(self, task: Task) -> Entry | None:
         origin = self._run_for(task).origin
-        for other in find_paid(self._manifest, task.fingerprints.content):
+        for other in self._manifest.by_content(task.fingerprints.content):
+            if other.origin <= Origin.SIMULATOR:
+                break
             is_good_enough = other.origin >= origin and task.fingerprints.is_served_by(other, origin)
-            if other.name != task.entry.name and is_good_enough and self._writer.can_copy(other):
+            if other.name != task.entry.name and other.is_paid and is_good_enough and self._writer.can_copy(other):
                 return other
         return None
 

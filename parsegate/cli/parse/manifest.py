@@ -189,21 +189,29 @@ class Manifest:
         return [name for (name,) in self._run("SELECT name FROM entries")]
 
     def by_name(self, name: str) -> Entry | None:
-        return next(iter(self._entries("name = ?", name)), None)
+        return next(self._entries("name = ?", name), None)
 
     def by_source(self, source: str) -> Entry | None:
-        return next(iter(self._entries("source = ?", os.fsencode(source))), None)
+        return next(self._entries("source = ?", os.fsencode(source)), None)
 
-    def by_label(self, label: str) -> list[Entry]:
+    def by_label(self, label: str) -> Iterator[Entry]:
         return self._entries("label = ?", os.fsencode(label))
 
-    def by_content(self, content: str) -> list[Entry]:
-        """Find the entries of a file and its copies, whatever their options."""
+    def by_content(self, content: str) -> Iterator[Entry]:
+        """Find the entries of a file and its copies, whatever their options, from the highest origin down.
+
+        Within an origin, the results that were set aside come first, because no task changes them.
+        """
         # A range can use the index, and "!" is the character after the space.
-        return self._entries("fingerprint > ? AND fingerprint < ?", f"{content} ", f"{content}!")
+        condition = "fingerprint > ? AND fingerprint < ? ORDER BY json_extract(entry, '$.origin') DESC, name NOT LIKE ?"
+        return self._entries(condition, f"{content} ", f"{content}!", f"{KEPT_FOLDER}/%")
 
     def kept(self) -> list[Entry]:
-        return self._entries("name > ? AND name < ?", f"{KEPT_FOLDER}/", f"{KEPT_FOLDER}0")  # "0" follows the slash.
+        """Find the results that were set aside."""
+        return list(self._entries("name > ? AND name < ?", f"{KEPT_FOLDER}/", f"{KEPT_FOLDER}0"))  # "0" follows "/".
+
+    def kept_from(self, name: str) -> Iterator[Entry]:
+        return self._entries("source = ?", os.fsencode(KEPT_SOURCE + name))
 
     def add_local_only(self, source: str, label: str, content: str) -> None:
         """Record for good that an input must not be uploaded."""
@@ -262,9 +270,9 @@ class Manifest:
         with self._lock:
             self._database.close()
 
-    def _entries(self, condition: str, *values: object) -> list[Entry]:
+    def _entries(self, condition: str, *values: object) -> Iterator[Entry]:
         rows = self._run(f"SELECT entry FROM entries WHERE {condition}", *values)  # noqa: S608 - values are bound
-        return [Entry(**json.loads(text)) for (text,) in rows]
+        return (Entry(**json.loads(text)) for (text,) in rows)
 
     def _run(self, statement: str, *values: object) -> list[Any]:
         with self._lock, _reporting_errors(self.folder):

@@ -1,4 +1,4 @@
-"""Finds the paid results in an output folder, and keeps them while a run replaces their files.
+"""Keeps the paid results in an output folder while a run replaces their files.
 
 The folder may have the only copy of such a result, and another input may need it, as when files are renumbered. So a
 result is set aside before the run writes anything, under a hidden name with an entry of its own. That survives a crash.
@@ -19,15 +19,10 @@ from parsegate.cli.parse.manifest import KEPT_FOLDER, KEPT_SOURCE, Entry, Manife
 from parsegate.cli.parse.names import FORMATS
 
 
-def find_paid(manifest: Manifest, content: str) -> list[Entry]:
-    """Return the entries with a paid result of this content. Those set aside come first, since no task changes them."""
-    paid = [entry for entry in manifest.by_content(content) if entry.is_paid]
-    return sorted(paid, key=lambda entry: not entry.is_kept)
-
-
 def has_paid_files(manifest: Manifest, name: str, content: str) -> bool:
     """Whether a paid result of this content is written under a name, or was set aside from there."""
-    own = [entry for entry in find_paid(manifest, content) if entry.name == name or entry.source == KEPT_SOURCE + name]
+    entries = filter(None, [manifest.by_name(name), *manifest.kept_from(name)])
+    own = [entry for entry in entries if entry.is_paid and entry.content == content]
     paths = (path for entry in own for kind in FORMATS for path in entry.outputs.get(kind, ()))
     return any(os.path.exists(manifest.folder / path) for path in paths)
 

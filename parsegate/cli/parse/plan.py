@@ -124,8 +124,7 @@ class Planner:
         entry = task.entry
         task.replaces = entry.rest_job_id if entry.state in FINAL else entry.job_id
         task.entry = Entry(entry.name, entry.source, task.input.label, task.fingerprints.request)
-        others = self._manifest.by_content(task.fingerprints.content)
-        for other in sorted(others, key=lambda other: other.origin, reverse=True):
+        for other in self._manifest.by_content(task.fingerprints.content):
             if other.origin >= origin and task.fingerprints.is_served_by(other, origin):
                 task.entry = task.entry.with_job_of(other)
                 return
