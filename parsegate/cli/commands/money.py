@@ -309,6 +309,8 @@ def _print_usage(response: Mapping[str, Any]) -> None:
 
 def _describe_savings(usage: Mapping[str, Any]) -> str:
     saved = f"{pluralize(usage['saved_credits'], 'credit')} ({format_dollars(usage['saved_usd'])})"
+    if privacy_cost := usage.get("privacy_cost_credits"):
+        return f"Reuse and routing saved {saved}, after {pluralize(privacy_cost, 'credit')} for private tokens."
     if not (by_routing := usage.get("routing_saved_credits")):
         return f"Reuse saved {saved}."
     if by_routing == usage["saved_credits"]:
