@@ -71,8 +71,11 @@ class Outline:
         """Put each heading of a page below those in more prominent styles."""
         if self._levels is None:
             self._levels = self._find_levels()
-        for heading, style in _styles(parts).items():
-            heading.level = self._levels.get(style, heading.level)
+        levels = {heading: self._levels.get(style, heading.level) for heading, style in _styles(parts).items()}
+        # In a document with more styles than levels, those on one page still stay apart.
+        deepest_first = sorted(set(levels.values()), reverse=True)
+        for heading, level in levels.items():
+            heading.level = max(1, min(level, MAX_LEVEL - deepest_first.index(level)))
 
     def _find_levels(self) -> dict[_Style, int]:
         by_size: defaultdict[float, set[_Style]] = defaultdict(set)
@@ -91,7 +94,7 @@ class Outline:
         levels = _levels_in_order(ordered, named, heeds_sizes=True)
         if max(levels.values(), default=0) > MAX_LEVEL:
             levels = _levels_in_order(ordered, named, heeds_sizes=False)
-        return {style: min(levels[whole], MAX_LEVEL) for style, whole in completed.items()}
+        return {style: levels[whole] for style, whole in completed.items()}
 
 
 def _completed(style: _Style, same_size: set[_Style]) -> _Style:

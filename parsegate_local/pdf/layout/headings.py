@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from dataclasses import replace
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import Final
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
@@ -79,6 +79,10 @@ def with_headings(
         if isinstance(piece, Piece) and _may_be_title(piece):
             is_in_text = piece.block not in in_margin
             piece.is_heading = _stands_out(piece, main) or _heads(piece, before, after, main, is_in_text=is_in_text)
+    theses = [piece for piece, after in pairwise(row) if isinstance(piece, Piece) and _is_thesis(piece, after)]
+    for piece in theses:
+        # One alone may be a warning.
+        piece.is_heading |= len(theses) > 1 or piece.is_numbered
     return [block for part in parts for block in _blocks(part, pieces_of.get(part, []), main)]
 
 
@@ -141,8 +145,6 @@ def _heads(piece: Piece, before: _Neighbour, after: _Neighbour, main: MainText, 
         return False
     if piece.runs_in and piece.tag_level is None:
         return False
-    if _is_thesis(piece, after):
-        return True
     if len(piece.text) > _MAX_SAME_SIZE_CHARACTERS or piece.is_contents_entry or _is_clause(piece):
         return False
     return piece.tag_level is not None or _looks_like_heading(piece, before, after, is_in_text=is_in_text)
@@ -172,7 +174,8 @@ def _is_thesis(piece: Piece, after: _Neighbour) -> bool:
     """Whether a bold sentence heads the paragraph that explains it, as in a court's opinion or a list of risks."""
     if Look.BOLD not in piece.look or Look.CAPITALS in piece.look or ":" in piece.text or ". " in piece.title:
         return False
-    return _is_prose(after) and len(piece.lines) == len(piece.block.lines)
+    is_sentence = piece.text.endswith(".") and len(piece.lines) == len(piece.block.lines)
+    return is_sentence and _may_be_title(piece) and _is_prose(after) and _introduces(piece, after)
 
 
 def _is_plain_title(piece: Piece, after: _Neighbour) -> bool:

@@ -114,9 +114,22 @@ def test_a_coloured_line_that_heads_nothing_is_no_heading():
     assert headings(pdf(paragraph(60, 140, RENT) + blue(text(60, 200, "Northlight Mutual")))) == []
 
 
-def test_a_bold_sentence_heads_the_paragraph_that_explains_it():
-    risk = "We may be unable to let the rooms at the rent that we expect."
-    assert titles(pdf(between_paragraphs(text(60, 200, risk, font="B")))) == [risk]
+def test_bold_sentences_head_the_paragraphs_that_explain_them_unless_there_is_only_one():
+    risks = [f"We may be unable to {verb} the rooms at the price that we expect." for verb in ("let", "sell")]
+    first = between_paragraphs(text(60, 200, risks[0], font="B"))
+    assert titles(pdf(first)) == []
+    assert titles(pdf(first + text(60, 280, risks[1], font="B") + paragraph(60, 300, RENT))) == risks
+
+
+def test_the_headings_of_a_page_stay_apart_in_a_document_with_more_styles_than_levels():
+    def page(*sizes):
+        return b"".join(
+            text(60, 170 + 90 * index, f"{index + 1}. Rent {size}", font="B", size=size)
+            + paragraph(60, 195 + 90 * index, LEASE if len(sizes) > 2 else RENT)
+            for index, size in enumerate(sizes)
+        )
+
+    assert headings(pdf(page(13, 12), page(24, 22, 20, 18, 16, 14))) == ["##### 1. Rent 13", "###### 2. Rent 12"]
 
 
 def test_text_is_no_heading_for_being_larger_than_a_long_footnote():
