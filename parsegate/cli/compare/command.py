@@ -25,7 +25,7 @@ from parsegate.cli.compare.page import check_writable, compare_page, write_repor
 from parsegate.cli.compare.provider import parse_sample
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
-from parsegate.cli.parse.inputs import Finder, Input
+from parsegate.cli.parse.inputs import OTHER_TYPE, Finder, Input
 from parsegate.cli.parse.local_only import describe_deletion, file_hashes
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
@@ -167,7 +167,9 @@ class _Run:
     skipped: dict[str, str] = field(default_factory=dict)
 
     def find(self, paths: Sequence[str], exclude: Sequence[str], output: Path | None) -> list[Input]:
-        inputs = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note, exclude).find(paths)
+        finder = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note, exclude)
+        inputs = finder.find(paths)
+        self.skipped.update(dict.fromkeys(finder.other_types, OTHER_TYPE))
         inputs = [item for item in inputs if item.is_url or not _is_report(Path(item.location))]
         if output is not None and any(item.source == str(output.resolve()) for item in inputs):
             raise click.BadParameter("That file is one of the documents.", param_hint="--output")

@@ -29,6 +29,7 @@ from parsegate_local.pool import ParserPool
 
 STDIN: Final = "-"
 URL_SOURCE: Final = "url:"
+OTHER_TYPE: Final = "Parsegate does not parse this type of file."
 MAX_NAMED_TYPES: Final = 5
 """More would not fit on the one line that counts the skipped files."""
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)

@@ -18,6 +18,7 @@ from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.money.amounts import CENT, to_credits
 from parsegate.cli.formatting import pluralize
+from parsegate.cli.parse.inputs import OTHER_TYPE
 from parsegate.cli.savings.estimate import Estimate
 from parsegate.cli.savings.files import Inventory
 from parsegate.cli.savings.prices import Saving
@@ -77,7 +78,7 @@ def estimate_json(estimate: Estimate) -> dict[str, Any]:
     """Return the same figures as a JSON object."""
     inventory = estimate.inventory
     total = estimate.total
-    left_out = inventory.left_out | dict.fromkeys(inventory.other_types, "Parsegate does not parse this type of file.")
+    left_out = inventory.left_out | dict.fromkeys(inventory.other_types, OTHER_TYPE)
     return {
         "documents": _documents(inventory),
         "pages": total.pages,
