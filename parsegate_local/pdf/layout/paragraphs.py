@@ -6,7 +6,7 @@ import re
 from itertools import groupby, pairwise, starmap
 from typing import Final
 
-from parsegate_local.pdf.addresses import may_be_new_address, must_continue
+from parsegate_local.pdf.addresses import is_new_address, may_be_new_address, must_continue
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
@@ -306,11 +306,16 @@ def _breaks(lines: list[Line], short: set[Line], right: float) -> set[Line]:
         if _is_row(upper) or _is_row(lower) or (upper in short and right - upper.right > _MIN_BREAK_SLACK * upper.width)
     }
     broken |= {line for line in lines[:-1] if line in short and right - line.right > line.width}
+    broken |= {upper for upper, lower in pairs if _is_only_address(upper) and _is_only_address(lower)}
     # Chinese and Japanese lines are joined without a space, so a break that was lost would leave no trace.
     broken |= {upper for upper, lower in pairs if upper in short and is_unspaced(upper.text[-1])}
     if len(pairs) == len(lines) - 1 and 2 * len(broken) >= len(pairs) > 1:
         return broken | {upper for upper, lower in pairs if not _is_east_asian_wrap(upper, lower, right)}
     return broken
+
+
+def _is_only_address(line: Line) -> bool:
+    return " " not in line.text and is_new_address(line.text)
 
 
 def _is_row(line: Line) -> bool:

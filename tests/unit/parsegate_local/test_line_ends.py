@@ -126,7 +126,7 @@ def test_a_typed_letter_is_no_listing():
 def test_two_addresses_are_not_joined(first, second):
     texts = ["4 Mill Lane", "Leeds", first, second]
     assert kept(pdf(paragraph(60, 200, LEASE) + lines(60, 300, texts))).markdown.endswith("\n".join(texts))
-    assert kept(pdf(lines(60, 300, [first, second]))).markdown.split() == [first, second]
+    assert kept(pdf(lines(60, 300, [first, second]))).markdown == f"{first}\n{second}"
 
 
 @pytest.mark.parametrize("space", ["", " "], ids=["no space character", "space character"])
