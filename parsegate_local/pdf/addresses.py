@@ -49,9 +49,11 @@ def may_be_new_address(text: str) -> bool:
 
 def must_continue(before: str, after: str) -> bool:
     """Whether the word `before` is an address that surely goes on in the text `after`, whatever the layout suggests."""
-    if not before.endswith(("/", ".")) or is_new_address(after):
+    if not before.endswith(("/", ".", "-")) or is_new_address(after):
         return before.endswith("://")
     end = before[-_MAX_SEARCHED_CHARACTERS:]
+    if end.endswith("-"):
+        return _DOI.search(end) is not None and end[-2].isalnum() and after[0].isdecimal()
     if end.endswith("doi.org/"):
         return after.startswith("10.")
     if end.endswith("10.") and _DOI.match(f"10.{after}"):

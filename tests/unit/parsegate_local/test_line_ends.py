@@ -149,6 +149,11 @@ def test_an_address_that_wraps_stays_in_one_piece(start, rest, space):
     assert kept(pdf(lines(60, 200, texts))).markdown.endswith(start + rest)
 
 
+def test_a_doi_stays_in_one_piece_between_widely_spaced_lines():
+    texts = ["Lee, A. (2021). Rent. doi:10.5555/S0140-", "6736(20)30183-5"]
+    assert kept(pdf(lines(60, 200, texts, pitch=20))).markdown == "".join(texts)
+
+
 @pytest.mark.parametrize("first", ["www.northlight.example.com", "https://northlight.example/contact"])
 def test_a_second_host_after_an_address_is_not_joined_to_it(first):
     texts = [first, "shop.example.org"]
