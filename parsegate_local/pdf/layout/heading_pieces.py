@@ -90,8 +90,8 @@ class Piece:
     @property
     def is_in_title_case(self) -> bool:
         """Whether all its longer words begin with a capital. A warning in capitals does not count."""
-        words = [word for word in self.title.split() if len(word) > _MAX_MINOR_WORD_LETTERS]
-        if not words or any(word[0].islower() for word in words) or _INNER_STOP.search(self.title):
+        words = [word for word in self.title.split() if len(word) > _MAX_MINOR_WORD_LETTERS and word[0].isalpha()]
+        if not words or not all(word[0].isupper() for word in words) or _INNER_STOP.search(self.title):
             return False
         return not self.text.isupper() or len(self.text.split()) <= MAX_SENTENCE_WORDS
 

@@ -14,7 +14,7 @@ from typing import Final
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.heading_levels import MAX_LEVEL
 from parsegate_local.pdf.layout.heading_looks import Look, MainText
-from parsegate_local.pdf.layout.heading_numbers import is_dotted
+from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted
 from parsegate_local.pdf.layout.heading_pieces import MAX_NAMED_LINES, MAX_SENTENCE_WORDS, Piece, cut_block
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import (
@@ -44,6 +44,7 @@ _MIN_TEXT_WIDTH_EM: Final = 15.0
 """The text under a heading is wider than the lines of an address or a signature."""
 _MAX_GAP_EM: Final = 3.0
 """Between a heading and its text: two empty lines."""
+_STOPS: Final = (".", "!", "。", "！")
 _CLEAR_LOOKS: Final = Look.BOLD | Look.UNDERLINED | Look.COLOURED
 _LINK_LOOK: Final = Look.UNDERLINED | Look.COLOURED
 _CAPTION: Final = re.compile(
@@ -81,8 +82,8 @@ def with_headings(
             piece.is_heading = _stands_out(piece, main) or _heads(piece, before, after, main, is_in_text=is_in_text)
     theses = [piece for piece, after in pairwise(row) if isinstance(piece, Piece) and _is_thesis(piece, after)]
     for piece in theses:
-        # One alone may be a warning.
-        piece.is_heading |= len(theses) > 1 or piece.is_numbered
+        # One alone may be a warning, or a clause that is stressed.
+        piece.is_heading |= len(theses) > 1 or piece.numbering < Numbering.ARABIC
     return [block for part in parts for block in _blocks(part, pieces_of.get(part, []), main)]
 
 
@@ -109,6 +110,9 @@ def _may_be_title(piece: Piece) -> bool:
     has_bullet = list_marker(piece.lines[0]) and not is_number(list_marker(piece.lines[0]))
     if has_bullet or _CAPTION.match(text) or _NO_TITLE.search(text) or text[-1] in ",;":
         return False
+    is_cut = len(piece.lines) < len(piece.block.lines)
+    if is_cut and piece.tag_level is None and text.endswith(_STOPS) and not piece.is_numbered:
+        return False  # a stressed sentence of its paragraph
     is_tagged_name = piece.tag_level is not None and bool(piece.look) and not ends_clause(piece.lines[-1])
     return is_tagged_name or not (text[0].islower() and piece.title.split()[0].islower())
 
@@ -199,7 +203,8 @@ def _is_clause(piece: Piece) -> bool:
         return False
     is_marked = bool(piece.look & _CLEAR_LOOKS)
     if piece.text.endswith("?"):
-        return not piece.look and piece.tag_level is None
+        is_item = piece.is_numbered and not is_marked
+        return piece.tag_level is None and (is_item or not piece.look)
     if piece.text.endswith(":") and is_marked:
         return piece.leads_in
     is_named = piece.tag_level is not None or (piece.is_numbered and (is_marked or is_dotted(piece.numbering)))

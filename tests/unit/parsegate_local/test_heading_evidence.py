@@ -100,11 +100,12 @@ def test_a_title_that_differs_from_its_text_is_a_heading(title, expected):
         blue(text(60, 200, "Late payment ends the lease.")),
         underlined(200, "The tenant agrees that:"),
         text(60, 200, "(Unaudited)", font="B"),
+        text(60, 200, "3. No pets of any kind are allowed in the rooms or in the yard.", font="B"),
         text(60, 200, "2.5 million rooms are let"),
         line(60, 200, shown("4.1 Term: ", font="B"), shown("One year")),
         blue(lines(60, 186, ["Fire and storm", "Flood"])) + blue(text(60, 172, "Theft")) + blue(text(60, 158, "Hail")),
     ],
-    ids=["plain", "link", "address", "sentence", "lead-in", "remark", "amount", "run-in", "list"],
+    ids=["plain", "link", "address", "sentence", "lead-in", "remark", "bold clause", "amount", "run-in", "list"],
 )
 def test_other_lines_that_differ_are_no_headings(drawing):
     assert headings(pdf(paragraph(60, 105, RENT) + drawing + paragraph(60, 214, LEASE))) == []
