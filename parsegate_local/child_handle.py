@@ -169,7 +169,7 @@ class Child:
         step: list[int] = []
         announced: set[int] = set()
         pages: list[list[Any]] = []
-        pieces: dict[int, list[str]] = {}
+        long_texts: dict[int, str] = {}
         text_allowance = _text_allowance(descriptor) if task["do"] == "parse" else 0
         try:
             self._socket.settimeout(self._stall_s)
@@ -179,11 +179,9 @@ class Child:
                 max_bytes = _max_response_bytes(len(announced)) + text_allowance
                 response = self._receive(max_bytes - watch.received_bytes, watch)
                 if "piece" in response:
-                    pieces.setdefault(response["field"], []).append(response["piece"])
+                    _append(long_texts, response["field"], response["piece"])
                 elif "page" in response:
-                    for index in list(pieces):
-                        response["page"][index] = "".join(pieces.pop(index))
-                    pages.append(response["page"])
+                    pages.append([long_texts.pop(index, field) for index, field in enumerate(response["page"])])
                 elif "step" in response:
                     announced.update(step := response["step"])
                 elif "question" in response:
@@ -273,6 +271,13 @@ class _Watch:
         if now >= self._deadline or self._idle_s >= self._stall_s:
             raise ChildDied
         return min(self._look_at, self._deadline) - now
+
+
+def _append(texts: dict[int, str], index: int, piece: str) -> None:
+    """CPython extends a string in place if one local name holds it. A final `join` would copy it all in one step."""
+    text = texts.pop(index, "")
+    text += piece
+    texts[index] = text
 
 
 def _max_response_bytes(pages: int) -> int:
