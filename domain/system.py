@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import fcntl
 import mmap
@@ -54,9 +55,11 @@ def copy_file(source: int, target: int) -> None:
 
 def move_to_memory(descriptor: int) -> None:
     """Replace a descriptor's file with an empty one in memory. Raise `OSError` if the system has no such files."""
-    if not hasattr(os, "memfd_create"):
+    libc = ctypes.CDLL(None)  # conda's Python has no `os.memfd_create`.
+    created = libc.memfd_create(b"document", 0) if hasattr(libc, "memfd_create") else -1
+    if created < 0:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-    with open(os.memfd_create("document"), "wb") as empty:
+    with open(created, "wb") as empty:
         os.dup2(empty.fileno(), descriptor, inheritable=False)
 
 
