@@ -149,8 +149,10 @@ class Reading:
     def patched_with(self, other: Reading, boxes: Sequence[Box]) -> Reading:
         """Return this reading with the words of another one in each box where that is surer."""
         better = [box for box in boxes if other.within([box]).confidence > self.within([box]).confidence]
-        kept = _with_words(self.lines, lambda word: not any(map(word.overlaps, better)))
-        return Reading(kept + other.within(better).lines, self.languages)
+        lines = _with_words(self.lines, lambda word: not any(map(word.overlaps, better)))
+        for line in other.within(better).lines:
+            lines.insert(_place_of(line, lines), line)
+        return Reading(lines, self.languages)
 
     @property
     def is_sideways(self) -> bool:
