@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final
 
-from prometheus_client import PROCESS_COLLECTOR
 from prometheus_client.core import Metric
 
 from domain.job.states import JOB_TRANSITIONS, JobState
@@ -42,6 +41,15 @@ STATES: Final[Mapping[JobState, str]] = {
     JobState.REJECTED: "It did not fit a budget",
     JobState.CANCELLED: "It was cancelled",
 }
+PROCESS: Final[Mapping[str, str]] = {
+    "virtual_memory_bytes": "Virtual memory size in bytes.",
+    "resident_memory_bytes": "Resident memory size in bytes.",
+    "start_time_seconds": "Start time of the process since unix epoch in seconds.",
+    "cpu_seconds_total": "Total user and system CPU time spent in seconds.",
+    "open_fds": "Number of open file descriptors.",
+    "max_fds": "Maximum number of open file descriptors.",
+}
+"""Listed here, because prometheus_client has them only where /proc exists."""
 DRAMATIQ: Final[Mapping[str, str]] = {
     "messages_total": "Messages processed.",
     "message_errors_total": "Messages whose actor raised an error.",
@@ -93,7 +101,7 @@ def _metrics() -> str:
         rows.append((_metric(one), ", ".join(getattr(one, "_labelnames", ())), one.documentation))
     rows += [
         ("`parsegate_request_seconds`", "method, route, status", "Request duration (histogram)."),
-        *((_metric(one), "", one.documentation) for one in PROCESS_COLLECTOR.collect()),
+        *((f"`process_{name}`", "", words) for name, words in PROCESS.items()),
     ]
     workers = table(("Metric", "Description"), *((f"`dramatiq_{name}`", words) for name, words in DRAMATIQ.items()))
     return (
