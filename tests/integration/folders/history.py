@@ -244,8 +244,8 @@ class History:
             if run is None:
                 continue
             require(4, document not in run.forbidden, f"{what} was uploaded")
-            require(5, document in run.quoted, f"{what} was billed without a quote")
             require(3, not run.holds(document, job["filename"]), f"{what} was billed, and the folder had it")
+            require(5, document in run.quoted, f"{what} was billed without a quote")
             for page in provider_job.result.document.pages:
                 key = (document, run.request.stamp(job["filename"]), page.number)
                 require(3, key not in self._paid_pages, f"{what} was billed, and the server had it")

@@ -1,0 +1,69 @@
+"""Random histories of ``parse`` keep the invariants in `history.py`, and find a planted mistake for each."""
+
+from dataclasses import replace
+
+import pytest
+
+from parsegate.cli.parse import command, decision, fingerprints, jobs, local_only
+from tests.integration.folders.history import Broken
+from tests.integration.folders.steps import run_history
+
+RUNS = 6
+MAX_SEEDS = 100
+
+
+@pytest.mark.parametrize("seed", range(15))
+def test_a_history_keeps_the_invariants(site, seed):
+    run_history(site, seed, RUNS)
+
+
+def ignore_the_files_name(patch):
+    patch.setattr(fingerprints.Fingerprints, "_is_parsed_alike", lambda *_: True)
+
+
+def let_the_local_parser_replace_paid_results(patch):
+    patch.setattr(jobs, "has_paid_files", lambda *_: False)
+
+
+def set_nothing_aside(patch):
+    patch.setattr(command, "set_aside", lambda *_: None)
+
+
+def overlook_the_copies_of_a_local_only_file(patch):
+    add = local_only.LocalOnly._add
+
+    def add_without_copies(self, known):
+        contents, self._contents = self._contents, {item: self._content(item) for item in known}
+        add(self, known)
+        self._contents = contents
+
+    patch.setattr(local_only.LocalOnly, "_add", add_without_copies)
+
+
+def leave_lost_documents_out_of_the_quote(patch):
+    preview = jobs.Jobs.preview
+
+    def wrong_preview(self, task):
+        found = preview(self, task)
+        return replace(found, action=decision.Action.COLLECT) if found.reason is decision.Reason.LOST else found
+
+    patch.setattr(jobs.Jobs, "preview", wrong_preview)
+
+
+@pytest.mark.parametrize(
+    ("plant", "invariant", "known_seed"),
+    [
+        (ignore_the_files_name, 1, 40),
+        (let_the_local_parser_replace_paid_results, 2, 72),
+        (set_nothing_aside, 3, 18),
+        (overlook_the_copies_of_a_local_only_file, 4, 84),
+        (leave_lost_documents_out_of_the_quote, 5, 20),
+    ],
+)
+def test_a_planted_mistake_is_found(site, monkeypatch, plant, invariant, known_seed):
+    """A change to ``parse`` can change the histories. Other seeds are then searched, which is slower."""
+    plant(monkeypatch)
+    with pytest.raises(Broken) as found:
+        for seed in [known_seed, *range(MAX_SEEDS)]:
+            run_history(site, seed, RUNS)
+    assert found.value.invariant == invariant, found.value.__notes__
