@@ -14,7 +14,9 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Any, Final
 
+from domain.job.documents import ParsedPage
 from domain.job.states import JobState
+from domain.result.margins import with_margins
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.fingerprints import Fingerprints
@@ -62,7 +64,7 @@ def parse_sample(
             server, manifest, writer, page_fields, retry_all=False, is_routed=False
         )
     jobs = _PageJobs(by_task)
-    outcomes = _Outcomes(manifest, whole_files={page.name for page in sample if page.is_whole_file})
+    outcomes = _Outcomes(manifest, sample)
     with outcomes.progress("Parsing", len(sample)):
         Runner(server.client, jobs, outcomes).run(deque(by_task))
     for task in by_task:
@@ -80,6 +82,19 @@ def _task(page: SampledPage, fields: Mapping[str, Any]) -> Task:
         item = replace(item, label=f"{item.label}.pdf")
     fingerprints = Fingerprints(page.file.digest, item.filename, fields, is_routed=False)
     return Task(item, Entry(name, name, item.filename, fingerprints.request), page.file.signature, fingerprints)
+
+
+def _markdown(entries: Sequence[Mapping[str, Any]], sampled: SampledPage, origin: int) -> str:
+    """Join the provider's pages as the local parser does: each distinct header, the body, each distinct footer."""
+    pages = [
+        with_margins(ParsedPage(entry["page_number"], entry["markdown"], entry["text"]), entry) for entry in entries
+    ]
+    headers = list(dict.fromkeys(page.header for page in pages))
+    footers = list(dict.fromkeys(page.footer for page in pages))
+    if origin == Origin.SIMULATOR:  # It makes them up for pages that have none.
+        headers = [header for header in headers if header in sampled.local.text]
+        footers = [footer for footer in footers if footer in sampled.local.text]
+    return "\n\n".join(filter(None, [*headers, *(page.markdown or page.text for page in pages), *footers]))
 
 
 class _PageJobs:
@@ -102,9 +117,9 @@ class _PageJobs:
 class _Outcomes(Report):
     """Collects each page's result instead of announcing its file."""
 
-    def __init__(self, manifest: Manifest, whole_files: set[str]) -> None:
+    def __init__(self, manifest: Manifest, sample: Sequence[SampledPage]) -> None:
         super().__init__(manifest.folder, FORMATS)
-        self._whole_files = whole_files
+        self._sample = {page.name: page for page in sample}
         self._results = manifest.folder
         self.pages: dict[str, ProviderPage] = {}
         self.usd = Decimal(0)
@@ -120,12 +135,12 @@ class _Outcomes(Report):
             return
         pages = json.loads((self._results / entry.outputs["json"][0]).read_bytes())["pages"]
         failure = next((page for page in pages if not page["success"]), None)
-        if len(pages) != 1 and name not in self._whole_files:
+        if len(pages) != 1 and not self._sample[name].is_whole_file:
             self.failed(name, f"The provider returned {len(pages):,} pages instead of one.")
         elif failure is not None:
             self.failed(name, f"The provider could not parse it: {sentence(failure['error'] or 'no reason given')}")
         else:
-            self.pages[name] = ProviderPage("\n\n".join(page["markdown"] or page["text"] for page in pages))
+            self.pages[name] = ProviderPage(_markdown(pages, self._sample[name], entry.origin))
             self._count("parsed")
 
     def failed(self, name: str, message: str) -> None:

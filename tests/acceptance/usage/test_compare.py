@@ -4,6 +4,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+import docx
 import httpx
 import pytest
 from bs4 import BeautifulSoup
@@ -132,3 +133,15 @@ def test_a_short_word_file_is_compared_whole_and_a_long_one_is_not_paid_for(simu
     [article] = report().select("article")
     assert ("short.docx" in article.h2.get_text(), verdicts()) == (True, ["the same"])
     assert stats(simulator)["jobs_created"] == 1
+
+
+def test_the_providers_header_and_footer_are_compared_too(simulator):
+    Path("in/a.pdf").unlink()
+    Path("in/letter.docx").write_bytes(word_pages("The rent", "The deposit"))
+    letter = docx.Document("in/letter.docx")
+    letter.sections[0].header.paragraphs[0].text = "Millbrook Homes"
+    letter.sections[0].footer.paragraphs[0].text = "Form 12"
+    letter.save("in/letter.docx")
+    compare(environment=real(simulator))
+    assert verdicts() == ["the same"]
+    assert [text.get_text().count("Form 12") for text in report().select(".text")] == [1, 1]
