@@ -82,13 +82,15 @@ def _begins_table(group: Rows, table: Rows) -> bool:
     values = sum(kind == "number" or (kind == "year" and kind in above[column]) for column, kind in kinds.items())
     if labels or values or not body:
         return labels > values
+    if any(first[column] == _cell(row, column) for column in kinds for row in body):
+        return False
     for column, kind in kinds.items():
         below = {_kind(_cell(row, column)) for row in others} - {""}
         if below and kind not in below:
             return True
     if first == table[0] or not _columns(group[:_SAMPLE_ROWS]) >= _columns(table[:1]):
         return True
-    if not any(first[column] == _cell(row, column) for column in kinds for row in (*body, *others)):
+    if not any(first[column] == _cell(row, column) for column in kinds for row in others):
         note_caveat(
             Caveat.UNCERTAIN_LAYOUT,
             "Rows after an empty one were added to the table above them, although they may be a table of their own.",

@@ -212,6 +212,11 @@ def test_each_table_of_a_sheet_has_its_own_header(rows, expected):
     assert kept(saved(workbook(*rows)), "a.xlsx").startswith(f"## Sheet\n\n{expected}")
 
 
+def test_a_row_that_repeats_a_value_from_above_is_no_header():
+    rows = [("Task", "State", "Due"), ("Paint", "open", "soon"), (), ("Roof", "open", "later"), ("Door", "done", 2027)]
+    assert "| Paint | open | soon |\n| Roof | open | later |" in kept(saved(workbook(*rows)), "a.xlsx")
+
+
 def test_rows_of_text_that_may_be_a_second_table_are_doubted():
     rows = [("Name", "Role"), ("Ann", "Cook"), (), ("Site", "Town"), ("Mill", "Leeds")]
     assert "Site\tTown" in doubted(saved(workbook(*rows)), "a.xlsx")
