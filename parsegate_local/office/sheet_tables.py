@@ -19,6 +19,7 @@ _MAX_LABEL_WORDS: Final = 2
 _NUMBER: Final = re.compile(r"[\W_]*+(?:[A-Z]{3} ?)?\d")
 """Also an amount, a date or a measure."""
 _YEAR: Final = re.compile(r"(?:19|20)\d\d")
+_NO_VALUE: Final = frozenset({"", "-", "–", "—", "n/a", "tbd"})
 
 
 def split_sheet(rows: Rows) -> list[str | Rows]:
@@ -73,8 +74,8 @@ def _begins_table(group: Rows, table: Rows) -> bool:
     if not others or max(map(_count_cells, group)) < 2:
         return False
     body = table[max(1, len(table) - _SAMPLE_ROWS) :]
-    above = {column: {_kind(_cell(row, column)) for row in body} - {""} for column in _columns([first])}
-    kinds = {column: _kind(first[column]) for column in above}
+    kinds = {column: kind for column, kind in enumerate(map(_kind, first)) if kind}
+    above = {column: {_kind(_cell(row, column)) for row in body} - {""} for column in kinds}
     if not _columns([first]) <= _columns([table[0], *body]) and "number" not in kinds.values():
         return True
     changed = [kind for column, kind in kinds.items() if above[column] and kind not in above[column]]
@@ -103,7 +104,7 @@ def _kind(cell: str) -> _Kind:
         return "year"
     if _NUMBER.match(cell):
         return "number"
-    return "text" if cell else ""
+    return "" if cell.lower() in _NO_VALUE else "text"
 
 
 def _cell(row: list[str], column: int) -> str:

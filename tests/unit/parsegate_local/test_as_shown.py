@@ -217,6 +217,12 @@ def test_a_row_that_repeats_a_value_from_above_is_no_header():
     assert "| Paint | open | soon |\n| Roof | open | later |" in kept(saved(workbook(*rows)), "a.xlsx")
 
 
+@pytest.mark.parametrize("placeholder", ["-", "N/A"])
+def test_a_missing_value_does_not_make_its_row_a_header(placeholder):
+    book = saved(workbook(*STOCK, (), ("Hose", placeholder), ("Rake", 1)))
+    assert f"{STOCK_TABLE}\n| Hose | {placeholder} |" in parse(book, "a.xlsx").markdown
+
+
 def test_rows_of_text_that_may_be_a_second_table_are_doubted():
     rows = [("Name", "Role"), ("Ann", "Cook"), (), ("Site", "Town"), ("Mill", "Leeds")]
     assert "Site\tTown" in doubted(saved(workbook(*rows)), "a.xlsx")
