@@ -7,15 +7,16 @@ import re
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass
+from glob import glob
 from pathlib import Path
 from typing import Final
 
 DEFAULT_LANGUAGE: Final = "eng"
 _SYSTEM_FOLDERS: Final = (
-    "usr/share/tesseract-ocr/*/tessdata",
-    "usr/share/tesseract/tessdata",
-    "usr/share/tessdata",
-    "usr/local/share/tessdata",
+    "/usr/share/tesseract-ocr/*/tessdata",
+    "/usr/share/tesseract/tessdata",
+    "/usr/share/tessdata",
+    "/usr/local/share/tessdata",
 )
 _LANGUAGE_FILE: Final = re.compile(r"(?!osd|equ)[a-z]{3}(?:_[a-z]+)*\.traineddata")
 """liteparse renames two-letter codes, and would then look for another file. `osd` and `equ` are not languages."""
@@ -68,7 +69,8 @@ def installed_languages() -> OcrLanguages:
     if prefix := os.environ.get("TESSDATA_PREFIX"):
         folders = [Path(prefix), Path(prefix, "tessdata")]
     else:
-        folders = [folder for pattern in _SYSTEM_FOLDERS for folder in sorted(Path("/").glob(pattern), reverse=True)]
+        # Python 3.12's `Path.glob` lists every folder on the way, which a confined child may not do.
+        folders = [Path(folder) for pattern in _SYSTEM_FOLDERS for folder in sorted(glob(pattern), reverse=True)]
         if (program := find_program()) is not None:  # Homebrew and conda keep it beside the program.
             folders.append(Path(program).parent.parent / "share" / "tessdata")
     for folder in folders:

@@ -44,7 +44,7 @@ def _python() -> Iterator[Path]:
     libraries = [Path(prefix, name) for prefix in (sys.prefix, sys.base_prefix) for name in ("lib", sys.platlibdir)]
     yield from libraries
     for entry in map(Path, sys.path):
-        if entry.name in _PACKAGE_FOLDERS or entry.is_file() or any(map(entry.is_relative_to, libraries)):
+        if entry.name in _PACKAGE_FOLDERS or os.path.isfile(entry) or any(map(entry.is_relative_to, libraries)):
             yield entry
         else:  # It may be a checkout or a home folder, with anything beside the code.
             yield from filter(_is_code, _entries(entry))

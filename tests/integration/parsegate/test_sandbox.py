@@ -18,6 +18,7 @@ from parsegate.demo.documents import SAMPLES, sample_path
 from parsegate.doctor import checks
 from parsegate_local.pdf import named_file
 from parsegate_local.pool import ParserPool
+from parsegate_local.sandbox.readable import readable_paths
 from tests.support.waiting import until
 
 SUPPORT = Path(__file__).parents[2] / "support"
@@ -111,6 +112,29 @@ def test_the_child_keeps_what_it_needs():
         "a late import": "import mimetypes, PIL.Image; mimetypes.init()",
     }
     assert probe(needs) == dict.fromkeys(needs, "worked")
+
+
+def test_the_child_finds_the_systems_language_data(monkeypatch):
+    monkeypatch.delenv("TESSDATA_PREFIX")
+    find = "from parsegate_local.pdf.tessdata import installed_languages; assert installed_languages().available"
+    # On any version of Python, listing `/` must not be needed. 3.12's `Path.glob` does it.
+    as_in_3_12 = (
+        "import pathlib; glob = pathlib.Path.glob\n"
+        "pathlib.Path.glob = lambda folder, pattern: os.listdir(folder) and glob(folder, pattern)"
+    )
+    assert probe({"patch": as_in_3_12, "find": find}) == {"patch": "worked", "find": "worked"}
+
+
+def test_a_forbidden_folder_on_pythons_path_is_left_out(monkeypatch):
+    def forbid(path, **options):
+        if "forbidden" in str(path):
+            raise PermissionError(errno.EACCES, "Permission denied")
+        return stat(path, **options)
+
+    stat = os.stat
+    monkeypatch.setattr("sys.path", ["/forbidden/code"])
+    monkeypatch.setattr(os, "stat", forbid)
+    assert Path("/forbidden/code") not in readable_paths([])
 
 
 def test_private_paths_stay_private_inside_an_allowed_folder(tmp_path, monkeypatch):
