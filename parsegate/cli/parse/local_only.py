@@ -7,6 +7,7 @@ deleted its document. The server keeps an earlier job from being uploaded by a r
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -14,7 +15,8 @@ from domain.job.local_only import has_local_only_tag
 from domain.job.states import WAITING
 from parsegate.cli.parse.inputs import URL_SOURCE, Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
-from parsegate.cli.parse.plan import Version
+from parsegate.cli.parse.outputs import FileFailed
+from parsegate.cli.parse.plan import Version, read_input
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError
@@ -44,6 +46,7 @@ class LocalOnly:
         self.inputs: set[Input] = set()
         self.has_tag = has_local_only_tag(fields.get("tags", ()))
         self._contents = {item: version.content for item, version in versions.items()}
+        self._versions = versions
         self._manifest = manifest
         self._user_id = fields.get("user_id")
         self._report = report
@@ -51,10 +54,13 @@ class LocalOnly:
 
     def read_record(self, inputs: Sequence[Input]) -> None:
         """Add the inputs that this run's tag or the output folder's record protects."""
+        elsewhere = self._contents_outside_run()
         known = [
             item
             for item in inputs
-            if self.has_tag or self._manifest.is_local_only(item.source, item.label, self._content(item))
+            if self.has_tag
+            or self._content(item) in elsewhere
+            or self._manifest.is_local_only(item.source, item.label, self._content(item))
         ]
         self._add(known)
         if self.has_tag and not self._dry_run:
@@ -131,6 +137,16 @@ class LocalOnly:
                 self._report.local_only(item.shown)
             if not self._dry_run:
                 self._manifest.add_local_only(item.source, item.label, self._content(item))
+
+    def _contents_outside_run(self) -> set[str]:
+        """Read the protected files that are no inputs, since one may have been edited and then copied to an input."""
+        sizes = {version.signature[0] for version in self._versions.values() if version.signature is not None}
+        contents = set()
+        for path in set(self._manifest.local_only_files()) - {item.source for item in self._versions}:
+            with contextlib.suppress(OSError, FileFailed):
+                if os.path.getsize(path) in sizes:
+                    contents.add(read_input(Input(path, path, path, path)).content)
+        return contents
 
     def _content(self, item: Input) -> str:
         """Empty for a file that could not be read. Its path is protected all the same."""

@@ -224,6 +224,11 @@ class Manifest:
         namesakes = self._run("SELECT source FROM local_only WHERE label = ?", os.fsencode(label))
         return any(os.path.isabs(path) and not os.path.exists(path) for (path,) in namesakes)
 
+    def local_only_files(self) -> list[str]:
+        """Return the paths whose files must not be uploaded."""
+        sources = (os.fsdecode(source) for (source,) in self._run("SELECT DISTINCT source FROM local_only"))
+        return [source for source in sources if os.path.isabs(source)]
+
     def local_only_entries(self) -> list[Entry]:
         """Find the entries that have a job for content that must not be uploaded."""
         entries = self._entries(

@@ -93,3 +93,12 @@ def test_renumbered_files_are_not_paid_for_again_wherever_the_run_is_killed(site
         assert history.parse(PLAIN).status == 0
         assert site.jobs() == []
         assert not list(Path("out/.parsegate").rglob("*.md"))
+
+
+def test_a_copy_of_an_edited_local_only_file_stays_local_when_it_is_parsed_alone(history):
+    history.write("in/contract.pdf")
+    history.parse(TAGGED)
+    history.write("in/contract.pdf")
+    history.copy("in/contract.pdf", "in2/copy.pdf")
+    history.parse(Request(path="in2"))
+    assert stamp("out/copy.md") is None
