@@ -52,6 +52,11 @@ def find_by_content(hashes: Sequence[str], reach: Reach) -> list[Job]:
     return _latest_jobs(fn.COALESCE(Document.raw_sha256, Document.pending_sha256).in_(hashes), reach)
 
 
+def find_by_source(urls: Sequence[str], reach: Reach) -> list[Job]:
+    """The latest job of each document in reach that is from one of these URLs. This scans the documents."""
+    return _latest_jobs(Document.source.in_(urls), reach) if urls else []
+
+
 def find_by_id(document_ids: Sequence[UUID], reach: Reach) -> list[Job]:
     """The latest job of each of these documents that is in reach and not deleted."""
     return _latest_jobs(Document.document_id.in_(document_ids), reach)

@@ -9,18 +9,18 @@ import falcon.asgi
 from pydantic import BaseModel, Field, StringConstraints
 
 from domain.ids import CallerId, internal_id, private_id
-from domain.job.submission import ShortText, Submission
+from domain.job.submission import ShortText, Submission, UrlText
 from domain.reach import Reach
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import read_json, validate_object
-from gateway.http.responses import DocumentId, JobId, ResponseModel
+from gateway.http.responses import DocumentId, JobId, Omittable, ResponseModel
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import SubmissionValidator
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.local_only import find_by_content, find_by_id, is_protected, uploaded_documents
+from models.jobs.local_only import find_by_content, find_by_id, find_by_source, is_protected, uploaded_documents
 from models.jobs.records import request_local_only
 from models.tables import Job
 
@@ -33,9 +33,10 @@ Sha256 = Annotated[str, StringConstraints(pattern="^[0-9a-fA-F]{64}$", to_lower=
 
 
 class LocalOnlySearchRequest(BaseModel, extra="forbid"):
-    """The files to look for, by the SHA-256 of their bytes."""
+    """The files to look for, by the SHA-256 of their bytes or by their URL."""
 
-    sha256: list[Sha256] = Field(max_length=MAX_VALUES, fail_fast=True)
+    sha256: list[Sha256] = Field([], max_length=MAX_VALUES, fail_fast=True)
+    source_urls: list[UrlText] = Field([], max_length=MAX_VALUES, fail_fast=True)
 
 
 class LocalOnlyRequest(BaseModel, extra="forbid"):
@@ -59,6 +60,12 @@ class LocalOnlyDocument(ResponseModel):
     job_id: JobId
 
 
+class FoundDocument(LocalOnlyDocument):
+    """A document with the tag `local-only`, its newest job, and the URL by which it was found."""
+
+    source_url: Omittable[str] = Field(default=None, description="Present if it is one of the `source_urls`.")
+
+
 class TaggedDocument(LocalOnlyDocument):
     """A document with the tag `local-only`, its newest job, and whether the tag came too late."""
 
@@ -68,7 +75,7 @@ class TaggedDocument(LocalOnlyDocument):
 class LocalOnlySearchResponse(ResponseModel):
     """The documents that were found."""
 
-    documents: list[LocalOnlyDocument]
+    documents: list[FoundDocument]
 
 
 class LocalOnlyResponse(ResponseModel):
@@ -88,18 +95,12 @@ class LocalOnlySearch(Resource):
         body={JSON: LocalOnlySearchRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Find the `local-only` documents with given bytes.
+        """Find the `local-only` documents with given bytes or URLs.
 
         The tag that `PUT /process` gives every text file does not count.
         """
         request = validate_object(LocalOnlySearchRequest, await read_json(req, MAX_JSON_BYTES, USAGE))
-        jobs = await run_in(self._pool, find_by_content, request.sha256, bearer_of(req).reach)
-        documents = [
-            LocalOnlyDocument(sha256=job.document.content_sha256, document_id=job.document.given_id, job_id=job.job_id)
-            for job in jobs
-            if is_protected(job)
-        ]
-        resp.media = LocalOnlySearchResponse(documents=documents)
+        resp.media = await run_in(self._pool, _search, request, bearer_of(req).reach)
 
 
 class LocalOnly(Resource):
@@ -141,6 +142,19 @@ class LocalOnly(Resource):
             for job in jobs
         ]
         return LocalOnlyResponse(documents=documents)
+
+
+def _search(request: LocalOnlySearchRequest, reach: Reach) -> LocalOnlySearchResponse:
+    found = [*find_by_content(request.sha256, reach), *find_by_source(request.source_urls, reach)]
+    documents = []
+    for job in filter(is_protected, {job.document_id: job for job in found}.values()):
+        document = job.document
+        documents.append(
+            FoundDocument(sha256=document.content_sha256, document_id=document.given_id, job_id=job.job_id)
+        )
+        if document.source in request.source_urls:  # A URL may hold a secret, so no other is shown.
+            documents[-1].source_url = document.source
+    return LocalOnlySearchResponse(documents=documents)
 
 
 def _find(request: LocalOnlyRequest, owner: Submission, bearer: Bearer) -> list[Job]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import signal
 import tempfile
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -26,7 +26,7 @@ from parsegate.cli.compare.provider import parse_sample
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
 from parsegate.cli.parse.inputs import OTHER_TYPE, Finder, Input
-from parsegate.cli.parse.local_only import describe_deletion, file_hashes
+from parsegate.cli.parse.local_only import describe_deletion, find_tagged_jobs
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import read_input
@@ -183,13 +183,11 @@ class _Run:
         for item in inputs:
             with contextlib.suppress(FileFailed):  # `read` reports it.
                 contents[item] = read_input(item).content
-        job_ids = defaultdict(list)
-        for document in server.find_local_only(file_hashes(contents.values())) or ():
-            job_ids[document["sha256"]].append(document["job_id"])
+        job_ids = find_tagged_jobs(server, contents) or {}
         local_only = [item for item, content in contents.items() if content in job_ids]
         for item in local_only:
             self.skipped[item.shown] = "It is local-only."
-            deletion = describe_deletion(job_ids[contents[item]])
+            deletion = describe_deletion(job_ids[contents[item]], server)
             self.console.note(f"skipped   {item.shown}: It is local-only. To lift that, {deletion}.")
         if len(local_only) == len(inputs):
             raise RequestRejected("Every document is local-only, so there is nothing to compare.")

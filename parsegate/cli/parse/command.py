@@ -81,7 +81,7 @@ def parse(
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
     the command ends. The exit status is 1 if a document failed or is waiting for budget.
 
-    With --tag local-only, the files are parsed locally from then on, also by later runs and other folders.
+    With --tag local-only, the files are parsed locally from then on, also by later runs into the same folder.
 
     Without -o, one document's result goes to standard output and everything else to standard error. The exit status
     is then also 1 if the result lacks pages.
@@ -113,10 +113,11 @@ def parse(
                 versions = read_inputs(inputs, report)
             local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
-            if not dry_run and (local_only.has_tag or local_only.unprotected_entries()):
+            if local_only.may_have_jobs_to_protect():
                 # A server that starts for a dry run continues no job, so it uploads none before that has the tag.
                 with opened(dry_run=True) as server:
                     local_only.protect_earlier_jobs(server)
+                    local_only.ask_server(server)
             with opened(dry_run=dry_run) as server:
                 writer = Writer(manifest, server.client, formats, with_files=not is_printed)
                 _parse(
@@ -181,8 +182,7 @@ def _parse(
         _carry_out(decisions, jobs, server, manifest, report)
         report.summary(read_rate(sample).usd_per_credit, is_server_temporary=server.is_temporary)
     if not dry_run or not local_only.has_tag:
-        deletion = local_only.describe_deletion(server)
-        report.local_only_summary(has_tag=local_only.has_tag, is_enforced=server.enforces_local_only, deletion=deletion)
+        local_only.summarize(server)
 
 
 def _carry_out(

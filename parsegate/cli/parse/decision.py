@@ -85,7 +85,7 @@ class Action(Enum):
     KEEP = auto()
     """Leave the written result as it is."""
     REFUSE = auto()
-    """Report the input as failed, because submitting it would pay twice or lose a paid result."""
+    """Report the input as failed, because going on would pay twice, lose a paid result or give a wrong one."""
 
 
 class Reason(Enum):
@@ -200,6 +200,8 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
 
 def decide_for_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decision:
     """Choose what to do when a submission's idempotency key brings back a job that the record does not have."""
+    if job.is_routed and _has_other_routing(job, run):
+        return Decision(Action.REFUSE, Reason.OTHER_ROUTING)  # With ``--document-id``, no key gives another job.
     if _is_retryable(job, run):
         return Decision(Action.RETRY, Reason.FAILED, job)
     if job.is_outdated:

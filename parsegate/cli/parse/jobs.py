@@ -43,9 +43,13 @@ OUTDATED_WARNING: Final = (
     "--retry-failed parses them again, and pays only for those that now need the provider."
 )
 PAID_RESULT_STAYS: Final = (
-    "Its paid result lacks a format or pages that this run asks for. It stays, because a local or simulated result "
-    "never replaces a paid one. Parse it with LlamaParse, or use another output folder."
+    "Its paid result has other options, pages or formats than this run asks for. It stays, because this run would "
+    "only replace it with a local or simulated one. Parse it with LlamaParse, or use another output folder."
 )
+_REFUSALS: Final = {
+    Reason.WOULD_LOSE_PAID_RESULT: PAID_RESULT_STAYS,
+    Reason.OTHER_ROUTING: "Its document was parsed with routing, which is now off. Use another --document-id.",
+}
 
 
 class Unchanged(Exception):
@@ -99,6 +103,8 @@ class Jobs:
             )
         if facts.jobs and is_redo(facts.jobs[0], entry):
             entry.origin = self._server.origin
+        if decision.action is not Action.REFUSE:
+            self._cancel_if_waiting(task.replaces)
         return self._carry_out(task, decision)
 
     def check(self, task: Task) -> Job:
@@ -156,9 +162,7 @@ class Jobs:
                     task.entry.warnings.append(OUTDATED_WARNING)
                 raise Unchanged
             case Action.REFUSE:
-                if decision.reason is Reason.WOULD_LOSE_PAID_RESULT:
-                    raise FileFailed(PAID_RESULT_STAYS)
-                raise FileFailed(self._describe_other_server(task.entry))
+                raise FileFailed(_REFUSALS.get(decision.reason) or self._describe_other_server(task.entry))
 
     def _submit(self, task: Task, decision: Decision) -> Job:
         entry = task.entry
@@ -166,7 +170,7 @@ class Jobs:
             entry.generation += 1  # The request is the same as before, so its key would bring back the same job.
         entry.forget_job()
         self._writer.check(entry)
-        self._cancel_if_waiting(task.replaces if decision.job is None else decision.job.job_id)
+        self._cancel_if_waiting(None if decision.job is None else decision.job.job_id)
         job = self._send_with_usable_key(task)
         if job.correlation_id == task.correlation_id:
             task.is_new = True
@@ -202,7 +206,7 @@ class Jobs:
         source = self._find_copy(task)
         if source is None:
             raise FileFailed("The result that it needs changed during this run. Run the command again.")
-        self._cancel_if_waiting(task.replaces if decision.job is None else decision.job.job_id)
+        self._cancel_if_waiting(None if decision.job is None else decision.job.job_id)
         if source.job_id != task.entry.job_id:
             task.entry = task.entry.with_job_of(source)
         self._writer.copy(source, task.entry)

@@ -12,17 +12,18 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from domain.job.local_only import has_local_only_tag
-from domain.job.states import WAITING
+from domain.job.states import FINAL, WAITING, JobState
 from parsegate.cli.parse.inputs import URL_SOURCE, Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Version, read_input
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError
 
 UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
 MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
+UNFINISHED_STATES: Final = ",".join(state.value for state in JobState if state not in FINAL)
 MAX_NAMED_JOBS: Final = 10
 """More ids would make the advice too long to read."""
 
@@ -69,21 +70,27 @@ class LocalOnly:
 
     def ask_server(self, server: Server) -> None:
         """Add the inputs whose content, or whose earlier version, has the tag on the server."""
+        checked = {entry.content for entry in self._unprotected_entries()}  # by `protect_earlier_jobs`
         others = [item for item in self._contents if item not in self.inputs]
         recorded = self._recorded(others)
-        contents = [*map(self._content, others), *(entry.content for entry in recorded.values())]
-        documents = server.find_local_only(file_hashes(contents))
-        tagged = {document["sha256"] for document in documents or ()}
-        for item, entry in recorded.items():
-            if documents is None or item.is_url:
-                job = server.find_job(str(entry.job_id))
-                if job is not None and job.is_local_only:
-                    tagged.add(entry.content)
+        contents = {item: self._content(item) for item in others}
+        job_ids = find_tagged_jobs(server, contents, [entry.content for entry in recorded.values()])
+        if job_ids is None:
+            # An older server shows the tag only on a job.
+            jobs = ((entry, server.find_job(str(entry.job_id))) for entry in recorded.values())
+            tagged = {entry.content for entry, job in jobs if job is not None and job.is_local_only}
+        else:
+            tagged = set(job_ids)
         known = [item for item in others if self._content(item) in tagged]
         self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
-        self._protect(self.unprotected_entries(), server)
+        self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
 
-    def unprotected_entries(self) -> list[Entry]:
+    def may_have_jobs_to_protect(self) -> bool:
+        """Whether an earlier job may need the tag, and so must get it before a server continues that job."""
+        has_unfinished_job = any(entry.is_unfinished for entry in self._recorded(self._contents).values())
+        return not self._dry_run and (self.has_tag or has_unfinished_job or bool(self._unprotected_entries()))
+
+    def _unprotected_entries(self) -> list[Entry]:
         """Return the entries whose jobs are for local-only content, but are not known to have the tag."""
         entries = [] if self._dry_run else self._manifest.local_only_entries()
         return [entry for entry in entries if not entry.is_local_only]
@@ -96,36 +103,60 @@ class LocalOnly:
 
     def _protect(self, entries: Sequence[Entry], server: Server, more_contents: Collection[str] = ()) -> None:
         """Tag the entries' documents, and the user's others with the same content. This never parses or pays."""
-        hashes = file_hashes([*more_contents, *(entry.content for entry in entries)])
+        hashes = _file_hashes([*more_contents, *(entry.content for entry in entries)])
         document_ids = sorted({str(entry.document_id) for entry in entries})
-        documents = server.tag_local_only(hashes, document_ids, self._user_id)
+        documents = [
+            document
+            for user_id in (self._users(server) if hashes or document_ids else ())
+            for document in server.tag_local_only(hashes, document_ids, user_id)
+        ]
         tagged = {document["document_id"] for document in documents}
         names = {content: item.shown for item, content in self._contents.items()}
         sources = {item.source: item.shown for item in self._contents}
-        uploads = {
-            names[document["sha256"]]: UPLOADED
-            for document in documents
-            if document["was_uploaded"] and document["sha256"] in names and not server.is_trial
-        }
+        uploaded = [document for document in documents if document["was_uploaded"] and not server.is_trial]
+        uploads = {names[document["sha256"]]: UPLOADED for document in uploaded if document["sha256"] in names}
         for entry in entries:
             name = sources.get(entry.source) or names.get(entry.content, entry.label)
-            if entry.document_id not in tagged:
-                self._check_untagged(entry, name, server)
-            elif not entry.is_local_only and not entry.is_kept:
-                self._report.say(f"protected {name}")
-            if entry.is_paid:
-                uploads[name] = UPLOADED
-            elif entry.document_id not in tagged and entry.origin > Origin.SIMULATOR and not entry.is_all_local:
-                uploads.setdefault(name, MAYBE_UPLOADED)
-            entry.is_local_only = True
+            if entry.document_id in tagged:
+                if not entry.is_local_only and not entry.is_kept:
+                    self._report.say(f"protected {name}")
+                if any(document["document_id"] == entry.document_id for document in uploaded):
+                    uploads[name] = UPLOADED
+                entry.is_local_only = True
+            else:
+                if entry.origin > Origin.SIMULATOR and not entry.is_all_local:
+                    uploads.setdefault(name, MAYBE_UPLOADED)
+                entry.is_local_only = self._check_is_harmless(entry, name, server)
             self._manifest.save(entry)
-        for name, upload in uploads.items():
+        for name, upload in uploads.items() if self.has_tag else ():
             self._report.note(f"warning   {name}: {upload}")
 
-    def describe_deletion(self, server: Server) -> str:
-        """Say how to delete the server's tagged documents of this run's inputs. Empty if there are none."""
-        documents = server.find_local_only(file_hashes(map(self._content, self.inputs)))
-        return describe_deletion([document["job_id"] for document in documents or ()])
+    def _users(self, server: Server) -> set[str | None]:
+        """Whose documents get the tag. The command's own server would continue every user's unfinished jobs."""
+        unfinished = server.client.jobs(state=UNFINISHED_STATES) if server.is_temporary else ()
+        return {self._user_id, *(job.raw["user_id"] for job in unfinished)}
+
+    def summarize(self, server: Server) -> None:
+        """Say how many inputs stayed local. With the tag, say how far it reaches, and otherwise how to lift it."""
+        contents = {item: content for item, content in self._contents.items() if item in self.inputs}
+        job_ids = {} if server.is_scratch else find_tagged_jobs(server, contents) or {}
+        items = [item for item in contents if item.shown not in self._report.unprotected_names]
+        if not items:
+            return
+        say = self._report.say
+        if not server.enforces_local_only:
+            self._report.note("This server is too old to enforce the tag local-only. Upgrade it, and run this again.")
+        elif self.has_tag:
+            say(f"Protected from upload by the tag local-only: {count(len(items), 'document')}.")
+            if unknown := sum(contents[item] not in job_ids for item in items):
+                say(f"For {unknown:,} of them, that holds only for this output folder: the server has no document.")
+        else:
+            say(f"Not sent to LlamaParse, because of an earlier tag local-only: {count(len(items), 'document')}.")
+            documents = sorted({job_id for ids in job_ids.values() for job_id in ids})
+            steps = [describe_deletion(documents, server)] if documents else []
+            if not self._report.is_printed:
+                steps.append("use another output folder")
+            say(f"To lift that, {', and '.join(steps)}.")
 
     def _add(self, known: Sequence[Input]) -> None:
         """Add inputs and their copies, and record them with their current path and content."""
@@ -156,34 +187,51 @@ class LocalOnly:
         entries = {item: self._manifest.by_source(item.source) for item in inputs}
         return {item: entry for item, entry in entries.items() if entry is not None and entry.job_id is not None}
 
-    def _check_untagged(self, entry: Entry, name: str, server: Server) -> None:
-        """Report a job that the server did not tag, unless it is deleted. Cancel it if it has not started."""
+    def _check_is_harmless(self, entry: Entry, name: str, server: Server) -> bool:
+        """Whether a job that the server did not tag needs no tag. Otherwise report it, and cancel it if it waits."""
         jobs = server.jobs_of(entry.document_id)
-        if not jobs and server.is_other(entry.server) and entry.origin != Origin.SIMULATOR:
-            message = f"Its job {entry.job_id} is on another server ({entry.server}), where it is not protected."
-            self._report.unprotected(name, message)
-        if not jobs or jobs[0].is_local_only:
-            return
-        if jobs[0].state in WAITING:
-            with contextlib.suppress(APIError):
-                server.client.cancel(jobs[0].job_id)
-        self._report.unprotected(
-            name,
-            "The server is too old to tag its earlier job, or this token may not, so a retry or a redo could upload "
-            f"it. Remove it with 'parsegate jobs delete {jobs[0].job_id}'.",
-        )
+        if not jobs:
+            if not server.is_other(entry.server) or entry.origin == Origin.SIMULATOR:
+                return True
+            problem = f"Its job {entry.job_id} is on another server ({entry.server}), where it is not protected."
+        elif jobs[0].is_local_only:
+            return True
+        else:
+            if jobs[0].state in WAITING:
+                with contextlib.suppress(APIError):
+                    server.client.cancel(jobs[0].job_id)
+            problem = (
+                "The server is too old to tag its earlier job, or this token may not, so a retry or a redo could "
+                f"upload it. Remove it with 'parsegate jobs delete {jobs[0].job_id}'."
+            )
+        self._report.unprotected(name, problem, is_failure=self.has_tag)
+        return False
 
 
-def describe_deletion(job_ids: Sequence[str]) -> str:
-    """Say how to delete the documents that have the tag. Empty if there are none."""
-    if not job_ids:
-        return ""
+def find_tagged_jobs(
+    server: Server, contents: Mapping[Input, str], more_contents: Iterable[str] = ()
+) -> dict[str, list[str]] | None:
+    """For each content that has the tag on the server, return its documents' jobs. None if the server is too old."""
+    urls = {item.location: content for item, content in contents.items() if item.is_url}
+    documents = server.find_local_only(_file_hashes([*contents.values(), *more_contents]), list(urls))
+    if documents is None:
+        return None
+    job_ids: dict[str, list[str]] = {}
+    for document in documents:
+        content = urls.get(document.get("source_url", ""), document["sha256"])
+        job_ids.setdefault(content, []).append(document["job_id"])
+    return job_ids
+
+
+def describe_deletion(job_ids: Sequence[str], server: Server) -> str:
+    """Say how to delete the documents that have the tag."""
     command = f"parsegate jobs delete {' '.join(job_ids[:MAX_NAMED_JOBS])}"
     rest = len(job_ids) - MAX_NAMED_JOBS
     more = f" and {rest:,} more, which the next run names" if rest > 0 else ""
-    return f"delete the documents that have the tag ('{command}'{more})"
+    start = "start 'parsegate up' and " if server.is_temporary else ""
+    return f"{start}delete the documents that have the tag ('{command}'{more})"
 
 
-def file_hashes(contents: Iterable[str]) -> list[str]:
+def _file_hashes(contents: Iterable[str]) -> list[str]:
     """The contents that are a file's hash."""
     return sorted({content for content in contents if content and not content.startswith(URL_SOURCE)})

@@ -74,7 +74,7 @@ class Entry:
         filename: the name that the job's file had, if the entry took its result from another input.
         selection: the pages that the job was asked for. Earlier releases did not say.
         is_all_local: none of the result's pages came from the provider, although `origin` may name it.
-        is_local_only: the job has the tag, or a run has reported that it cannot get it.
+        is_local_only: the job has the tag, or needs none because the server has deleted it.
     """
 
     name: str
@@ -219,7 +219,7 @@ class Manifest:
 
     def is_local_only(self, source: str, label: str, content: str) -> bool:
         """Whether an input is one that must not be uploaded, or a copy, a later version or a moved version of one."""
-        if self._run("SELECT 1 FROM local_only WHERE source = ? OR content = ?", os.fsencode(source), content):
+        if self._run("SELECT 1 FROM local_only WHERE source = ? OR content = ?", os.fsencode(source), content or None):
             return True
         namesakes = self._run("SELECT source FROM local_only WHERE label = ?", os.fsencode(label))
         return any(os.path.isabs(path) and not os.path.exists(path) for (path,) in namesakes)

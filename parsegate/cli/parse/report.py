@@ -52,11 +52,12 @@ class Report:
 
     def __init__(self, folder: Path | None, formats: Sequence[str]) -> None:
         self._folder, self._formats = folder, formats
+        self.unprotected_names: set[str] = set()
+        self.is_printed = folder is None
         self._counts: Counter[str] = Counter()
         self._stand_ins: Counter[str] = Counter()
         self._wait_messages: set[str] = set()
         self._local_only: set[str] = set()
-        self._unprotected: set[str] = set()
         self._usd = self._deferred_usd = Decimal(0)
         self._saved_credits = Decimal(0)
         self._bar: Progress | None = None
@@ -64,7 +65,7 @@ class Report:
     @property
     def is_success(self) -> bool:
         """Whether every input has its result, and the protection that was asked for."""
-        return not self._counts["failed"] and not self._counts["deferred"] and not self._unprotected
+        return not any(self._counts[outcome] for outcome in ("failed", "deferred", "unprotected"))
 
     def say(self, text: str, *, err: bool = False) -> None:
         err = err or self._folder is None
@@ -129,10 +130,11 @@ class Report:
         """Count an input that must not be uploaded."""
         self._local_only.add(name)
 
-    def unprotected(self, name: str, message: str) -> None:
+    def unprotected(self, name: str, message: str, *, is_failure: bool) -> None:
         """Report a local-only input with an earlier job that could still be uploaded."""
         self.note(f"warning   {name}: {message}")
-        self._unprotected.add(name)
+        self.unprotected_names.add(name)
+        self._counts["unprotected"] += is_failure
 
     def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
         """Report a job that waits for budget. A split job has already paid `usd` for its first pages."""
@@ -146,25 +148,6 @@ class Report:
         if kind and kind not in self._wait_messages:
             self._wait_messages.add(kind)
             self.note(f"waiting   {name}: {message}")
-
-    def local_only_summary(self, *, has_tag: bool, is_enforced: bool, deletion: str) -> None:
-        """Say how many inputs are local-only. Only a run that `has_tag` has checked all their earlier jobs.
-
-        Args:
-            deletion: how to delete the documents that have the tag, if there are any.
-        """
-        names = self._local_only - self._unprotected
-        if not names:
-            return
-        documents = count(len(names), "document")
-        if not is_enforced:
-            self.note("This server is too old to enforce the tag local-only. Upgrade it, and run this with the tag.")
-        elif has_tag:
-            self.say(f"Protected from upload by the tag local-only: {documents}.")
-        else:
-            steps = filter(None, [deletion, None if self._folder is None else "use another output folder"])
-            self.say(f"Not sent to LlamaParse, because of an earlier tag local-only: {documents}.")
-            self.say(f"To lift that, {', and '.join(steps)}.")
 
     def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool) -> None:
         order = ("parsed", "fetched", "copied", "unchanged", "incomplete", "deferred", "failed")

@@ -17,7 +17,7 @@ from parsegate_local.pool import ParserInternalError, ParserPool
 _CLUTTER_NAMES: Final = (
     r"\..*",
     # Windows: thumbnails, folder settings, deleted files, and a download's origin as WSL shows it.
-    r"(eh)?thumbs\.db(:encryptable)?|desktop\.ini|\$recycle\.bin|recycler|system volume information",
+    r"(eh)?thumbs\.db(:encryptable)?|desktop\.ini|\$recycle\.bin|(?-i:RECYCLER)|system volume information",
     r".*[:\uf03a]zone\.identifier",
     # Office's lock files and temporary files, editors' backups, and unfinished downloads.
     r"~\$.*|~.*\.tmp|(ppt[0-9a-f]{1,4}|[0-9a-f]{8})\.tmp|.*~|.*\.crdownload|.*\.\w{2,4}\.part",

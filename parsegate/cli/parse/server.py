@@ -46,6 +46,7 @@ class Server:
         is_temporary: it stops when this command ends.
         parser: what parses its documents, in words.
         is_trial: it uses the trial's data.
+        is_scratch: its data is deleted when this command ends.
         verifies_pages: its local parser is known to verify pages.
         enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
     """
@@ -56,6 +57,7 @@ class Server:
     origin: Origin
     parser: str
     is_trial: bool = False
+    is_scratch: bool = False
     verifies_pages: bool = False
     enforces_local_only: bool = False
 
@@ -75,9 +77,11 @@ class Server:
         """Return a document's jobs, newest first."""
         return [Job.from_json(job.raw) for job in self.client.jobs(document_id=document_id)]
 
-    def find_local_only(self, hashes: Sequence[str]) -> list[Mapping[str, Any]] | None:
-        """Return the local-only documents that have one of these contents, or None if the server is too old to say."""
-        return self._post_in_batches("/v1/local-only/search", "sha256", hashes)
+    def find_local_only(self, hashes: Sequence[str], urls: Sequence[str]) -> list[Mapping[str, Any]] | None:
+        """Return the local-only documents with one of these contents or URLs. None if the server is too old to say."""
+        by_content = self._post_in_batches("/v1/local-only/search", "sha256", hashes)
+        by_url = self._post_in_batches("/v1/local-only/search", "source_urls", urls)
+        return None if by_content is None or by_url is None else by_content + by_url
 
     def tag_local_only(
         self, hashes: Sequence[str], document_ids: Sequence[str], user_id: str | None
@@ -124,7 +128,8 @@ def open_server(
         parsegate_client.ParsegateError: the server is unreachable or rejects the token.
     """
     with contextlib.ExitStack() as stack:
-        name, is_temporary = str(settings.data_dir.resolve()), False
+        name = str(settings.data_dir.resolve())
+        is_temporary = is_scratch = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
@@ -135,6 +140,7 @@ def open_server(
                 note(f"{settings.data_dir} has unfinished work for LlamaParse, so this run keeps no jobs there.")
                 settings = stack.enter_context(_scratch_settings(settings))
                 name = str(settings.data_dir)
+                is_scratch = True
                 is_temporary = stack.enter_context(_local_server(settings, start, dry_run, note))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = client.request("GET", "/v1/mode").json()
@@ -153,6 +159,7 @@ def open_server(
             origin=origin,
             parser=parser,
             is_trial=is_trial,
+            is_scratch=is_scratch,
             verifies_pages=is_temporary and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),
         )

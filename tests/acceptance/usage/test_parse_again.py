@@ -105,3 +105,12 @@ def test_flags_that_cannot_change_a_result_pay_nothing(site):
     assert "1 parsed, 1 unchanged" in user.parse("--max-pages", "9")
     assert "2 unchanged" in user.parse()
     assert "2 parsed" in user.parse("--max-pages", "1")
+
+
+def test_going_back_to_an_earlier_tier_cancels_the_waiting_job(site):
+    pdf("in/a.pdf")
+    user = User(site, 10)
+    user.parse()
+    user.parse("--tier", "agentic", status=1)
+    user.parse()
+    assert [job["state"] for job in user.jobs()] == ["cancelled", "completed"]

@@ -2,7 +2,10 @@
 
 import shutil
 import sqlite3
+import threading
 from contextlib import closing
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from uuid import uuid4
 
@@ -112,3 +115,47 @@ def test_an_older_server_gets_no_local_only_file_and_nothing_is_called_protected
     assert "1 unchanged, 1 failed" in done.output
     assert "protected in" not in done.output
     assert "Protected" not in done.output
+
+
+def test_a_job_that_a_trial_could_not_tag_gets_the_tag_before_the_next_live_run(simulator):
+    pdf("in/a.pdf", 2), pdf("in/b.pdf", 2)
+    parse(*FOLDERS, environment=real(simulator, "0.01") | at_noon(), status=1)
+    parse(*FOLDERS, *TAG, "--simulator", status=1)
+    parse(*FOLDERS, environment=real(simulator) | at_noon())
+    assert uploads(simulator.base_url) == 1
+
+
+def test_the_commands_own_server_does_not_upload_a_tagged_file_for_another_user(simulator):
+    pdf("in/a.pdf", 2), pdf("in/b.pdf", 2)
+    parse(*FOLDERS, "--user-id", "ann", environment=real(simulator, "0.01") | at_noon(), status=1)
+    parse("in", "-o", "other", *TAG, environment=real(simulator) | at_noon())
+    assert uploads(simulator.base_url) == 1
+
+
+def test_a_tagged_url_stays_local_without_its_output_folder(site):
+    pdf("site/a.pdf")
+    uploaded = uploads(site.provider.base_url)
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory="site")) as files:
+        threading.Thread(target=files.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{files.server_port}/a.pdf"
+        site.parse(url, "-o", "out", *TAG)
+        assert "jobs delete" in site.parse(url)
+        files.shutdown()
+    assert uploads(site.provider.base_url) == uploaded
+
+
+def test_a_tag_that_the_server_cannot_keep_is_said_to_hold_only_for_this_folder(site):
+    pdf("in/a.pdf")
+    site.parse(*FOLDERS)
+    site.http.delete(f"/v1/documents/{site.jobs()[0]['job_id']}").raise_for_status()
+    assert "only for this output folder" in site.parse(*FOLDERS, *TAG)
+
+
+def test_an_empty_tagged_file_does_not_protect_other_empty_files(site):
+    Path("in").mkdir()
+    Path("in/a.pdf").touch()
+    site.parse(*FOLDERS, *TAG, status=1)
+    Path("in/b.pdf").touch()
+    site.parse(*FOLDERS, status=1)
+    pdf("in/b.pdf")
+    assert "local-only" not in site.parse(*FOLDERS, status=1)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from domain.settings import Routing
 from tests.integration.folders.history import Request
 from tests.integration.folders.outputs import read_outputs
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -96,3 +97,11 @@ def test_inputs_that_are_copied_with_their_output_folder_keep_their_names(histor
         site.run("parse", "in", "-o", "out")
     shutil.copytree("first", "second")
     assert "1 unchanged" in site.run("parse", "second/in", "-o", "second/out").output
+
+
+def test_local_pages_do_not_pass_for_the_providers_under_the_same_document_id(history, site):
+    history.write("in/a.pdf")
+    arguments = ("parse", "in", "-o", "out", "--document-id", Path.cwd().name)
+    site.run(*arguments, routing=Routing.AUTO)
+    assert site.run(*arguments).status == 1
+    assert site.run(*arguments, routing=Routing.AUTO).status == 0

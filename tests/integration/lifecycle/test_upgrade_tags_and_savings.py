@@ -32,5 +32,5 @@ def test_only_requested_tags_count_and_the_saving_is_the_true_difference(kind, r
             found = http.post("/v1/local-only/search", json={"sha256": list(names)}).json()["documents"]
             usage = http.get("/v1/usage").json()
         close_connection()
-    assert {names[document["sha256"]] for document in found} == {"local.pdf", "tagged.txt"}
+    assert {names[document["sha256"]] for document in found} == {"local.pdf", "tagged.txt", "parsed.csv"}
     assert (usage["saved_credits"], usage["privacy_cost_credits"]) == (20, 10)

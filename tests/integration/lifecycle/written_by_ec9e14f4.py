@@ -26,6 +26,10 @@ def write_tagged(office):
     office.process(files["local.pdf"], "local.pdf", {"Parsegate-Model": "local"}).raise_for_status()
     upload = {"file": ("tagged.txt", files["tagged.txt"])}
     office.http.post("/v1/documents", files=upload, data={"tags": "local-only"}).raise_for_status()
+    files["parsed.csv"] = b"a,b\n1,2\n"  # as `parse --mode local --tag local-only` sends it
+    fields = {"tags": "local-only", "mode": "mock"}
+    upload = {"file": ("parsed.csv", files["parsed.csv"])}
+    office.http.post("/v1/documents", files=upload, data=fields, headers={"Idempotency-Key": "k"}).raise_for_status()
     return {sha256(content).hexdigest(): name for name, content in files.items()}
 
 
