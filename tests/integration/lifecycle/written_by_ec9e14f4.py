@@ -6,10 +6,12 @@ Arguments: the database URL, the data folder and the simulator's URL. Prints the
 import json
 import sys
 from contextlib import nullcontext
+from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
 from types import SimpleNamespace
 
+from models.admin.tokens import TokenScope, create_token
 from models.db.database import open_database
 from models.migrations import migrate
 from tests.support import serving_site
@@ -29,7 +31,9 @@ def write_tagged(office):
     files["parsed.csv"] = b"a,b\n1,2\n"  # as `parse --mode local --tag local-only` sends it
     fields = {"tags": "local-only", "mode": "mock"}
     upload = {"file": ("parsed.csv", files["parsed.csv"])}
-    office.http.post("/v1/documents", files=upload, data=fields, headers={"Idempotency-Key": "k"}).raise_for_status()
+    token = create_token("parse", TokenScope.ADMIN, now=datetime.now(UTC))
+    headers = {"Authorization": f"Bearer {token}", "Idempotency-Key": "parse-1"}
+    office.http.post("/v1/documents", files=upload, data=fields, headers=headers).raise_for_status()
     return {sha256(content).hexdigest(): name for name, content in files.items()}
 
 
