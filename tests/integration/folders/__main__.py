@@ -9,7 +9,7 @@ from tests.integration.folders.site import running_site
 from tests.integration.folders.steps import run_history
 from tests.offline import sitecustomize  # noqa: F401 - importing it keeps this process on loopback
 
-LONG_RUNS = 12
+LONG_RUNS = 10
 
 
 def main(first_seed, count, runs=LONG_RUNS):

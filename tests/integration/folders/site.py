@@ -69,13 +69,13 @@ def _stamping(build_result):
 
 
 class Site:
-    """One installation, with a gateway for each value of PARSEGATE_ROUTING."""
+    """One installation, whose key and routing setting can change between runs."""
 
-    def __init__(self, world, gateways):
+    def __init__(self, world, gateway):
         self.world = world
-        self.gateways = gateways
-        self.token = gateways[Routing.PROVIDER].token(TokenScope.ADMIN)
-        self.http = gateways[Routing.PROVIDER].http
+        self.gateway = gateway
+        self.token = gateway.token(TokenScope.ADMIN)
+        self.http = gateway.http
         self.http.headers["Authorization"] = f"Bearer {self.token}"
 
     @property
@@ -86,6 +86,11 @@ class Site:
         """Without a key, a server is in local mode."""
         self.world.mode = Mode.REAL if has_key else Mode.MOCK
         self.http.put("/v1/mode", json={"mode": self.world.mode.value}).raise_for_status()
+
+    def connect(self, routing):
+        """Set PARSEGATE_ROUTING as a restart would, and return the settings that lead a command here."""
+        object.__setattr__(self.gateway.dependencies.settings, "routing", routing)
+        return {"PARSEGATE_URL": self.gateway.url, "PARSEGATE_TOKEN": self.token}
 
     def provider_jobs(self):
         return list(self.world.simulator.simulator.jobs)
@@ -110,10 +115,9 @@ class Site:
     def run(self, *arguments, routing=Routing.PROVIDER, kill_at=None):
         """Run a command. With `kill_at`, only that many of its writes to the folder or the server happen."""
         outcome = Outcome()
-        environment = {"PARSEGATE_URL": self.gateways[routing].url, "PARSEGATE_TOKEN": self.token}
         with pytest.MonkeyPatch.context() as patch:
             self._watch(patch, outcome, kill_at)
-            done = CliRunner().invoke(cli, arguments, env=environment)
+            done = CliRunner().invoke(cli, arguments, env=self.connect(routing))
             for thread in threading.enumerate():
                 if thread.name == "parse":
                     thread.join()
@@ -186,13 +190,10 @@ def running_site(folder: Path):
         stack.callback(simulator.stop)
         stack.enter_context(state_of("sqlite", folder))
         world = stack.enter_context(world_of(simulator, folder))
-        gateways = {}
-        for routing in Routing:
-            gateway = running_gateway(
-                folder / "store",
-                settings=world.services.settings.model_copy(update={"routing": routing}),
-                publisher=lambda _: RecordingPublisher(world.queue, world.queue),
-                clock=world.now,
-            )
-            gateways[routing] = stack.enter_context(gateway)
-        yield Site(world, gateways)
+        gateway = running_gateway(
+            folder / "store",
+            settings=world.services.settings,
+            publisher=lambda _: RecordingPublisher(world.queue, world.queue),
+            clock=world.now,
+        )
+        yield Site(world, stack.enter_context(gateway))

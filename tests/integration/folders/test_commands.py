@@ -45,7 +45,7 @@ def test_bytes_with_the_tag_are_not_uploaded_until_the_advice_is_followed(histor
 def test_another_tenants_tag_does_not_keep_a_file_local(history, site, monkeypatch):
     history.write("in/a.pdf")
     history.parse(Request(has_tag=True))
-    monkeypatch.setattr(site, "token", next(iter(site.gateways.values())).token(tenant="other"))
+    monkeypatch.setattr(site, "token", site.gateway.token(tenant="other"))
     assert site.run("parse", "in", "-o", "other").status == 0
     assert read_outputs("other")[Path("other/a.md")].is_all_paid
 

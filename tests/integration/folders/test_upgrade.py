@@ -22,11 +22,8 @@ def release(request, tmp_path_factory):
 
 
 def parse_with_release(release, site, setting):
-    environment = environment_without_settings() | {
-        "PARSEGATE_URL": site.gateways[setting].url,
-        "PARSEGATE_TOKEN": site.token,
-        "PYTHONPATH": f"{release}{os.pathsep}{os.environ['PYTHONPATH']}",
-    }
+    environment = environment_without_settings() | site.connect(setting)
+    environment["PYTHONPATH"] = f"{release}{os.pathsep}{os.environ['PYTHONPATH']}"
     with subprocess.Popen([sys.executable, "-m", "parsegate", *ARGUMENTS], env=environment) as process:
         until(lambda: site.finish_jobs() or process.poll() is not None, 120)
     assert process.returncode == 0
