@@ -13,6 +13,7 @@ from typing import Any, BinaryIO, Final
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from parsegate_local.classifier.graphics import ArtworkCounter, Graphics, judge_graphics
+from parsegate_local.classifier.misreadings import has_interrupted_sentence, has_joined_values, has_line_numbers
 from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
 from parsegate_local.file_kind import file_kind
 from parsegate_local.pdf.bookmarks import read_bookmarks
@@ -179,4 +180,8 @@ def _reason(evidence: Evidence, draft: Draft, graphics: Graphics) -> PageReason:
         found.add(PageReason.FORMULA)
     if is_garbled(text):
         found.add(PageReason.GARBLED)
+    if has_joined_values(draft.parts):
+        found.add(PageReason.TABLE)
+    if has_line_numbers(lines) or has_interrupted_sentence(draft.parts):
+        found.add(PageReason.LAYOUT)
     return next((reason for reason in _MOST_TELLING_FIRST if reason in found), PageReason.PLAIN_TEXT)

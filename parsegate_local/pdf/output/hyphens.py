@@ -19,6 +19,8 @@ _LAST_PART: Final = re.compile(r"[^\W\d_]+$")
 _FIRST_PART: Final = re.compile(r"[^\W\d_]+")
 _ADDRESS: Final = re.compile(r"@|\w\.\w+/")
 _CONJUNCTIONS: Final = {"en": {"and", "or"}, "de": {"und", "oder", "bzw", "sowie", "bis", "als"}}
+_ANY_CONJUNCTIONS: Final = frozenset({"and", "or", "und", "oder", "en", "of", "och", "og", "eller", "ja"})
+"""Also those of Dutch and the Nordic languages, which suspend hyphens too, but have no word list here."""
 _HYPHENATING_LANGUAGES: Final = frozenset({"en", "fr", "pt"})
 """They often join two words with a hyphen. Elsewhere, two words are as likely the parts of an unlisted one."""
 _GERMAN_ADJECTIVE: Final = re.compile(
@@ -131,17 +133,21 @@ class Vocabulary:
         parts = _parts(before, after)
         return parts is not None and self.knows("".join(parts))
 
+    def seems_added(self, line: Line) -> bool:
+        """Whether the hyphen at the end of a line is drawn like those that the program added."""
+        return line.words[-1].hyphen_form in self._added_forms
+
     def judge(self, before: str, after: str, line: Line) -> Hyphen:
         """Judge the hyphen between the last word of `line`, given without it, and the first word of the next line."""
         hyphen = self._judge_by_words(before, after, has_space=line.ends_with_space)
         form = line.words[-1].hyphen_form
-        if hyphen is Hyphen.LIKELY_DROPPED and form in self._added_forms:
+        if hyphen is Hyphen.LIKELY_DROPPED and self.seems_added(line):
             return Hyphen.DROPPED
-        if hyphen is Hyphen.KEPT and form in self._added_forms:
+        if hyphen is Hyphen.KEPT and self.seems_added(line):
             return Hyphen.LIKELY_KEPT  # the words and the drawing disagree
         if hyphen in {Hyphen.LIKELY_DROPPED, Hyphen.LIKELY_KEPT} and self._added_forms and form == PLAIN_HYPHEN:
-            return Hyphen.KEPT
-        return hyphen
+            hyphen = Hyphen.KEPT
+        return Hyphen.LIKELY_KEPT if hyphen is Hyphen.KEPT and after in _ANY_CONJUNCTIONS else hyphen
 
     def _judge_by_words(self, before: str, after: str, *, has_space: bool) -> Hyphen:
         parts = _parts(before, after)

@@ -129,6 +129,7 @@ class Joiner:
         if end.before.endswith(HYPHENS):
             # Some programs hyphenate the words in an address too.
             self.has_guessed |= self.vocabulary.knows_joined(end.before[:-1], end.after)
+            self.has_guessed |= self.vocabulary.seems_added(end.line)
             return Joint.NOTHING
         verdict = continues_address(end.before, end.after, is_line_full=end.is_full)
         if verdict is Continuation.UNSURE:

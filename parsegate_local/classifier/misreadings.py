@@ -1,0 +1,62 @@
+"""Signs in a page's arrangement that the parser has misread it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import pairwise, permutations
+from typing import Final
+
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.cells import cell_breaks
+from parsegate_local.pdf.layout.lines import Line, are_level
+from parsegate_local.pdf.layout.paragraphs import begins_in_lower_case, ends_clause
+
+_MAX_VALUE_WORDS: Final = 3
+"""A longer line is more likely a part of a sentence."""
+_NUMBERED_LINE: Final = re.compile(r"(\d{1,4}) (.)")
+_MIN_FULL_LINE_WORDS: Final = 8
+"""With fewer, a numbered line may be an item of a list."""
+_MIN_NUMBERS_IN_SENTENCES: Final = 2
+"""A single one may be chance."""
+
+
+def has_joined_values(parts: Sequence[Block | Table]) -> bool:
+    """Whether short lines in a cell were joined, although each stands beside a separate line of another cell."""
+    for table in (part for part in parts if isinstance(part, Table)):
+        breaks = cell_breaks(table)
+        for row in table.rows:
+            cells = [cell for cell in row if len(cell) > 1 and all(map(_is_short, cell))]
+            for apart, joined in permutations(cells, 2):
+                are_paired = len(apart) == len(joined) and all(map(are_level, apart, joined))
+                if are_paired and breaks.issuperset(apart[:-1]) and not breaks.issuperset(joined[:-1]):
+                    return True
+    return False
+
+
+def has_line_numbers(lines: Sequence[Line]) -> bool:
+    """Whether numbers that count the lines were left in the middle of sentences."""
+    count = 0
+    for upper, lower in pairwise(lines):
+        first, second = _NUMBERED_LINE.match(upper.text), _NUMBERED_LINE.match(lower.text)
+        if first and second and int(second[1]) == int(first[1]) + 1:
+            count += second[2].islower() and len(upper.words) >= _MIN_FULL_LINE_WORDS and not ends_clause(upper)
+    return count >= _MIN_NUMBERS_IN_SENTENCES
+
+
+def has_interrupted_sentence(parts: Sequence[Block | Table]) -> bool:
+    """Whether a sentence runs on into the next column, and a box at the top of that was read in its middle."""
+    paragraphs = [part.lines for part in parts if isinstance(part, Block) and part.kind is Kind.PARAGRAPH]
+    is_open = False
+    for before, after in pairwise(paragraphs):
+        last, first = before[-1], after[0]
+        goes_on = begins_in_lower_case(first) and not _is_short(first)
+        if last.right < first.left and first.top < last.top:
+            is_open = not (_is_short(last) or ends_clause(last) or goes_on)
+        elif is_open and goes_on:
+            return True
+    return False
+
+
+def _is_short(line: Line) -> bool:
+    return len(line.words) <= _MAX_VALUE_WORDS
