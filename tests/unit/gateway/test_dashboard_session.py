@@ -264,6 +264,13 @@ def test_anonymous_request_redirects_to_login_with_next_path() -> None:
     }
 
 
+@pytest.fixture
+def fixed_buckets(monkeypatch):
+    """With a random key, two addresses share a bucket once in 4,096 runs."""
+    monkeypatch.setattr("secrets.token_bytes", bytes)
+
+
+@pytest.mark.usefixtures("fixed_buckets")
 def test_failed_log_ins_are_counted_by_address_and_forgotten() -> None:
     now = [30.0]
     failed = FailedLogins(lambda: now[0])
@@ -280,6 +287,7 @@ def test_failed_log_ins_are_counted_by_address_and_forgotten() -> None:
     assert failed.wait_s("192.0.2.1") == 0
 
 
+@pytest.mark.usefixtures("fixed_buckets")
 def test_one_network_of_ipv6_is_one_address() -> None:
     failed = FailedLogins(lambda: 0.0)
     for number in range(FailedLogins.MAX_FAILURES):
