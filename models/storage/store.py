@@ -62,7 +62,7 @@ class Store:
         self._reopen = partial(Store, url, spool=spool, patience_s=patience_s)
 
     def __reduce__(self) -> tuple[object, ...]:
-        """Another process opens the same store anew."""
+        """Another process opens the same store again."""
         return self._reopen, ()
 
     def check(self) -> None:

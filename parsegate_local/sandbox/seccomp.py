@@ -48,7 +48,7 @@ _ALLOWED: Final = (
 )
 """Each call's name, and its number on each of `ARCHITECTURES` that has it."""
 _FIRST_RECENT_CALL: Final = 424
-"""Calls from Linux 5.1 on, and those of x32, are said not to exist, so that libc falls back to an older one."""
+"""Calls from Linux 5.1 on, and those of x32, are reported as missing, so that libc falls back to an older one."""
 
 _NEW_NAMESPACE_OR_SIBLING: Final = 0x7E028000
 _SOCKET_TYPE_BITS: Final = 0xF
