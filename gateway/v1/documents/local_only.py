@@ -6,9 +6,9 @@ from typing import Annotated, Final
 from uuid import uuid4
 
 import falcon.asgi
-from pydantic import BaseModel, Field, StringConstraints
+from pydantic import AfterValidator, BaseModel, Field, StringConstraints, WithJsonSchema
 
-from domain.ids import CallerId, internal_id, private_id
+from domain.ids import ID_SCHEMA, CallerId, internal_id, parse_caller_id, private_id
 from domain.job.submission import ShortText, Submission, UrlText
 from domain.reach import Reach
 from gateway.dependencies import Dependencies
@@ -30,6 +30,8 @@ MAX_JSON_BYTES: Final = 2 * 1024 * 1024
 USAGE: Final = 'Send JSON such as {"sha256": ["HEX"]}.'
 
 Sha256 = Annotated[str, StringConstraints(pattern="^[0-9a-fA-F]{64}$", to_lower=True)]
+ShownId = Annotated[str, AfterValidator(parse_caller_id), WithJsonSchema(ID_SCHEMA)]
+"""A document's id as responses show it, which is always text."""
 
 
 class LocalOnlySearchRequest(BaseModel, extra="forbid"):
@@ -45,7 +47,7 @@ class LocalOnlyRequest(BaseModel, extra="forbid"):
     sha256: list[Sha256] = Field(
         [], max_length=MAX_VALUES, fail_fast=True, description="Tag all of the user's documents with these bytes."
     )
-    document_ids: list[CallerId] = Field(
+    document_ids: list[ShownId] = Field(
         [], max_length=MAX_VALUES, fail_fast=True, description="Also tag these, if the token may change them."
     )
     user_id: CallerId | None = None
