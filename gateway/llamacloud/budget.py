@@ -10,7 +10,7 @@ from domain.job.local_only import own_mode
 from domain.job.plan import Plan
 from domain.job.submission import Submission
 from domain.money.budgets import applicable_budgets
-from domain.money.page_limits import plan_pages, without_free_pages
+from domain.money.document_price import price_document
 from domain.money.pricing import pricing_terms
 from domain.settings import Mode, OnExhausted, Routing
 from gateway.dependencies import Dependencies
@@ -93,19 +93,18 @@ class BudgetPrecheck(Service):
     ) -> str | None:
         now = self._clock()
         terms = pricing_terms(submission.tier, submission.options, self._settings.prices_at(now))
-        try:
-            whole = None if counted is None else plan_pages(counted.pages, terms)
-        except RequestRejected:
-            return None  # no requested page exists, so the job fails at no cost
-        plan = (
-            None
-            if counted is None or whole is None
-            else without_free_pages(whole, local=counted.local_pages or 0, reused=reused)
-        )
-        min_cost = terms.page_price if plan is None else plan.amount(plan.minimum)
+        min_cost = terms.page_price
+        if counted is not None:
+            try:
+                price = price_document(counted.pages, terms, local=counted.local_pages or 0, reused=reused)
+            except RequestRejected:
+                return None  # no requested page exists, so the job fails at no cost
+            if price.is_free:
+                return None
+            min_cost = price.minimum
         keys = applicable_budgets(submission.tenant, submission.user_id, token)
         (fit,) = check_fits(self._settings, keys, [min_cost], now)
-        if fit.fits or (plan is not None and not plan.wanted):
+        if fit.fits:
             return None
         # Admission lets a job wait for what running jobs have reserved as headroom.
         free_soon = (free_without_headroom(key, now, self._settings.budget_timezone) for key in keys)

@@ -18,7 +18,8 @@ from domain.job.submission import Submission
 from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import BudgetKey, applicable_budgets
-from domain.money.page_limits import PagePlan, plan_pages, plan_range, without_free_pages
+from domain.money.document_price import DocumentPrice, price_document
+from domain.money.page_limits import PagePlan, plan_range
 from domain.money.prices import Prices
 from domain.money.pricing import Terms, pricing_terms
 from domain.money.savings import Saving
@@ -67,12 +68,24 @@ Start = Literal["never"] | Time | None
 _OWN_FIELDS: Final = ("pages", "documents")
 
 
-class _Pages(NamedTuple):
-    """How many of the quoted pages come from where."""
+class _Priced(NamedTuple):
+    document: Counted
+    price: DocumentPrice
 
-    paid: int
-    local: int
-    reused: int
+
+class _Line(NamedTuple):
+    """A priced document's part of a quote. `paid_pages` is the page limit that the budgets allow."""
+
+    document: Counted
+    price: DocumentPrice
+    fit: Fit
+    paid_pages: int
+    saving: Saving
+    may_cost_more: MayCostMore | None
+
+    @property
+    def amount(self) -> Millicredits:
+        return self.price.plan.amount(self.paid_pages)
 
 
 class RoutedPages(ResponseModel):
@@ -97,17 +110,20 @@ class RoutedPages(ResponseModel):
         default=None, description="With `routing=auto`, the part of `saved_credits` that routing saves."
     )
 
-    def set_free_pages(self, pages: _Pages, saving: Saving, prices: Prices, *, is_routed: bool) -> None:
-        if not is_routed and not pages.reused:
+    def set_free_pages(self, lines: Sequence[_Line], submission: Submission, prices: Prices) -> None:
+        is_routed = submission.effective_routing is Routing.AUTO
+        reused_pages = sum(line.price.reused_pages for line in lines)
+        if not is_routed and not reused_pages:
             return
-        self.paid_pages = pages.paid
-        self.saved_credits = to_credits(saving.total)
-        self.saved_usd = to_usd(saving.total, prices.usd_per_credit)
+        saved = sum(line.saving.total for line in lines)
+        self.paid_pages = sum(line.paid_pages for line in lines)
+        self.saved_credits = to_credits(saved)
+        self.saved_usd = to_usd(saved, prices.usd_per_credit)
         if is_routed:
-            self.local_pages = pages.local
-            self.routing_saved_credits = to_credits(saving.routing)
-        if pages.reused:
-            self.reused_pages = pages.reused
+            self.local_pages = sum(line.price.local_pages for line in lines)
+            self.routing_saved_credits = to_credits(sum(line.saving.routing for line in lines))
+        if reused_pages:
+            self.reused_pages = reused_pages
 
 
 class FileQuote(RoutedPages):
@@ -249,54 +265,19 @@ class Quotes(Resource):
         now = self._clock()
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
-        documents = [
-            with_reused_pages(self._settings, now, submission, document) if isinstance(document, Counted) else document
-            for document in documents
-        ]
-        plans = [_plan(terms, document) for document in documents]
-        if len(plans) == 1 and isinstance(error := plans[0], RequestRejected):
-            name = documents[0].filename
-            raise (
-                error
-                if error.reason == "file_empty"
-                else RequestRejected(f"File {name!r}: {error}", reason=error.reason)
-            )
+        results = [self._price(submission, terms, document, now) for document in documents]
+        _reject_single_unpriced(results)
+        priced = [result for result in results if isinstance(result, _Priced)]
         keys = applicable_budgets(submission.tenant, submission.user_id, bearer.name)
         capacities = _capacities(self._settings, keys, now)
-        priced = [plan for plan in plans if isinstance(plan, PagePlan)]
-        fits = _check_capacities(self._settings, capacities, [plan.amount(plan.minimum) for plan in priced], now)
-        if submission.split and not all(fit.fits for fit in fits):
-            fits = _fits_in_ranges(self._settings, capacities, priced, fits, now)
-        fits = [fit if plan.wanted else Fit(True, now, "") for plan, fit in zip(priced, fits, strict=True)]
-        files: list[FileQuote] = []
-        total = 0
-        divisions: list[_Pages] = []
-        savings: list[Saving] = []
+        fits = self._fits([one.price for one in priced], capacities, now, split=submission.split)
         mode = own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode
         predictor = SavingPredictor(self._settings, submission, mode, now)
-        next_fits = iter(fits)
-        is_routed = submission.effective_routing is Routing.AUTO
-        common_reason = MayCostMore.UNKNOWN_OPTION if has_unknown_options(submission.options) else None
-        for document, plan in zip(documents, plans, strict=True):
-            if isinstance(plan, RequestRejected):
-                files.append(FileQuote.unpriced(document.filename, submission.tier, plan))
-                continue
-            assert isinstance(document, Counted)
-            fit = next(next_fits)
-            pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)
-            files.append(_file_view(document, submission.tier, plan, pages, fit, prices))
-            total += plan.amount(pages)
-            may_wait = submission.split or not fit.fits
-            reason = common_reason or _why_may_cost_more(submission, document, pages)
-            if reason is None and may_wait and self._settings.has_later_prices(now):
-                reason = MayCostMore.PRICE_CHANGE
-            if reason is not None:
-                files[-1].is_upper_bound = False
-                files[-1].price_note = reason.value
-            divisions.append(_divide(document, terms, pages))
-            files[-1].pages = sum(divisions[-1])
-            savings.append(predictor.predict(document, paid_pages=pages, local_pages=divisions[-1].local))
-            files[-1].set_free_pages(divisions[-1], savings[-1], prices, is_routed=is_routed)
+        lines = [
+            self._line(submission, one, fit, capacities, predictor, now) for one, fit in zip(priced, fits, strict=True)
+        ]
+        files = _files_in_order(results, lines, submission, prices)
+        total = sum(line.amount for line in lines)
         response = QuoteResponse(
             files=files,
             tier=submission.tier,
@@ -311,14 +292,48 @@ class Quotes(Resource):
             mode=mode,
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )
-        all_pages = _Pages(
-            paid=sum(pages.paid for pages in divisions),
-            local=sum(pages.local for pages in divisions),
-            reused=sum(pages.reused for pages in divisions),
-        )
-        all_savings = Saving(sum(saving.reuse for saving in savings), sum(saving.routing for saving in savings))
-        response.set_free_pages(all_pages, all_savings, prices, is_routed=is_routed)
+        response.set_free_pages(lines, submission, prices)
         return response
+
+    def _price(
+        self, submission: Submission, terms: Terms, document: Counted | Unpriced, now: datetime
+    ) -> _Priced | Unpriced:
+        if isinstance(document, Unpriced):
+            return document
+        document = with_reused_pages(self._settings, now, submission, document)
+        try:
+            price = price_document(document.pages, terms, local=document.local_pages or 0, reused=document.reused_pages)
+        except RequestRejected as error:
+            return Unpriced(document.filename, error)
+        return _Priced(document, price)
+
+    def _fits(
+        self, prices: Sequence[DocumentPrice], capacities: Sequence[BudgetCapacity], now: datetime, *, split: bool
+    ) -> list[Fit]:
+        """Say for each document whether it fits after those before it. A free one always does."""
+        fits = _check_capacities(self._settings, capacities, [price.minimum for price in prices], now)
+        if split and not all(fit.fits for fit in fits):
+            fits = _fits_in_ranges(self._settings, capacities, [price.plan for price in prices], fits, now)
+        return [Fit(True, now, "") if price.is_free else fit for price, fit in zip(prices, fits, strict=True)]
+
+    def _line(
+        self,
+        submission: Submission,
+        priced: _Priced,
+        fit: Fit,
+        capacities: Sequence[BudgetCapacity],
+        predictor: SavingPredictor,
+        now: datetime,
+    ) -> _Line:
+        document, price = priced
+        plan = price.plan
+        paid_pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)
+        may_cost_more = _why_may_cost_more(submission, document, paid_pages)
+        may_wait = submission.split or not fit.fits
+        if may_cost_more is None and may_wait and self._settings.has_later_prices(now):
+            may_cost_more = MayCostMore.PRICE_CHANGE
+        saving = predictor.predict(document, paid_pages=paid_pages, local_pages=price.local_pages)
+        return _Line(document, price, fit, paid_pages, saving, may_cost_more)
 
 
 def check_fits(
@@ -384,21 +399,13 @@ def starts_at(fits: Sequence[Fit]) -> Start:
     return None if all(fit.fits for fit in fits) else _latest([fit.starts_at for fit in fits])
 
 
-def _plan(terms: Terms, document: Counted | Unpriced) -> PagePlan | RequestRejected:
-    if isinstance(document, Unpriced):
-        return document.error
-    try:
-        whole = plan_pages(document.pages, terms)
-    except RequestRejected as error:
-        return error
-    return without_free_pages(whole, local=document.local_pages or 0, reused=document.reused_pages)
-
-
-def _divide(document: Counted, terms: Terms, paid_pages: int) -> _Pages:
-    whole = plan_pages(document.pages, terms)
-    local = min(document.local_pages or 0, whole.wanted)
-    reused = min(document.reused_pages, whole.wanted - local)
-    return _Pages(paid_pages, local, reused)
+def _reject_single_unpriced(results: Sequence[_Priced | Unpriced]) -> None:
+    """Raise the error of a quote's only document. Among several, such a document is only marked."""
+    match results:
+        case [Unpriced(error=error)] if error.reason == "file_empty":
+            raise error
+        case [Unpriced(filename=filename, error=error)]:
+            raise RequestRejected(f"File {filename!r}: {error}", reason=error.reason)
 
 
 def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], now: datetime) -> int:
@@ -408,6 +415,8 @@ def _page_limit(plan: PagePlan, fit: Fit, capacities: Sequence[BudgetCapacity], 
 
 
 def _why_may_cost_more(submission: Submission, document: Counted, pages: int) -> MayCostMore | None:
+    if has_unknown_options(submission.options):
+        return MayCostMore.UNKNOWN_OPTION
     if document.local_pages:
         return MayCostMore.ROUTED
     if document.reused_pages and not pages:
@@ -422,20 +431,37 @@ def _why_may_cost_more(submission: Submission, document: Counted, pages: int) ->
     return reason or (MayCostMore.REUSED if document.reused_pages else None)
 
 
-def _file_view(document: Counted, tier: str, plan: PagePlan, pages: int, fit: Fit, prices: Prices) -> FileQuote:
+def _files_in_order(
+    results: Sequence[_Priced | Unpriced], lines: Sequence[_Line], submission: Submission, prices: Prices
+) -> list[FileQuote]:
+    views = (_file_view(line, submission, prices) for line in lines)
+    return [
+        FileQuote.unpriced(result.filename, submission.tier, result.error)
+        if isinstance(result, Unpriced)
+        else next(views)
+        for result in results
+    ]
+
+
+def _file_view(line: _Line, submission: Submission, prices: Prices) -> FileQuote:
+    document = line.document
+    plan = line.price.plan
     view = FileQuote(
         filename=document.filename,
         kind=document.pages.kind,
-        pages=pages,
+        pages=line.paid_pages + line.price.local_pages + line.price.reused_pages,
         pages_guessed=document.pages.guessed,
-        tier=tier,
-        credits=to_credits(plan.amount(pages)),
-        usd=to_usd(plan.amount(pages), prices.usd_per_credit),
-        is_upper_bound=True,
-        fits=fit.fits,
-        starts_at=starts_at([fit]),
-        reason=fit.reason or None,
+        tier=submission.tier,
+        credits=to_credits(line.amount),
+        usd=to_usd(line.amount, prices.usd_per_credit),
+        is_upper_bound=line.may_cost_more is None,
+        fits=line.fit.fits,
+        starts_at=starts_at([line.fit]),
+        reason=line.fit.reason or None,
     )
+    view.set_free_pages([line], submission, prices)
+    if line.may_cost_more is not None:
+        view.price_note = line.may_cost_more.value
     if plan.is_estimate:
         view.estimated_pages = plan.estimated
         view.estimated_credits = to_credits(plan.estimate)
