@@ -31,11 +31,6 @@ def delete_replaced(store: Store, before: Job, after: Job) -> None:
         _delete(store, [path for path in files_of(before) if path not in kept])
 
 
-def delete_files(store: Store, markdown_path: str) -> None:
-    """Delete one part that a later one contains."""
-    _delete(store, result_paths(markdown_path))
-
-
 def _delete(store: Store, paths: Sequence[str]) -> None:
     with suppress(StoreUnavailable):  # The files then go when their document is deleted.
         for path in paths:
