@@ -9,7 +9,7 @@ from typing import Final
 from uuid import UUID
 
 from domain.errors import StoreUnavailable
-from domain.wire.messages import ACTORS
+from domain.wire.messages import ACTORS, ActorName
 
 SAMPLE_INTERVAL: Final = timedelta(seconds=1)
 STALLED_AFTER: Final = timedelta(seconds=30)
@@ -55,7 +55,7 @@ class Backlog:
                 del self._queues[name]
             queue.depth, queue.sampled_at = depth, now
 
-    def should_send(self, actor_name: str, *ids: UUID, now: datetime) -> bool:
+    def should_send(self, actor_name: ActorName, *ids: UUID, now: datetime) -> bool:
         """False if the same message is already in a stalled queue. Otherwise record it as sent."""
         queue = self._queues.setdefault(ACTORS[actor_name].queue, _Queue(now, now))
         key = (actor_name, ids)

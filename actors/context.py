@@ -24,7 +24,7 @@ from domain.ratelimit.parser_bulkhead import MAX_PERMITS, ParserBulkhead
 from domain.ratelimit.policy import EndpointGroup
 from domain.ratelimit.shared_threads import SharedThreads
 from domain.settings import Mode, Settings
-from domain.wire.messages import Message
+from domain.wire.messages import ActorName, Message
 from llamaparse.file_names import upload_name
 from llamaparse.provider import Provider
 from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
@@ -135,7 +135,7 @@ class Context:
 
         return upload_name(document.filename, detect_extension)
 
-    def enqueue(self, actor_name: str, **kwargs: UUID) -> None:
+    def enqueue(self, actor_name: ActorName, **kwargs: UUID) -> None:
         """Send a message to an actor after the current transaction commits.
 
         Losing it is harmless, because the scheduler retries unfinished work.

@@ -18,7 +18,7 @@ from actors.aging import AgingActor
 from actors.context import Context, log
 from actors.transitions import current_handoff
 from domain.errors import ParsegateError
-from domain.wire.messages import ACTORS, ActorSpec
+from domain.wire.messages import ACTORS, ActorName, ActorSpec
 from models.jobs.correlation import remember_labels
 from models.jobs.snapshot import Snapshot, find_snapshot
 
@@ -41,7 +41,7 @@ def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
         declare(_handler(spec, context))
 
 
-def run_actor(context: Context, name: str, kwargs: Mapping[str, Any]) -> None:
+def run_actor(context: Context, name: ActorName, kwargs: Mapping[str, Any]) -> None:
     """Validate a message's kwargs and call its actor's function, without a broker or middleware."""
     _handler(ACTORS[name], lambda: context)(**kwargs)
 

@@ -25,7 +25,7 @@ from actors.permits import limited_call
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
 from domain.ratelimit.policy import configured_limits
-from domain.settings import Settings, read_settings
+from domain.settings import Mode, Settings, read_settings
 from domain.telemetry.logs import configure_logs
 from domain.telemetry.traces import configure_traces
 from llamaparse.adapter import LlamaParseProvider
@@ -156,7 +156,7 @@ class Startup(Middleware):
 
     def __init__(self) -> None:
         self._context: Context | None = None
-        self._mode: str | None = None
+        self._mode: Mode | None = None
         """The mode at boot. Set only in a process of Dramatiq's CLI."""
         self._until_shutdown = ExitStack()
         self._shutdown_traces: Callable[[], None] = lambda: None
@@ -189,7 +189,7 @@ class Startup(Middleware):
             self._until_shutdown.enter_context(open_shared_data(settings, is_worker=True))
             context = self.start(broker, settings)
             store_configured_mode(context)
-            self._mode = context.mode().value
+            self._mode = context.mode()
 
     def after_worker_boot(self, broker: Broker, worker: Any) -> None:
         """In a process of Dramatiq's CLI, report ready once every queue is consumed, or exit with a one-line error."""
@@ -198,7 +198,7 @@ class Startup(Middleware):
         assert isinstance(broker, RabbitBroker)
         with _exit_on_error(cleanup=worker.stop):
             broker.consumer_status.wait_until_consuming(worker, self.context().settings.start_wait_seconds)
-        log.info("worker ready", mode=self._mode)
+        log.info("worker ready", mode=self._mode.value)
 
     def before_worker_boot(self, broker: Broker, worker: Any) -> None:
         """Size the bulkheads from the worker's thread count."""

@@ -12,6 +12,7 @@ from actors.context import LEASE, Context, log
 from actors.notify import notify_after_commit
 from domain.job.events import Event
 from domain.job.states import JobState
+from domain.wire.messages import ActorName
 from models import lifecycle
 from models.db.database import after_commit
 from models.jobs.snapshot import Snapshot
@@ -34,7 +35,7 @@ def apply(context: Context, target: Snapshot | UUID, event: Event, *, abort: boo
 class Step(NamedTuple):
     """An actor to run for a job, and the job as the step before left it."""
 
-    actor_name: str
+    actor_name: ActorName
     snapshot: Snapshot
 
 
@@ -58,7 +59,7 @@ current_handoff: Final[ContextVar[Handoff | None]] = ContextVar("current_handoff
 """Set by the `DirectSteps` middleware while a message may go straight on to further steps."""
 
 
-def continue_with(context: Context, actor_name: str, snapshot: Snapshot) -> None:
+def continue_with(context: Context, actor_name: ActorName, snapshot: Snapshot) -> None:
     """Start a job's next step, after the current transaction commits.
 
     For the message's own job, it normally runs in this thread once the current step has returned; if the job moves on

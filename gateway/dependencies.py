@@ -15,7 +15,7 @@ import falcon.asgi
 
 from domain.clock import Clock
 from domain.settings import Mode, Settings
-from domain.wire.messages import Message
+from domain.wire.messages import ActorName, Message
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json_body, read_json_body
 from gateway.http.bulkhead import Bulkhead
@@ -100,12 +100,12 @@ class Dependencies:
         body = await read_json_body(req, max_bytes, usage)
         return await self.read(req, len(body), lambda: parse_json_body(body))
 
-    async def enqueue_job(self, actor_name: str, job: Job) -> None:
+    async def enqueue_job(self, actor_name: ActorName, job: Job) -> None:
         """Enqueue a job for an actor. A failure is only logged, because the scheduler retries unfinished jobs."""
         message = Message.for_actor(actor_name, self.host_clock(), labels_of_job(job), job_id=job.job_id)
         await self._try_publish(message)
 
-    async def enqueue(self, actor_name: str, **ids: UUID) -> None:
+    async def enqueue(self, actor_name: ActorName, **ids: UUID) -> None:
         """Like `enqueue_job`, given only ids."""
         labels = await run_in(self.pool, labels_of, ids)
         await self._try_publish(Message.for_actor(actor_name, self.host_clock(), labels, **ids))

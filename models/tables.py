@@ -20,6 +20,7 @@ from peewee import (
 from domain.ids import CallerId
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.job.submission import pending_path
+from domain.settings import Mode, Routing
 from models.db.database import Base, OptionalUtcField, UtcField
 from models.db.enum_fields import EnumField, OptionalEnumField
 from models.service_tables import (
@@ -134,11 +135,11 @@ class Job(Base):
     """Labels for the usage report. `local-only` also forbids the upload."""
     priority = IntegerField()
     """Jobs with a higher priority start first."""
-    mode = TextField(null=True)
+    mode = OptionalEnumField(Mode)
     """Set if the submission chose a mode."""
     split = BooleanField(default=False)
     """The job may run in page ranges, as the budget allows."""
-    routing = TextField(default="provider")
+    routing = EnumField(Routing, default=Routing.PROVIDER)
     """`auto` if easy pages may be parsed locally."""
     correlation_id = UUIDField()
     """Included in the job's log lines and events."""

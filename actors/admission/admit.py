@@ -293,7 +293,7 @@ def wait_for_headroom(context: Context, job: Job, admission_pass: AdmissionPass)
 
 def may_fall_back(context: Context, job: Job) -> bool:
     """True if the local parser takes a job that no budget has room for."""
-    return context.settings.on_budget_exhausted is OnExhausted.MOCK and job.mode != Mode.REAL
+    return context.settings.on_budget_exhausted is OnExhausted.MOCK and job.mode is not Mode.REAL
 
 
 def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit: int) -> RequestRejected:

@@ -10,6 +10,7 @@ from structlog.contextvars import bind_contextvars, clear_contextvars
 
 from domain.ids import DEFAULT_TENANT, internal_id, parse_caller_id
 from domain.wire.dead_letters import string_headers
+from domain.wire.messages import SUBMIT_ACTOR
 
 IDS: Final = ("job_id", "document_id", "delivery_id")
 LABELS: Final = ("correlation_id", "tenant")
@@ -30,7 +31,7 @@ class Correlation(Middleware):
         ids = {name: message.kwargs[name] for name in IDS if name in message.kwargs}
         given = {name: message.kwargs[name] for name in LABELS if message.kwargs.get(name)}
         found = {} if "correlation_id" in given else self._labels(message)
-        if message.actor_name == "submit_document" and "document_id" in message.kwargs:
+        if message.actor_name == SUBMIT_ACTOR and "document_id" in message.kwargs:
             document_id = internal_id(given.get("tenant", DEFAULT_TENANT), parse_caller_id(ids["document_id"]))
             found = {"correlation_id": str(document_id), **found}  # the job's default
         bind_contextvars(actor=message.actor_name, message_id=message.message_id, **ids, **{**found, **given})
@@ -43,6 +44,6 @@ class Correlation(Middleware):
     def _labels(self, message: MessageProxy) -> Mapping[str, str]:
         headers = string_headers(getattr(message, "headers", None) or {})
         # A submission's headers come from outside Parsegate.
-        if message.actor_name != "submit_document" and headers.keys() >= set(LABELS):
+        if message.actor_name != SUBMIT_ACTOR and headers.keys() >= set(LABELS):
             return {name: headers[name] for name in LABELS}
         return self._labels_of(message.kwargs)

@@ -19,14 +19,16 @@ from actors.transitions import Handoff, Step, current_handoff
 from domain.errors import ParsegateError, StoreUnavailable
 from domain.job.states import JobState
 from domain.job.submission import Submission
-from domain.wire.messages import ACTORS, QUEUES, Message
+from domain.wire.messages import ACTORS, QUEUES, SUBMIT_ACTOR, ActorName, Message
 from models.jobs import records
 from models.jobs.correlation import labels_of_job
 from models.tables import Job
 
 MAX_DIRECT_S: Final = 5.0
 """A message that has kept its thread for this long starts no further step, so that other jobs get their turn."""
-_MAY_LEAD_TO_SENDING: Final = frozenset({"submit_document", "fetch_source", "check_budget", "ingest_result"})
+_MAY_LEAD_TO_SENDING: Final[frozenset[ActorName]] = frozenset(
+    {"submit_document", "fetch_source", "check_budget", "ingest_result"}
+)
 
 
 class DirectSteps(Middleware):
@@ -58,7 +60,7 @@ class DirectSteps(Middleware):
         if isinstance(message, DirectMessage):
             return
         job_id = message.kwargs.get("job_id")
-        is_about_one_job = job_id is not None or message.actor_name == "submit_document"
+        is_about_one_job = job_id is not None or message.actor_name == SUBMIT_ACTOR
         # After a redelivery each step gets its own message, so that one that kills workers is dead-lettered by itself.
         if is_about_one_job and not delivery_count(message):
             current_handoff.set(Handoff(None if job_id is None else UUID(str(job_id)), self._monotonic()))
@@ -137,7 +139,7 @@ class DirectSteps(Middleware):
 
 
 def _job_of(message: MessageProxy) -> Job | None:
-    if message.actor_name == "submit_document":
+    if message.actor_name == SUBMIT_ACTOR:
         return records.latest_job(Submission.model_validate(message.kwargs).document_uuid)
     return records.find_job(UUID(str(message.kwargs["job_id"])))
 

@@ -14,7 +14,7 @@ from dramatiq.worker import Worker
 
 from actors.broker import DeliveredMessage, delivery_count
 from domain.errors import ParsegateError, StoreUnavailable
-from domain.wire.messages import DELIVERY_LIMIT
+from domain.wire.messages import DELIVERY_LIMIT, SUBMIT_ACTOR
 
 FIRST_PAUSE_S: Final = 1.0
 MAX_PAUSE_S: Final = 60.0
@@ -150,4 +150,4 @@ def _dead_letter(message: MessageProxy, error: BaseException) -> None:
 
 def _is_submission(message: MessageProxy) -> bool:
     """True for a submit message. It may be the submission's only copy, so an outage does not dead-letter it early."""
-    return bool(message.actor_name == "submit_document")
+    return bool(message.actor_name == SUBMIT_ACTOR)

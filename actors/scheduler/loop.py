@@ -15,6 +15,7 @@ from domain.errors import StoreUnavailable
 from domain.job.engines import Engine
 from domain.job.follow_ups import FollowUpKind
 from domain.job.states import JobState
+from domain.wire.messages import ActorName
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
 from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
@@ -37,14 +38,14 @@ CLOCK_JUMP: Final = timedelta(seconds=5)
 """Smaller backward steps are routine clock corrections."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
-_ACTOR_BY_STATE: Final[Mapping[JobState, str]] = {
+_ACTOR_BY_STATE: Final[Mapping[JobState, ActorName]] = {
     JobState.DEFERRED: "check_budget",
     JobState.SUBMITTING: "search_in_doubt",
     JobState.IN_DOUBT: "search_in_doubt",
     JobState.PARSING: "ingest_result",
     JobState.INGESTING: "ingest_result",
 }
-_ACTOR_BY_FOLLOW_UP: Final[Mapping[str, str]] = {
+_ACTOR_BY_FOLLOW_UP: Final[Mapping[str, ActorName]] = {
     FollowUpKind.MISSING_FILES: "fetch_missing_files",
     FollowUpKind.ZERO_COST: "recheck_zero_costs",
 }
@@ -84,7 +85,7 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
     return len(due)
 
 
-def _enqueue(context: Context, actor_name: str, **ids: UUID) -> None:
+def _enqueue(context: Context, actor_name: ActorName, **ids: UUID) -> None:
     if context.backlog.should_send(actor_name, *ids.values(), now=context.clock()):
         context.enqueue(actor_name, **ids)
 

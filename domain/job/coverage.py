@@ -88,7 +88,7 @@ def is_split(job: JobRow) -> bool:
 def awaits_routing(job: JobRow) -> bool:
     """True if it is still open which of a job's pages are parsed locally."""
     is_new = job.state == JobState.RECEIVED and job.queue_rank is None and job.parsed_path is None
-    return is_new and job.routing == Routing.AUTO and job.unrouted_reason is None and inherited_pages(job) is None
+    return is_new and job.routing is Routing.AUTO and job.unrouted_reason is None and inherited_pages(job) is None
 
 
 def awaits_first_pages(job: JobRow) -> bool:

@@ -41,7 +41,7 @@ class WorkKeys(NamedTuple):
 
 def suits_routing(job: JobRow, routing: Routing) -> bool:
     """True if a job can answer a repeated request that now has this routing. The provider's result suits any."""
-    if routing is Routing.AUTO or job.routing != Routing.AUTO:
+    if routing is Routing.AUTO or job.routing is not Routing.AUTO:
         return True
     return job.state == JobState.COMPLETED and not job.local_pages
 

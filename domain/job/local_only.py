@@ -24,7 +24,7 @@ class Tagged(Protocol):
     def tags(self) -> Sequence[str]: ...
 
     @property
-    def mode(self) -> str | None: ...
+    def mode(self) -> Mode | None: ...
 
 
 def has_local_only_tag(tags: Iterable[str]) -> bool:
@@ -52,4 +52,4 @@ def own_mode(request: Tagged) -> Mode | None:
     """The mode that a submission or job has by its tag or its own choice. None if it follows the server's."""
     if has_local_only_tag(request.tags):
         return Mode.MOCK
-    return None if request.mode is None else Mode(request.mode)
+    return request.mode

@@ -11,6 +11,7 @@ from domain.errors import RequestRejected
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, mentions_local_only_tag
 from domain.job.options import ALLOWED_OPTIONS
 from domain.job.submission import Submission
+from domain.settings import Mode, Routing
 from domain.spelling import canonical_name, parse_boolean
 from domain.wire.strict_json import parse_json
 
@@ -39,7 +40,7 @@ Fields = Sequence[tuple[str, Any]]
 
 
 def price_terms(
-    *, tier: str, options: Mapping[str, Any], split: bool, routing: str, mode: str | None
+    *, tier: str, options: Mapping[str, Any], split: bool, routing: Routing, mode: Mode | None
 ) -> dict[str, Any]:
     """The value that each price field has for a job, as `refuse_ignored` takes them."""
     terms = {"tier": tier, "options": options, "split": split, "routing": routing, "mode": mode}

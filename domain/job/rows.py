@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from uuid import UUID
 
 from domain.job.states import AttemptState, JobState, Provenance
+from domain.settings import Mode, Routing
 
 
 class DocumentRow(Protocol):
@@ -48,7 +49,7 @@ class JobRow(Protocol):
     queue_rank: int | None
     waits_for: str | None
     parsed_pages: int | None
-    mode: str | None
+    mode: Mode | None
     in_local_mode: bool | None
     work_key: str | None
     leader_job_id: UUID | None
@@ -65,7 +66,7 @@ class JobRow(Protocol):
     fallback_pages: str | None
     paid_pages: int
     partial_bytes: int
-    routing: str
+    routing: Routing
     unrouted_reason: str | None
     routing_note: str | None
     local_pages: int

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from hashlib import sha256
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 from uuid import UUID, uuid4
 
 from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
@@ -116,6 +116,29 @@ class DocumentMessage(BaseModel):
     document_id: UUID
 
 
+ActorName = Literal[
+    "submit_document",
+    "fetch_source",
+    "check_budget",
+    "check_waiting",
+    "upload_file",
+    "start_parse",
+    "search_in_doubt",
+    "reconcile",
+    "ingest_result",
+    "ingest_003",
+    "refetch_result",
+    "fetch_missing_files",
+    "recheck_zero_costs",
+    "refresh_versions",
+    "erase_document",
+    "notify",
+]
+"""The keys of `ACTORS`, so that mypy rejects a misspelled name."""
+SUBMIT_ACTOR: Final[ActorName] = "submit_document"
+"""For comparisons with the name in one of Dramatiq's messages, which mypy cannot check."""
+
+
 @dataclass(frozen=True)
 class ActorSpec:
     """Everything that Parsegate needs to know about an actor.
@@ -135,7 +158,7 @@ class ActorSpec:
     rate_limit: EndpointGroup | None = None
 
 
-ACTORS: Final[Mapping[str, ActorSpec]] = {
+ACTORS: Final[Mapping[ActorName, ActorSpec]] = {
     "submit_document": ActorSpec("actors.steps.submit:submit_document", "submit", Submission, 2000),
     "fetch_source": ActorSpec("actors.steps.submit:fetch_source", "submit", JobMessage, 2000),
     "check_budget": ActorSpec("actors.steps.budget_check:check_budget", "budget-check", JobMessage, 1600),
@@ -177,13 +200,12 @@ class Message:
     """A Dramatiq message.
 
     Args:
-        actor_name: a key of `ACTORS`.
         kwargs: JSON values.
         message_timestamp: Unix time in milliseconds.
         labels: informational headers, such as the tenant. No code depends on them.
     """
 
-    actor_name: str
+    actor_name: ActorName
     kwargs: Mapping[str, Any]
     message_id: str
     message_timestamp: int
@@ -195,7 +217,7 @@ class Message:
 
     @classmethod
     def for_actor(
-        cls, actor_name: str, now: datetime, labels: Mapping[str, str] = _NO_LABELS, /, **ids: UUID
+        cls, actor_name: ActorName, now: datetime, labels: Mapping[str, str] = _NO_LABELS, /, **ids: UUID
     ) -> Message:
         """Build a message that runs an actor now instead of waiting for the scheduler."""
         kwargs = {name: str(value) for name, value in ids.items()}
@@ -236,10 +258,8 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     # The exchange cannot decide this: a replayed dead letter arrives through the default one.
     if queue == ACTORS["submit_document"].queue and ENVELOPE_FIELDS.isdisjoint(fields):
         return _plain_submission(fields, body)
-    actor_name = fields.get("actor_name")
-    spec = ACTORS.get(actor_name) if isinstance(actor_name, str) else None
-    if spec is None or spec.queue != queue:
-        raise MessageRefused(f"actor_name {_short_repr(actor_name)} is not an actor of queue {queue!r}")
+    actor_name = _actor_of_queue(fields.get("actor_name"), queue)
+    spec = ACTORS[actor_name]
     if exchange == SUBMIT_EXCHANGE and spec.payload is not Submission:
         raise MessageRefused(f"actor_name {_short_repr(actor_name)} is not allowed on the exchange {exchange}")
     queue_name = fields.get("queue_name")
@@ -257,7 +277,14 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     kwargs = check_payload(spec, fields.get("kwargs"))
     if spec.payload is Submission:
         _check_envelope(fields, Submission.model_validate(kwargs))
-    return Message(str(actor_name), kwargs, message_id, timestamp)
+    return Message(actor_name, kwargs, message_id, timestamp)
+
+
+def _actor_of_queue(given_name: object, queue: str) -> ActorName:
+    for name, spec in ACTORS.items():
+        if name == given_name and spec.queue == queue:
+            return name
+    raise MessageRefused(f"actor_name {_short_repr(given_name)} is not an actor of queue {queue!r}")
 
 
 def _plain_submission(fields: dict[str, Any], body: bytes) -> Message:

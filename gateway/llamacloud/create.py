@@ -20,6 +20,7 @@ from domain.job.submission import Submission
 from domain.money.pricing import OPTIONS_SCHEMA, TIERS
 from domain.result.reader_format import ReaderFormat
 from domain.settings import Routing
+from domain.wire.messages import ActorName
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import parse_json_body
@@ -202,7 +203,7 @@ class JobCreator(Service):
 
         return await self._create_and_enqueue(create_job, "check_budget")
 
-    async def _create_and_enqueue(self, create_job: Callable[[], tuple[Job, bool]], actor: str) -> Job:
+    async def _create_and_enqueue(self, create_job: Callable[[], tuple[Job, bool]], actor: ActorName) -> Job:
         job, created = await run_in(self._pool, create_job)
         if created:
             await self._dependencies.enqueue_job(actor, job)

@@ -20,7 +20,7 @@ from domain.errors import NotFound
 from domain.ids import UUID_TEXT
 from domain.job.states import FINAL, Provenance
 from domain.result.stored import encode_pages
-from domain.wire.messages import STAGED_003, Message
+from domain.wire.messages import STAGED_003, ActorName, Message
 from domain.wire.signatures import HEX_SIGNATURE_PATTERN, BadSignature, check_003_format, verify_003
 from domain.wire.webhook_003 import Event003, Malformed003, parse_003
 from gateway.dependencies import Dependencies
@@ -127,7 +127,7 @@ class Webhook003(Resource, public=True):
         resp.media = response
 
 
-def _prepare(body: bytes, route_job_id: UUID | None, store: Store) -> tuple[str, Job, str, dict[str, Any]]:
+def _prepare(body: bytes, route_job_id: UUID | None, store: Store) -> tuple[str, Job, ActorName, dict[str, Any]]:
     """Return an event's status, job, actor and message payload, staging any result in the store.
 
     Raises:
@@ -154,7 +154,7 @@ def _job_of(event: Event003, route_job_id: UUID | None) -> Job:
     return job
 
 
-def _message(event: Event003, job: Job, store: Store, body: bytes) -> tuple[str, dict[str, Any]]:
+def _message(event: Event003, job: Job, store: Store, body: bytes) -> tuple[ActorName, dict[str, Any]]:
     digest = sha256(body).hexdigest()
     payload: dict[str, Any] = {"job_id": str(job.job_id), "body_sha256": digest}
     if event.job_id is None:

@@ -21,8 +21,8 @@ else:
 class _MemberField(_TypedField[_Value]):
     field_type = "TEXT"
 
-    def __init__(self, enum: type[Enum], *, null: bool) -> None:
-        super().__init__(null=null)
+    def __init__(self, enum: type[Enum], *, null: bool, default: Enum | None = None) -> None:
+        super().__init__(null=null, default=default)
         self._members = {member.value: member for member in enum}
 
     def python_value(self, value: Any) -> Any:
@@ -32,8 +32,8 @@ class _MemberField(_TypedField[_Value]):
 class EnumField(_MemberField[_Member]):
     """A member of `enum`, stored as its value."""
 
-    def __init__(self, enum: type[_Member]) -> None:
-        super().__init__(enum, null=False)
+    def __init__(self, enum: type[_Member], default: _Member | None = None) -> None:
+        super().__init__(enum, null=False, default=default)
 
 
 class OptionalEnumField(_MemberField[_Member | None]):

@@ -72,7 +72,7 @@ def job_fingerprint(job: Job) -> str | None:
     if document.raw_sha256 is None:
         return None
     # It identifies the submission, which no upgrade changes.
-    options = {**job.options, "routing": "auto"} if job.routing == Routing.AUTO else job.options
+    options = {**job.options, "routing": "auto"} if job.routing is Routing.AUTO else job.options
     return submission_tag(
         document.raw_sha256, document.filename, job.tier, options, owner(job.tenant, _private_user(job))
     )

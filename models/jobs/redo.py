@@ -138,7 +138,6 @@ def create_retry(
             _check_same_tier(last, tier)
             return get_job(last.job_id)
         _check_no_open_attempt(last)
-        mode = None if job.mode is None else Mode(job.mode)
         why = f"retry of job {last.job_id}"
         pages = retryable_pages(last)
         if tier is not None and tier != last.tier:
@@ -151,7 +150,16 @@ def create_retry(
             expect_new_file(last.document)
             pages = PageSet()
         retry = _resubmit(
-            last, mode, pages, last=last, initiator=initiator, token=token, why=why, now=now, due_at=due_at, tier=tier
+            last,
+            job.mode,
+            pages,
+            last=last,
+            initiator=initiator,
+            token=token,
+            why=why,
+            now=now,
+            due_at=due_at,
+            tier=tier,
         )
         add_webhooks(retry, webhooks_of(last.job_id), now)
         return get_job(retry.job_id)

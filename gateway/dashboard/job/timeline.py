@@ -78,10 +78,11 @@ def load_timeline(job_id: UUID, formatter: Formatter, *, is_admin: bool) -> list
 
 
 def _message_entries(job_id: UUID, formatter: Formatter) -> Iterator[TimelineEntry]:
+    queues: dict[str, str] = {name: spec.queue for name, spec in ACTORS.items()}
     for row in messages_of(job_id):
         repeats = f" ({row.times:,} times, last at {formatter.precise_time(row.last_at)})" if row.times > 1 else ""
         # The row may name an actor from another version.
-        queue = f", queue {ACTORS[row.actor].queue}" if row.actor in ACTORS else ""
+        queue = f", queue {queues[row.actor]}" if row.actor in queues else ""
         outcome = OUTCOME_LABELS.get(row.fate, row.fate)
         description = f"{words(row.actor, 'actor')} ({row.actor}{queue}): {outcome}{repeats}"
         yield TimelineEntry(row.first_at, "message", description)

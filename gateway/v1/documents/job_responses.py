@@ -149,7 +149,7 @@ class JobResponse(ResponseModel):
             split=job.split,
             remaining_pages=str(remaining_pages(job)) or None,
             fallback_pages=job.fallback_pages,
-            routing=Routing(job.routing),
+            routing=job.routing,
             routing_note=job.routing_note,
             local_pages=job.local_pages,
             local_version=local_version_of(job),
@@ -175,7 +175,7 @@ class JobResponse(ResponseModel):
             # A partial result's files are replaced as it grows, so their path is not published.
             parsed_path=job.parsed_path if job.state == JobState.COMPLETED else None,
             parsed_sha256=job.parsed_sha256 if job.state == JobState.COMPLETED else None,
-            mode=None if job.mode is None else Mode(job.mode),
+            mode=job.mode,
             reused_from=job.reused_from,
             copied_from=sources_of(job),
             redoes=job.redoes,

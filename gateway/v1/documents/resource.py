@@ -14,6 +14,7 @@ import falcon.asgi
 from domain.config.storage_quotas import StorageQuotas
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
+from domain.wire.messages import ActorName
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
@@ -275,7 +276,7 @@ def accept_upload(
     return accepted
 
 
-def first_step(job: Job) -> str:
+def first_step(job: Job) -> ActorName:
     """The actor that starts on a new job."""
     return "fetch_source" if job.document.raw_sha256 is None else "check_budget"
 

@@ -95,7 +95,7 @@ class Fingerprints:
         }
         return len(keys) == 1
 
-    def _requests(self, entry: Entry, routing: str | None) -> list[str]:
+    def _requests(self, entry: Entry, routing: Routing | None) -> list[str]:
         # Earlier releases recorded the options as they were given.
         return [
             self._hash(entry.submitted_name, options, routing, split=split)
@@ -103,13 +103,13 @@ class Fingerprints:
             for split in (False, True)
         ]
 
-    def _results(self, entry: Entry, routing: str | None) -> list[str]:
+    def _results(self, entry: Entry, routing: Routing | None) -> list[str]:
         options = [self._options]
         if self._limit is not None and entry.parsed_pages <= self._limit:
             options.append(_without_limit(self._options))
         return [self._hash(entry.submitted_name, one, routing) for one in options]
 
-    def _hash(self, filename: str, options: Mapping[str, Any], routing: str | None, *, split: bool = False) -> str:
+    def _hash(self, filename: str, options: Mapping[str, Any], routing: Routing | None, *, split: bool = False) -> str:
         varied = {"options": options, "routing": routing, "split": split}
         fields = self._fixed | {name: value for name, value in varied.items() if value}
         digest = hashlib.sha256(json.dumps([extension(filename), fields], sort_keys=True).encode()).hexdigest()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, get_args
 from uuid import UUID, uuid4
 
 import pytest
@@ -15,6 +15,7 @@ from domain.wire.messages import (
     ACTORS,
     MAX_BODY_BYTES,
     QUEUES,
+    ActorName,
     Message,
     MessageRefused,
     check_payload,
@@ -288,3 +289,7 @@ def test_queue_and_exchange_declarations_are_unchanged() -> None:
         ("exchange_declare", {"exchange": "parsegate.events", "exchange_type": "topic", "durable": True}),
         ("queue_bind", {"queue": "submit", "exchange": "parsegate.submit"}),
     ]
+
+
+def test_every_name_that_mypy_accepts_is_an_actor():
+    assert set(get_args(ActorName)) == set(ACTORS)
