@@ -11,20 +11,29 @@ from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.fallback import is_fallback
 from domain.job.states import JobState, Provenance
+from domain.money.savings import Saving
+from domain.reach import Reach
 from domain.result.completeness import Completeness
 from gateway.dashboard.money import Amount, Formatter
 from gateway.dashboard.words.labels import words
 from models.jobs.unresolved import UNSUCCESSFUL
+from models.money.job_savings import saved_by_job
 from models.storage.completeness import completeness_by_job
 from models.tables import Job
-from models.trial.open_data import is_simulated
+from models.trial.open_data import is_simulated, is_trial
 
 JOBS_PATH: Final = "/dashboard/jobs"
 
 
 @dataclass(frozen=True)
 class JobView:
-    """A job formatted for display. `message` says why it is waiting or failed. `reason` is a failure's code."""
+    """A job formatted for display.
+
+    Args:
+        reason: a failure's code.
+        message: why the job is waiting or failed.
+        has_simulated_tag: False in a trial, whose banner says it for all jobs.
+    """
 
     job_id: UUID
     filename: str
@@ -35,43 +44,53 @@ class JobView:
     tier: str
     pages: str
     cost: Amount
+    is_free: bool
+    saved: Amount | None
+    saved_by: str
     submitted_at: str
     reason: str | None
     message: str | None
     warnings: Sequence[str]
     lacks_pages: bool
     is_simulated: bool
+    has_simulated_tag: bool
     user_id: str | None
     user_name: str | None
     token: str | None
 
     @classmethod
-    def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness) -> JobView:
+    def from_job(cls, job: Job, formatter: Formatter, completeness: Completeness, saving: Saving) -> JobView:
+        prices = formatter.priced_for(job)
         return cls(
-            job.job_id,
-            job.replaced_filename or job.document.filename,
-            job.tenant,
-            job.state,
-            is_fallback(job),
-            _describe_source(job),
-            job.tier,
-            _describe_pages(job),
-            formatter.priced_for(job).amount(job.cost),
-            formatter.time(job.created_at),
-            job.reason if job.state in UNSUCCESSFUL else None,
-            job.message,
-            completeness["warnings"],
-            bool(completeness["truncated"] or completeness["failed_pages"]),
-            is_simulated(job),
+            job_id=job.job_id,
+            filename=job.replaced_filename or job.document.filename,
+            tenant=job.tenant,
+            state=job.state,
+            is_fallback=is_fallback(job),
+            source=_describe_source(job),
+            tier=job.tier,
+            pages=_describe_pages(job),
+            cost=prices.amount(job.cost),
+            is_free=job.cost == 0,
+            saved=prices.amount(saving.total) if saving.total else None,
+            saved_by=" and ".join(name for name, amount in saving._asdict().items() if amount),
+            submitted_at=formatter.time(job.created_at),
+            reason=job.reason if job.state in UNSUCCESSFUL else None,
+            message=job.message,
+            warnings=completeness["warnings"],
+            lacks_pages=bool(completeness["truncated"] or completeness["failed_pages"]),
+            is_simulated=is_simulated(job),
+            has_simulated_tag=is_simulated(job) and not is_trial(),
             user_id=None if job.document.user_id == NO_USER else str(job.document.given_user_id),
             user_name=job.document.user_name,
             token=job.token,
         )
 
 
-def job_views(jobs: Sequence[Job], formatter: Formatter) -> list[JobView]:
+def job_views(jobs: Sequence[Job], formatter: Formatter, reach: Reach) -> list[JobView]:
     completeness = completeness_by_job(jobs)
-    return [JobView.from_job(job, formatter, completeness[job.job_id]) for job in jobs]
+    savings = saved_by_job(jobs, reach)
+    return [JobView.from_job(job, formatter, completeness[job.job_id], savings[job.job_id]) for job in jobs]
 
 
 def _describe_source(job: Job) -> str | None:

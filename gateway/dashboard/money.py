@@ -418,10 +418,13 @@ def _format_forecast(forecast: Forecast, balance: Balance, dollars: Dollars, for
     return message
 
 
+def hours_of(day: Window) -> list[Window]:
+    return [Window(f"{start}", start, end) for start, end in pairwise([*hour_starts(day), day.ends_at])]
+
+
 def _spent_today(day: Window, viewer: Viewer, formatter: Formatter) -> Breakdown:
     """Return the day's spending by tenant, with its hours as the `days`."""
-    starts = hour_starts(day)
-    hours = [Window(f"{start}", start, end) for start, end in pairwise([*starts, day.ends_at])]
+    hours = hours_of(day)
     calendar = Calendar.from_settings(formatter.settings)
     if calendar.rates.earlier_periods(day.starts_at, formatter.now):
         # The running totals are cheaper, but do not know which side of a price change an amount was on.

@@ -14,6 +14,7 @@ from gateway.dashboard.admin.deliveries import DELIVERIES_PATH, DeliveriesPage
 from gateway.dashboard.admin.tokens import TOKENS_PATH, NewTokenPage, TokenPage, TokensPage
 from gateway.dashboard.frame import redirect, single_param
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
+from gateway.dashboard.home.hourly_savings import HourlySavings
 from gateway.dashboard.home.page import HomeFigures, HomePage
 from gateway.dashboard.html import render, send_html
 from gateway.dashboard.job.routes import job_routes
@@ -49,9 +50,10 @@ def dashboard_routes(dependencies: Dependencies, sessions: Sessions, rejections:
     searches = search_limit()
     reports = asyncio.Semaphore(MAX_CONCURRENT_REPORTS)
     dead_letters = DeadLetterCount(dependencies)
+    savings = HourlySavings()
     return {
-        HOME: HomePage(dependencies, dead_letters, reports),
-        "/dashboard/money": HomeFigures(dependencies, dead_letters),
+        HOME: HomePage(dependencies, dead_letters, savings, reports),
+        "/dashboard/money": HomeFigures(dependencies, dead_letters, savings),
         DRIFTS_PATH: DriftsPage(dependencies),
         "/dashboard/drifts/{drift_id:int(min=1,max=9223372036854775807)}": DriftPage(dependencies),
         "/dashboard/overview": OverviewPage(dependencies, reports),

@@ -29,6 +29,7 @@ class SpendingView:
     spent: Amount
     saved: Amount
     usd: float
+    saved_usd: float
     percent: int
     user: UserName | None
 
@@ -41,6 +42,7 @@ class SpendingView:
             spent=Amount.of(row.usd, row.billed),
             saved=Amount.of(row.saved_usd, row.saved),
             usd=float(row.usd),
+            saved_usd=float(row.saved_usd),
             percent=round(row.billed * 100 / (total.billed or 1)),
             user=row.user,
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
@@ -14,6 +15,7 @@ from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period, applicable_budgets
 from domain.money.pricing import TIERS
 from domain.money.settlement import DriftKind
+from domain.settings import read_settings
 from domain.wire.messages import Message
 from models.admin import rejected_webhooks
 from models.admin.rejected_webhooks import Rejection
@@ -22,6 +24,7 @@ from models.db.database import transaction
 from models.jobs import records
 from models.money import drifts, ledger
 from models.money.budgets import grant_extra, set_budget
+from models.money.direct_bills import record_job
 from models.outbox.deliveries import EventSubject, add_deliveries, mark_delivered, mark_failed
 from models.tables import Attempt, Document, Job
 from tests.support import arrange
@@ -80,7 +83,7 @@ def drifted(
 def seed_failures(dead_queues: DeadLetterQueues, now: datetime = NOON) -> None:
     """Create postponed jobs, rejected webhooks and dead letters."""
     for minutes, filename in ((1, "claim-0412.pdf"), (2, "claim-0413.pdf")):
-        job = create_job(now, tenant="northlight", filename=filename)
+        job = create_job(now - timedelta(hours=2 * minutes, minutes=30), tenant="northlight", filename=filename)
         records.postpone(job, now + timedelta(minutes=minutes), message="The provider returned HTTP 503. Retrying.")
     forged = [("User-Agent", "curl/7.88.1"), ("Content-Type", "application/json")]
     for minutes, reason in ((3, "signature_wrong"), (9, "signature_missing")):
@@ -113,33 +116,43 @@ def delivery(job: Job, url: str, now: datetime = NOON, *, error: str | None = No
     return delivery_id
 
 
+def complete_job(job: Job, now: datetime, *, bought: int = 0, copied: int = 0, local: int = 0) -> None:
+    """Complete a job with these numbers of pages, for a file of its own. The real rules work out its saving."""
+    counts = {"real": bought, "cached": copied, "local": local}
+    sources = [source for source, pages in counts.items() if pages]
+    Job.update(
+        state="completed",
+        provenance="mixed" if len(sources) > 1 else sources[0],
+        parsed_sha256="0" * 64,
+        due_at=None,
+        finished_at=now,
+        parsed_pages=bought + copied + local,
+        paid_pages=bought + copied,
+        copied_pages=copied,
+        local_pages=local,
+    ).where(Job.job_id == job.job_id).execute()
+    Document.update(raw_sha256=job.job_id.hex * 2, raw_bytes=1).where(Document.document_id == job.document_id).execute()
+    completed = records.get_job(job.job_id)
+    with transaction():
+        record_job(completed, cost_change=completed.cost, prices=read_settings({}).prices_at(now), now=now)
+
+
 def seed_activity(now: datetime = NOON) -> None:
     """Complete the day's settled jobs, and add cached results, failed jobs, deliveries and tokens."""
     for number, attempt in enumerate(list(Attempt.select().where(Attempt.billed.is_null(False)))):
         tier = ("cost_effective", "agentic", "cost_effective", "fast")[number % 4]
-        columns = {"cost": attempt.billed, "tier": tier, "parsed_pages": attempt.billed // 1000 // TIERS[tier]}
-        columns |= {"token": TOKENS[number % 3], "tags": TAGS[number % 4]}
-        ended = {
-            "state": "completed",
-            "provenance": "real",
-            "parsed_sha256": "0" * 64,
-            "due_at": None,
-            "finished_at": attempt.created_at,
-        }
-        Job.update(columns | ended).where(Job.job_id == attempt.job_id).execute()
+        columns = {"cost": attempt.billed, "tier": tier, "token": TOKENS[number % 3], "tags": TAGS[number % 4]}
+        Job.update(columns).where(Job.job_id == attempt.job_id).execute()
         described = {"filename": FILENAMES[number % len(FILENAMES)].format(2040 + number)}
         if user := USERS[number % 5]:
             described |= {"external_user_id": user, "user_id": internal_id(attempt.job.tenant, user)}
         Document.update(described).where(Document.document_id == attempt.job.document_id).execute()
-        if number % 4 == 1:
-            routed = {"provenance": "mixed", "local_pages": 12, "routing_saved": attempt.billed // 2}
-            Job.update(routed).where(Job.job_id == attempt.job_id).execute()
+        pages = math.ceil(attempt.billed / 1000 / TIERS[tier])
+        complete_job(attempt.job, attempt.created_at, bought=pages, local=pages // 2 if number % 2 else 0)
         if number % 5 == 2 and number > 4:
             copy = create_job(attempt.created_at, tenant=attempt.job.tenant, tier=tier, filename="invoice-copy.pdf")
-            cached = {"provenance": "cached", "reused_from": attempt.job_id, "reuse_saved": attempt.billed}
-            cached |= dict.fromkeys(("parsed_pages", "paid_pages", "copied_pages"), columns["parsed_pages"])
-            Job.update(ended | cached).where(Job.job_id == copy.job_id).execute()
-    for minutes, name in ((2, "payroll.pdf"), (4, "contract-signed.pdf")):
+            complete_job(copy, attempt.created_at, copied=pages)
+    for minutes, name in ((40, "payroll.pdf"), (170, "contract-signed.pdf")):
         failed_job(now - timedelta(minutes=minutes), tenant="harbour-claims", filename=name)
     first, second = Job.select().where(Job.state == "completed").limit(2)
     delivery(first, "https://app.northlight.example/hooks/parsed", now - timedelta(minutes=7))

@@ -324,13 +324,41 @@ def test_everything_but_live_updates_works_without_javascript(visit: Visit) -> N
 
 def test_the_chart_shows_what_the_table_says(visit: Visit) -> None:
     """It is drawn from the table; moving over it reads an hour out."""
+    seed_activity()
     page = visit.log_in()
     page.locator("#chart").scroll_into_view_if_needed()
     area = page.locator("#chart .u-over").bounding_box()
     assert area is not None
     hour = 11
     page.mouse.move(area["x"] + area["width"] * (hour + 0.6) / 24.2, area["y"] + area["height"] / 2)
-    expect(page.locator("#chart .readout")).to_have_text(re.compile(r"11:00\s+\$1\.0125$"))
+    saved = page.locator("#hours tbody tr").nth(hour).locator(".usd").last.text_content()
+    assert saved != "$0.00"
+    expect(page.locator("#chart .readout")).to_have_text(f"11:00: $1.0125 spent, {saved} saved")
+
+
+SAVED_PER_SPENT: Final = """() => {
+    const canvas = document.querySelector("#chart canvas");
+    const pixels = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height).data;
+    const area = (key) => {
+        const colour = getComputedStyle(document.querySelector(`.legend .${key}`)).backgroundColor;
+        let count = 0;
+        for (let at = 0; at < pixels.length; at += 4) count += colour === `rgb(${pixels.slice(at, at + 3).join(", ")})`;
+        return count;
+    };
+    return area("saved") / area("spent");
+}"""
+
+
+@pytest.mark.parametrize("path", ["", "/overview"])
+def test_the_chart_stacks_the_saving_on_the_spending(visit: Visit, path: str) -> None:
+    seed_activity()
+    page = visit.log_in()
+    page.goto(f"{visit.gateway.url}/dashboard{path}")
+    page.wait_for_selector("#chart canvas")
+    period = {"since": "2026-11-18" if path else "2026-11-24"}
+    report = visit.gateway.client(TokenScope.ADMIN).get("/v1/usage", params=period).json()
+    assert report["saved_usd"] > 0
+    assert page.evaluate(SAVED_PER_SPENT) == pytest.approx(report["saved_usd"] / report["usd"], rel=0.1)
 
 
 def test_html_in_tenant_name_is_escaped(visit: Visit) -> None:

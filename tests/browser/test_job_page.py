@@ -9,6 +9,7 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from domain.job.documents import ParsedPage
+from domain.job.states import Provenance
 from models.admin.tokens import TokenScope
 from models.tables import Job
 from tests.browser.test_dashboard import BOTH_WAYS
@@ -132,6 +133,29 @@ def test_long_document_is_paged_and_its_original_downloads(visit):
     with page.expect_download() as download:
         user.press(page.get_by_role("link", name="Original").first)
     assert (download.value.suggested_filename, download.value.path().read_bytes()) == ("third-quarter.pdf", content)
+
+
+@BOTH_WAYS
+def test_a_handbook_is_stepped_through_by_its_paid_pages(visit, request):
+    paid = range(7, 232, 7)
+    origins = dict.fromkeys(range(1, 233), Provenance.LOCAL) | dict.fromkeys(paid, Provenance.REAL)
+    pages = [ParsedPage(number, f"Text {number}.", provenance=origin) for number, origin in origins.items()]
+    page = open_job(visit, b"Not previewed", pages)
+    user = visit.driver(page)
+
+    def press_and_see(role, name, numbers):
+        user.press(page.get_by_role(role, name=name).first)
+        expect(page.locator(".rendered")).to_have_text([f"Text {number}." for number in numbers])
+
+    press_and_see("link", "Paid pages (33)", paid[:10])
+    press_and_see("link", "Next pages", paid[10:20])
+    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    if folder := request.config.getoption("--screenshots"):
+        page.screenshot(path=folder / f"paid-{request.node.callspec.id}.png")
+    user.write(page.get_by_label("Page number"), "215")
+    press_and_see("button", "Go", paid[30:])
+    press_and_see("link", "Previous pages", paid[20:30])
+    press_and_see("link", "All pages (232)", range(1, 11))
 
 
 def test_damaged_pdf_shows_a_note_instead_of_a_broken_image(visit):

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import NARROW
-from tests.browser.day import NOON
+from tests.browser.day import NOON, seed_activity
 from tests.browser.test_dashboard import BOTH_WAYS, SOON_MS
 from tests.support.dead_letters import DeadLetterQueues
 from tests.support.money import create_job
@@ -46,6 +46,16 @@ def test_long_names_get_the_width_and_keep_their_extension_whole(empty, visit):
     assert set(page.eval_on_selector_all(".jobs tbody a", LINES_OF_EXTENSIONS)) == {1}
     name, table = (page.locator(part).first.bounding_box() for part in (".jobs tbody th", ".jobs"))
     assert name["width"] > table["width"] / 2
+
+
+def test_a_job_without_a_problem_takes_one_line(visit):
+    seed_activity()
+    page = visit.log_in()
+    visit.driver(page).navigate("Jobs")
+    heights = page.eval_on_selector_all(".jobs tbody tr:not(:has(.note))", "rows => rows.map(row => row.offsetHeight)")
+    assert len(heights) > 30
+    assert max(heights) < 45
+    assert page.locator(".scroll").evaluate("table => table.scrollWidth <= table.clientWidth")
 
 
 def test_first_steps_give_way_to_the_first_job_without_a_reload(empty, visit):

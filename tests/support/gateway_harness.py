@@ -19,10 +19,11 @@ import httpx
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.job.documents import ParsedDocument, ParsedPage
-from domain.job.states import JobState
+from domain.job.states import JobState, Provenance
 from domain.job.submission import pages_path, parsed_path
 from domain.ratelimit.breaker import MIN_BAD_CALLS
 from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
+from domain.result.stored import encode_pages
 from domain.settings import Settings
 from domain.wire.messages import Message
 from domain.wire.signatures import job_secret, lc_signature
@@ -193,11 +194,7 @@ def complete(gateway: Gateway, job_id: str, pages: Sequence[ParsedPage]) -> Pars
     """Complete a job with these pages, as the actors would."""
     job = get_job(uuid_of(job_id))
     document, parsed = job.document, ParsedDocument(tuple(pages))
-    stored_pages = [
-        {name: getattr(page, name) for name in ("page_number", "markdown", "text", "success", "error")}
-        for page in pages
-    ]
-    body = json.dumps({"provenance": "mock", "truncated": False, "pages": stored_pages}).encode()
+    body = encode_pages(parsed, Provenance.MOCK, truncated=False)
     gateway.store.write_bytes(pages_path(document.user_id, document.document_id), body)
     path = parsed_path(document.user_id, document.document_id)
     content = gateway.store.write_bytes(path, parsed.markdown.encode())

@@ -11,6 +11,7 @@ from domain.money.budgets import Period, window_at
 from gateway.dashboard.frame import Page, text_params
 from gateway.dashboard.home.attention import attention_items
 from gateway.dashboard.home.dead_letter_count import DeadLetterCount
+from gateway.dashboard.home.hourly_savings import HourlySavings
 from gateway.dashboard.job_view import job_views
 from gateway.dashboard.money import Formatter, Viewer, load_overview
 from gateway.dashboard.spending import Grouped, Savings, SpendingView, groupings_for, parse_grouping
@@ -30,19 +31,22 @@ TOP_SPENDERS: Final = 4
 class HomeFigures(Page):
     """``GET /dashboard/money``: the figures that are cheap enough to poll."""
 
-    def __init__(self, dependencies: Dependencies, dead_letters: DeadLetterCount) -> None:
+    def __init__(self, dependencies: Dependencies, dead_letters: DeadLetterCount, savings: HourlySavings) -> None:
         super().__init__(dependencies)
         self._mode = ModeResource(dependencies)
         self._dead_letters = dead_letters
+        self._savings = savings
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            return self._figures(req, viewer, formatter) | {"month": None}
+            return self._figures(req, viewer, formatter, is_poll=True) | {"month": None}
 
         await self._render_page(req, resp, "home/figures.html", load)
 
-    def _figures(self, req: falcon.asgi.Request, viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
+    def _figures(
+        self, req: falcon.asgi.Request, viewer: Viewer, formatter: Formatter, *, is_poll: bool
+    ) -> dict[str, Any]:
         today = load_overview(viewer.bearer, formatter.now, self._settings)
         mode = self._mode.show()
         dead_letters = self._dead_letters.get() if viewer.is_admin else 0
@@ -50,11 +54,12 @@ class HomeFigures(Page):
         origin = public_origin() or f"{req.scheme}://{req.netloc}"
         return {
             "today": today,
+            "hourly_savings": self._savings.get(viewer.reach, formatter, is_poll=is_poll),
             "mode": mode.mode,
             # An admin sees every budget, and only the global ones limit all that is shown here.
             "budgets": [one for one in today.budgets if one.is_global or not (viewer.is_admin or one.is_each_user)],
             "attention": attention_items(viewer, formatter, today, mode, dead_letters),
-            "jobs": job_views(jobs, formatter),
+            "jobs": job_views(jobs, formatter, viewer.reach),
             "submit_url": origin + url("/v1/documents"),
         }
 
@@ -62,8 +67,14 @@ class HomeFigures(Page):
 class HomePage(HomeFigures):
     """``GET /dashboard?by=``. It adds this month's savings and spending, which take one report."""
 
-    def __init__(self, dependencies: Dependencies, dead_letters: DeadLetterCount, reports: asyncio.Semaphore) -> None:
-        super().__init__(dependencies, dead_letters)
+    def __init__(
+        self,
+        dependencies: Dependencies,
+        dead_letters: DeadLetterCount,
+        savings: HourlySavings,
+        reports: asyncio.Semaphore,
+    ) -> None:
+        super().__init__(dependencies, dead_letters, savings)
         self._reports = reports
 
     @requires(TokenScope.READ)
@@ -71,7 +82,7 @@ class HomePage(HomeFigures):
         by = parse_grouping(text_params(req, ["by"])["by"], Viewer(bearer_of(req)))
 
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
-            return self._figures(req, viewer, formatter) | {"month": self._month(by, viewer, formatter)}
+            return self._figures(req, viewer, formatter, is_poll=False) | {"month": self._month(by, viewer, formatter)}
 
         async with self._reports:
             await self._render_page(req, resp, "home/page.html", load)

@@ -58,9 +58,13 @@ class JobPage(Page):
 
     @requires(TokenScope.READ)
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
-        """Show a job's document beside its result from `page` on, with its details and timeline."""
+        """Show a job's document beside its result from `page` on, with its details and timeline.
+
+        With `paid`, only the pages that the job bought are shown.
+        """
         dependencies, bearer = self._dependencies, bearer_of(req)
         first_page = req.get_param_as_int("page", default=1) if single_param(req, "page") else 1
+        only_paid = req.get_param_as_bool("paid", default=False, blank_as_true=False)
         job = await run_in(dependencies.pool, visible_or_deleted_job, job_id, bearer)
         if (job.state in FINAL or job.document.deleted_at) and req.get_header("HX-Request"):
             # The job ended while its page was polling. Reload once, as a page that no longer polls.
@@ -74,7 +78,7 @@ class JobPage(Page):
             resp.status = falcon.HTTP_410
             return
         source = await run_in(dependencies.pool, job_with_result, job)
-        view = await read_view(dependencies, req, source, first_page)
+        view = await read_view(dependencies, req, source, first_page, only_paid=only_paid)
         if view.pages:
             render = partial(render_pages, dependencies, source, view)
             view.pages = await self._renderer.run("results", bearer.tenant, render)
@@ -114,15 +118,13 @@ class JobPage(Page):
             ],
             "job": job,
             "source": source,
-            "seen": JobView.from_job(job, formatter, completeness_of(source)),
+            "seen": JobView.from_job(job, formatter, completeness_of(source), saving),
             "stem": PurePosixPath(job.document.filename).stem,
             "has_user": job.document.user_id != NO_USER,
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
             "provenance": source.provenance if shows_result(source) else None,
             "shown_provenance": partial(shown_provenance, job=source),
-            "saved": formatter.priced_for(job).amount(saving.total) if saving.total else None,
-            "saved_by": " and ".join(name for name, amount in saving._asdict().items() if amount),
             "remaining": remaining_pages(job).describe() if has_readable_result(job) else "",
             "parsed_at": None if parsed_at is None else formatter.time(parsed_at),
             "before": position.jobs_ahead,

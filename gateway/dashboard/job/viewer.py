@@ -14,6 +14,7 @@ import falcon.asgi
 from domain.errors import DocumentRefused, NotFound, ResultLost, StoreUnavailable, Waiting
 from domain.job.coverage import has_readable_result
 from domain.job.documents import ParsedPage
+from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import pages_of
@@ -60,8 +61,8 @@ class PageView:
 class DocumentView:
     """What the job page shows of a document.
 
-    `numbers` lists every page of the result, and `start` is the index of the first one in `pages`. `is_unpaged` marks
-    a result that arrived as one text. `problem` is why a stored file could not be read.
+    `numbers` lists the pages to step through, all or `only_paid`, and `start` is the index of the first one in `pages`.
+    `is_unpaged` marks a result that arrived as one text. `problem` is why a stored file could not be read.
     """
 
     has_original: bool = False
@@ -69,6 +70,9 @@ class DocumentView:
     pages: Sequence[PageView] = ()
     numbers: Sequence[int] = ()
     start: int = 0
+    page_count: int = 0
+    paid_count: int = 0
+    only_paid: bool = False
     is_unpaged: bool = False
     formats: dict[str, tuple[str, str]] = field(default_factory=dict)
     artifacts: Sequence[Artifact] = ()
@@ -83,11 +87,14 @@ class DocumentView:
         return next(iter(self.numbers[self.start + PAGES_PER_VIEW :]), None)
 
 
-async def read_view(dependencies: Dependencies, req: falcon.asgi.Request, job: Job, first_page: int) -> DocumentView:
-    """Read the pages from `first_page` on, as plain text."""
+async def read_view(
+    dependencies: Dependencies, req: falcon.asgi.Request, job: Job, first_page: int, *, only_paid: bool
+) -> DocumentView:
+    """Read the pages from `first_page` on, as plain text. A result without paid pages ignores `only_paid`."""
+    build = partial(_pickled_view, job, first_page, only_paid)
     in_child = has_readable_result(job) and await run_in(dependencies.pool, is_large, job)
     try:
-        body = await build_body(dependencies, req, job, partial(_pickled_view, job, first_page), in_child=in_child)
+        body = await build_body(dependencies, req, job, build, in_child=in_child)
     except StoreUnavailable as error:
         return DocumentView(problem=error)
     try:
@@ -97,7 +104,7 @@ async def read_view(dependencies: Dependencies, req: falcon.asgi.Request, job: J
     return view
 
 
-def _pickled_view(job: Job, first_page: int, store: Store) -> Iterator[bytes]:
+def _pickled_view(job: Job, first_page: int, only_paid: bool, store: Store) -> Iterator[bytes]:
     view = DocumentView()
     try:
         if job.document.raw_sha256 is not None and job.replaced_by is None:
@@ -107,8 +114,14 @@ def _pickled_view(job: Job, first_page: int, store: Store) -> Iterator[bytes]:
             with open_parts(store, job) as parts:
                 _add_downloads(view, parts)
                 pages = pages_of(parts.pages).pages
-            view.numbers = [page.page_number for page in pages]
             view.is_unpaged = job.parsed_pages is None and len(pages) == 1
+            paid = [page for page in pages if (page.provenance or job.provenance) == Provenance.REAL]
+            view.page_count = len(pages)
+            view.paid_count = len(paid)
+            if only_paid and paid:
+                view.only_paid = True
+                pages = tuple(paid)
+            view.numbers = [page.page_number for page in pages]
             later = (index for index, number in enumerate(view.numbers) if number >= first_page)
             view.start = next(later, max(0, len(pages) - 1))
             view.pages = [_plain_view(page) for page in pages[view.start : view.start + PAGES_PER_VIEW]]

@@ -51,7 +51,7 @@ class JobsPage(Page):
         def load(viewer: Viewer, formatter: Formatter) -> dict[str, Any]:
             jobs = list_jobs(job_filter(search, viewer, formatter), PAGE_SIZE + 1, after)
             return load_forms(viewer, formatter) | {
-                "jobs": job_views(jobs[:PAGE_SIZE], formatter),
+                "jobs": job_views(jobs[:PAGE_SIZE], formatter, viewer.reach),
                 "more": encode_cursor(jobs[PAGE_SIZE - 1]) if len(jobs) > PAGE_SIZE else None,
                 "is_later": after is not None,
                 "whose": viewer.description,

@@ -14,11 +14,20 @@
   const dollars = (amount) => "$" + (amount && amount < 0.01 ? Number(amount.toPrecision(3)) : amount.toFixed(2));
 
   function data() {
-    const amounts = rows().map((row) => Number(row.dataset.usd));
-    return [amounts.map((_, index) => index), amounts];
+    const spent = rows().map((row) => Number(row.dataset.usd));
+    // The saving shows as the part of a taller bar that the spending does not cover.
+    const direct = rows().map((row, index) => spent[index] + Number(row.dataset.saved ?? 0));
+    return [spent.map((_, index) => index), direct, spent];
   }
 
-  function tooltip(shown) {
+  function describe(row) {
+    const [spent, saved] = [...row.querySelectorAll(".usd")].map((amount) => amount.textContent);
+    const name = row.cells[0].textContent.trim();
+    if (!spent) return name;
+    return saved ? `${name}: ${spent} spent, ${saved} saved` : `${name}: ${spent} spent`;
+  }
+
+  function tooltip() {
     const readout = document.createElement("p");
     readout.className = "readout";
     return {
@@ -27,7 +36,7 @@
         setCursor: (self) => {
           const index = self.cursor.idx;
           const row = index == null ? null : rows()[index];
-          readout.textContent = row ? [...row.cells].map((cell) => cell.textContent.trim()).slice(0, 2).join("  ") : shown;
+          readout.textContent = row ? describe(row) : "";
         },
       },
     };
@@ -40,6 +49,7 @@
       ticks: { show: false },
       font: "12px system-ui, sans-serif",
     };
+    const bars = (fill) => ({ fill: colour(fill), width: 0, paths: uPlot.paths.bars({ size: [0.7, 40] }), points: { show: false } });
     return {
       width: chart.clientWidth,
       height: HEIGHT,
@@ -50,8 +60,8 @@
         { ...axis, grid: { show: false }, incrs: [1, 2, 3, 4, 6, 12, 28, 56, 112, 224], space: 46, values: (_, splits) => splits.map((at) => (Number.isInteger(at) ? label(at) : "")) },
         { ...axis, size: 60, space: 40, incrs: (_, __, ___, high) => STEPS.filter((step) => high <= 0.01 || step >= 0.01), values: (_, splits) => splits.map(dollars) },
       ],
-      series: [{}, { fill: colour("--spent"), width: 0, paths: uPlot.paths.bars({ size: [0.7, 40], radius: 0.15 }), points: { show: false } }],
-      plugins: [tooltip("")],
+      series: [{}, bars("--saved"), bars("--spent")],
+      plugins: [tooltip()],
     };
   }
 

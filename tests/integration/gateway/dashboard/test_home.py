@@ -13,7 +13,7 @@ from domain.money.budgets import GLOBAL_DAY, BudgetKey, BudgetScope, Period
 from domain.money.settlement import DriftKind
 from domain.ratelimit.policy import EndpointGroup
 from domain.settings import Mode
-from gateway.dashboard import frame
+from gateway.dashboard import frame, job_view
 from gateway.dashboard.home import attention
 from gateway.dashboard.home import page as home_page
 from models.admin.rejected_webhooks import Rejection, record_rejections
@@ -23,7 +23,7 @@ from models.db.database import transaction
 from models.money.budgets import set_budget
 from models.outbox.endpoints import record_failure
 from models.tables import Job
-from tests.browser.day import BERLIN, NOON, drifted, failed_job, spend
+from tests.browser.day import BERLIN, NOON, complete_job, drifted, failed_job, spend
 from tests.integration.gateway.dashboard.test_overview import credits_by
 from tests.integration.gateway.dashboard.test_pages import shown
 from tests.support.gateway_harness import stop_endpoint
@@ -53,20 +53,17 @@ def set_limit(key, credits_amount):
     set_budget(key, credits_amount * 1000, initiator="test", now=NOON - timedelta(days=40), zone=BERLIN)
 
 
-def free_pages(now, tenant="default", *, reused=0, routed=0):
-    """A completed job whose copied and local pages saved these credits."""
-    job = create_job(now, tenant=tenant)
-    ended = {"state": "completed", "provenance": "mixed", "parsed_sha256": "0" * 64, "due_at": None, "finished_at": now}
-    saved = {"copied_pages": 1, "reuse_saved": reused * 1000, "local_pages": 1, "routing_saved": routed * 1000}
-    Job.update(ended | saved | {"parsed_pages": 2, "paid_pages": 1}).where(Job.job_id == job.job_id).execute()
+def free_pages(now, **pages):
+    """A job on the tier that costs one credit a page, completed without buying any."""
+    complete_job(create_job(now, tier="fast"), now, **pages)
 
 
 def test_spending_is_shown_against_the_budget_and_savings_by_kind(site):
     set_limit(GLOBAL_DAY, 8000)
     spend(800, NOON)
     spend(1600, NOON - timedelta(days=2))
-    free_pages(NOON - timedelta(days=3), reused=200, routed=600)
-    free_pages(NOON - timedelta(days=30), reused=5000)
+    free_pages(NOON - timedelta(days=3), copied=200, local=600)
+    free_pages(NOON - timedelta(days=30), copied=5000)
     page = home(site.log_in())
     assert "$1.00 of $10.00" in text_of(section(page, "spent"))
     saved = text_of(section(page, "saved"))
@@ -80,6 +77,35 @@ def test_trial_amounts_are_marked_as_simulated(site, monkeypatch):
     admin = site.log_in()
     assert all("Simulated" in section(home(admin), name) for name in ("spent", "saved"))
     assert admin.get("overview").text.count(">Simulated<") == 2
+
+
+@pytest.mark.parametrize(
+    ("has_banner", "columns", "tags"),
+    [
+        (False, {"provenance": "mixed", "local_pages": 1}, []),
+        (True, {"simulated": True}, []),
+        (False, {"simulated": True}, ["Simulated"]),
+        (True, {"provenance": "mock"}, ["Local fallback"]),
+        (False, {"provenance": "mixed", "fallback_pages": "1"}, ["Partly fallback"]),
+        (False, {"failed_pages": [1]}, ["Incomplete"]),
+    ],
+)
+def test_the_job_list_tags_only_what_is_wrong_and_not_in_the_banner(site, monkeypatch, has_banner, columns, tags):
+    for module in (frame, job_view):
+        monkeypatch.setattr(module, "is_trial", lambda: has_banner)
+    complete_job(create_job(NOON), NOON, bought=2)
+    Job.update(columns).execute()
+    admin = site.log_in()
+    page = admin.get("jobs").text
+    assert ('id="trial"' in page) == has_banner
+    assert re.findall(r'class="tag [^>]*>([^<]+)', page) == ["Completed", *tags]
+    assert ("Simulated" in section(home(admin), "recent")) == ("Simulated" in tags)
+
+
+def test_the_job_list_names_the_source_of_a_free_result(site):
+    free_pages(NOON, copied=2)
+    free_pages(NOON, local=2)
+    assert {"Reused", "Local parser"} <= set(re.findall(r">([^<]+)</td>", site.log_in().get("jobs").text))
 
 
 def test_spending_is_grouped_within_what_a_token_may_see(site):

@@ -13,6 +13,8 @@ from models.jobs.records import get_job
 from models.tables import Job
 from tests.integration.gateway.dashboard.test_access import Visitor
 from tests.support.gateway_harness import complete, uuid_of
+from tests.support.page_ranges import run, submit
+from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.serving_site import site_of
 
 
@@ -98,6 +100,36 @@ def test_long_result_is_shown_ten_pages_at_a_time(site, reader):
     assert set(re.findall(r"\?page=(\d+)", middle.text)) == {"82", "122"}
     assert shown_pages(reader.get(f"{path}?page=9999")) == [4000]
     assert reader.get(f"{path}?page=x").status_code == 400
+
+
+def test_paid_pages_can_be_stepped_through_alone(site, reader):
+    path = f"/dashboard/jobs/{run(site, submit(site, mixed_pdf('pT' * 12 + 'p'), routing='auto'))['job_id']}"
+    assert f"{path}?paid=true#result" in reader.get(path).text
+    first = reader.get(f"{path}?paid=true")
+    assert shown_pages(first) == list(range(2, 21, 2))
+    assert set(re.findall(r"\?page=(\d+)&amp;paid=true", first.text)) == {"22"}
+    assert shown_pages(reader.get(f"{path}?page=21&paid=true")) == [22, 24]
+    assert shown_pages(reader.get(f"{path}?page=25&paid=true")) == [24]
+    assert shown_pages(reader.get(f"{path}?page=23&paid=false")) == [23, 24, 25]
+    assert reader.get(f"{path}?paid=some").status_code == 400
+
+
+def test_reused_pages_are_not_paid_pages(site, reader):
+    content = mixed_pdf("TTT", "reused book")
+    run(site, submit(site, content, options={"page_ranges": {"target_pages": "1,3"}}))
+    partly = run(site, submit(site, content))["job_id"]
+    wholly = run(site, submit(site, content))["job_id"]
+    assert shown_pages(reader.get(f"/dashboard/jobs/{partly}?paid=true")) == [2]
+    page = reader.get(f"/dashboard/jobs/{wholly}?paid=true")
+    assert (shown_pages(page), "Paid pages" in page.text) == ([1, 2, 3], False)
+
+
+def test_deleting_comes_after_the_result(site):
+    job_id, visitor = site.parse(), Visitor(site.gateway)
+    with visitor.http:
+        visitor.log_in(site.gateway.token(TokenScope.SUBMIT))
+        page = visitor.http.get(f"/dashboard/jobs/{job_id}").text
+    assert page.index(f"{job_id}/delete") > page.index('id="page-2"')
 
 
 def test_unpaged_result_is_shown_beside_every_page_of_the_original(site, reader):

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from domain.job.fallback import is_fallback
+from domain.reach import EVERYTHING
 from domain.settings import Mode, read_settings
 from gateway.dashboard.job_view import job_views
 from gateway.dashboard.money import Formatter
@@ -29,7 +30,7 @@ NO_MONEY = {"PARSEGATE_DAILY_BUDGET_USD": "0", "PARSEGATE_ON_BUDGET_EXHAUSTED": 
 def test_only_a_job_that_was_meant_for_the_provider_is_a_fallback(simulator, tmp_path, server_mode, fields, source):
     with state_of("sqlite", tmp_path), world_of(simulator, tmp_path, mode=server_mode, **NO_MONEY) as world:
         job = world.run_until(world.submit_sample(**fields))
-        [view] = job_views([job], Formatter.at(world.now(), world.services.settings))
+        [view] = job_views([job], Formatter.at(world.now(), world.services.settings), EVERYTHING)
 
     assert (job.provenance, view.source) == ("mock", source)
     assert is_fallback(job) == view.is_fallback == (source == "Local fallback")
