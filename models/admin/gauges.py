@@ -8,12 +8,13 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from peewee import fn
+from peewee import SQL, fn
 
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.ratelimit.breaker import BreakerState
 from models.admin.rejected_webhooks import count_rejections
 from models.db.database import reading
+from models.jobs.unresolved import UNSUCCESSFUL
 from models.money.budgets import Balance, find_balances
 from models.ratelimit.breakers import list_breakers
 from models.service_tables import Permit
@@ -33,6 +34,7 @@ class Gauges:
         endpoints: breaker state by provider endpoint.
         calls: provider calls within `CALLS_WINDOW`, by endpoint and outcome.
         rejections: all rejected webhooks by reason.
+        failures: all failed and rejected jobs by state, including those of deleted documents.
     """
 
     unfinished: Mapping[str, int]
@@ -42,6 +44,7 @@ class Gauges:
     overdue_s: float
     calls: Mapping[tuple[str, str], int]
     rejections: Mapping[str, int]
+    failures: Mapping[str, int]
 
 
 def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
@@ -58,6 +61,7 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
             overdue_s(now),
             _calls(now),
             count_rejections(),
+            _failures(),
         )
 
 
@@ -77,6 +81,12 @@ def _calls(now: datetime) -> dict[tuple[str, str], int]:
         (str(group), str(outcome)): int(count)
         for group, outcome, count in ended.group_by(Permit.group, Permit.outcome).tuples()
     }
+
+
+def _failures() -> dict[str, int]:
+    """This reads only the index `job_in_state`. A state without jobs counts 0, so that Prometheus sees the first."""
+    query = Job.select(Job.state, fn.COUNT(SQL("*"))).where(Job.state.in_(UNSUCCESSFUL)).group_by(Job.state)
+    return {state.value: 0 for state in UNSUCCESSFUL} | _counts(query)
 
 
 def _counts(query: Any) -> dict[str, int]:

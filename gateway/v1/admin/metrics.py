@@ -21,7 +21,10 @@ from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from gateway.openapi.description import ResponseSpec
 from gateway.resource import Resource, operation
+from gateway.v1.admin.latest_saving import LatestSaving
 from models.admin.gauges import Gauges, read_gauges
+from models.money.usage import UsageRow
+from models.trial.open_data import is_trial
 
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
@@ -32,6 +35,7 @@ class Metrics(Resource, public=True):
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._pending_scrape: asyncio.Future[bytes] | None = None
+        self._saving = LatestSaving(dependencies)
 
     @operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
     async def on_get(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
@@ -41,29 +45,35 @@ class Metrics(Resource, public=True):
         """
         if self._pending_scrape is None or self._pending_scrape.done():
             # The route needs no token, so concurrent scrapes share one read instead of taking a thread each.
-            self._pending_scrape = asyncio.ensure_future(run_in(self._pool, self._read))
+            self._pending_scrape = asyncio.ensure_future(self._scrape())
         resp.data = await asyncio.shield(self._pending_scrape)
         resp.content_type = CONTENT_TYPE_LATEST
 
-    def _read(self) -> bytes:
+    async def _scrape(self) -> bytes:
+        saving = await self._saving.get()
+        return await run_in(self._pool, self._read, saving)
+
+    def _read(self, saving: UsageRow | None) -> bytes:
         registry = CollectorRegistry()
         has_database = Gauge("parsegate_database_up", "1 if the database is reachable, else 0.", registry=registry)
         try:
-            registry.register(gauge_collector(read_gauges(self._clock(), self._settings.budget_timezone)))
+            gauges = read_gauges(self._clock(), self._settings.budget_timezone)
+            registry.register(gauge_collector(gauges, saving))
             has_database.set(1)
         except StoreUnavailable:
             has_database.set(0)
         return generate_latest(registry) + generate_latest(self._dependencies.times.registry)
 
 
-def gauge_collector(gauges: Gauges) -> Collector:
-    """Return a Prometheus collector for one reading of the gauges."""
-    return _GaugeCollector(gauges)
+def gauge_collector(gauges: Gauges, saving: UsageRow | None) -> Collector:
+    """Return a Prometheus collector for one reading of the gauges. An unknown saving is omitted."""
+    return _GaugeCollector(gauges, saving)
 
 
 class _GaugeCollector(Collector):
-    def __init__(self, gauges: Gauges) -> None:
+    def __init__(self, gauges: Gauges, saving: UsageRow | None) -> None:
         self._gauges = gauges
+        self._saving = saving
 
     def collect(self) -> Iterator[Metric]:
         gauges = self._gauges
@@ -93,7 +103,21 @@ class _GaugeCollector(Collector):
         for route, state in gauges.endpoints.items():
             endpoints.add_metric([route], ENDPOINT_UP[state])
         yield endpoints
+        yield from self._collect_saving()
         yield from self._collect_activity()
+
+    def _collect_saving(self) -> Iterator[Metric]:
+        if self._saving is None:
+            return
+        # Gauges, because a later request or a corrected bill can lower the saving.
+        for unit, amount in (("credits", to_credits(self._saving.saved)), ("usd", self._saving.saved_usd)):
+            saved = GaugeMetricFamily(
+                f"parsegate_saved_{unit}",
+                f"The usage report's saved_{unit}, over all time. It can fall.",
+                labels=["simulated"],
+            )
+            saved.add_metric([str(is_trial()).lower()], float(amount))
+            yield saved
 
     def _collect_activity(self) -> Iterator[Metric]:
         yield GaugeMetricFamily(
@@ -116,3 +140,7 @@ class _GaugeCollector(Collector):
         for reason, count in {**dict.fromkeys(SIGNATURE_FAULTS, 0), **self._gauges.rejections}.items():
             rejected.add_metric([reason], count)
         yield rejected
+        failed = CounterMetricFamily("parsegate_failed_jobs", "Jobs that failed or were rejected.", labels=["state"])
+        for state, count in self._gauges.failures.items():
+            failed.add_metric([state], count)
+        yield failed

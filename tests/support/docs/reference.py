@@ -17,6 +17,7 @@ from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document
 from gateway.v1.admin.metrics import gauge_collector
 from models.admin.gauges import Gauges
+from models.money.usage import UsageRow
 from models.storage.store import Store
 from tests.support.docs.command_reference import commands_page
 from tests.support.docs.error_reference import errors_page
@@ -97,7 +98,7 @@ def _metrics() -> str:
         ("Metric", "Labels", "Description"),
         ("`parsegate_database_up`", "", "Whether this gateway can reach the database."),
     ]
-    for one in gauge_collector(Gauges({}, {}, [], {}, 0.0, {}, {})).collect():
+    for one in gauge_collector(Gauges({}, {}, [], {}, 0.0, {}, {}, {}), UsageRow("total")).collect():
         rows.append((_metric(one), ", ".join(getattr(one, "_labelnames", ())), one.documentation))
     rows += [
         ("`parsegate_request_seconds`", "method, route, status", "Request duration (histogram)."),

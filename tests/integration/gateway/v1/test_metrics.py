@@ -9,6 +9,7 @@ import httpx
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
+from domain.job.states import JobState
 from domain.money.amounts import Millicredits
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from domain.money.settlement import DriftKind
@@ -21,7 +22,8 @@ from models.money.budgets import set_budget
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
-from tests.support.gateway_harness import Gateway, running_gateway, settings_of
+from tests.support.gateway_harness import Gateway, end, running_gateway, settings_of
+from tests.support.money import create_job
 
 
 def numbers(gateway: Gateway) -> dict[tuple[str, ...], float]:
@@ -62,3 +64,21 @@ def test_metrics_reflect_current_state(kind: str, tmp_path: Path) -> None:
         assert found["parsegate_budget_spent_credits", "global/day"] == 0
         assert found["parsegate_endpoint_up", "create"] == 0
         assert "secret" not in httpx.get(f"{gateway.url}/metrics").text
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_failed_jobs_are_counted_from_zero_and_survive_deletion_and_restarts(kind: str, tmp_path: Path) -> None:
+    def failures(gateway: Gateway) -> dict[str, float]:
+        return {key[1]: count for key, count in numbers(gateway).items() if key[0] == "parsegate_failed_jobs_total"}
+
+    with state_of(kind, tmp_path):
+        with running_gateway(tmp_path / "store") as gateway:
+            assert failures(gateway) == {"failed": 0, "rejected": 0}
+            states = [JobState.FAILED, JobState.FAILED, JobState.REJECTED, JobState.CANCELLED]
+            jobs = [create_job(host_now()) for _ in states]
+            for job, state in zip(jobs, states, strict=True):
+                end(job, JobState.RECEIVED, state, reason="test", message="Ended by the test.")
+            assert failures(gateway) == {"failed": 2, "rejected": 1}
+            gateway.client(TokenScope.ADMIN).delete(f"/v1/documents/{jobs[0].job_id}").raise_for_status()
+        with running_gateway(tmp_path / "store") as restarted:
+            assert failures(restarted) == {"failed": 2, "rejected": 1}
