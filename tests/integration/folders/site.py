@@ -178,7 +178,7 @@ class Site:
 
 
 @contextmanager
-def running_site(folder: Path):
+def running_site(folder: Path, database="sqlite"):
     """The provider's cache is off, so that it hides no second bill."""
     with ExitStack() as stack:
         # The server's logs would mix with the command's output.
@@ -188,7 +188,7 @@ def running_site(folder: Path):
         patch.setattr(provider_jobs, "_build_result", _stamping(provider_jobs._build_result))
         simulator = serve(SimulatorSettings(latency_s=0, cache_hours=0, parse_limit="999/1", upload_limit="999/1"))
         stack.callback(simulator.stop)
-        stack.enter_context(state_of("sqlite", folder))
+        stack.enter_context(state_of(database, folder))
         world = stack.enter_context(world_of(simulator, folder))
         gateway = running_gateway(
             folder / "store",

@@ -1,4 +1,4 @@
-"""An output folder that an earlier release wrote is continued without paying again."""
+"""An output folder that an earlier release wrote is continued without paying again. Release 0.1.0 had no ``parse``."""
 
 import os
 import subprocess
@@ -9,11 +9,19 @@ import pytest
 
 from domain.settings import Routing
 from tests.integration.folders.outputs import read_outputs
+from tests.integration.folders.site import running_site
+from tests.support.database import KINDS
 from tests.support.releases import extract_release
 from tests.support.system.processes import environment_without_settings
 from tests.support.waiting import until
 
 ARGUMENTS = ("parse", "in", "-o", "out")
+
+
+@pytest.fixture(scope="module", params=KINDS)
+def site(request, tmp_path_factory):
+    with running_site(tmp_path_factory.mktemp("server"), request.param) as running:
+        yield running
 
 
 @pytest.fixture(scope="module", params=["f4f12f4", "2750e616", "ec9e14f4"])

@@ -49,17 +49,21 @@ IN_LATER_RELEASES = {
     "routed_reserved": (ALL, 4),
     "routed_parsing": (ALL, 4),
 }
+SINCE_0_2 = {**IN_LATER_RELEASES, "copy_of_deleted": (ALL, 6), "selection_of_deleted": (SELECTED, 6)}
 DOCUMENTS = {
     "7d5b0fb": IN_EVERY_RELEASE,
     "f4f12f4": {**IN_LATER_RELEASES, "copying": (ALL, 6), "routed_all_easy": (ALL, 0)},
-    "2750e616": {**IN_LATER_RELEASES, "copy_of_deleted": (ALL, 6), "selection_of_deleted": (SELECTED, 6)},
+    "2750e616": SINCE_0_2,
+    "ec9e14f4": SINCE_0_2,
 }
-AGES = {"2750e616": timedelta(days=7)}
+SCRIPTS = {"ec9e14f4": "2750e616"}
+"""The releases on which an earlier one's script still runs."""
+AGES = {"2750e616": timedelta(days=7), "ec9e14f4": timedelta(days=7)}
 """How long ago a release wrote its data. Older releases' results are sure to be reused only if they are recent."""
 PAID_AGAIN = {"selection_of_deleted": 3}
 """The pages that only the deleted document had."""
 # Release 0.1.0 stored only Markdown and text, so its finished results are reused only for the same selection.
-INDIVISIBLE = {"7d5b0fb": {"whole", "selection"}, "f4f12f4": set(), "2750e616": set()}
+INDIVISIBLE = {"7d5b0fb": {"whole", "selection"}}
 
 
 class Upgraded:
@@ -68,7 +72,7 @@ class Upgraded:
     def __init__(self, world, commit, job_ids):
         self.world = world
         self.documents = DOCUMENTS[commit]
-        self.divisible = [name for name in self.documents if name not in INDIVISIBLE[commit]]
+        self.divisible = [name for name in self.documents if name not in INDIVISIBLE.get(commit, ())]
         self.job_ids = job_ids
         self.age = AGES.get(commit, timedelta())
 
@@ -122,7 +126,7 @@ def upgraded(request, release, simulator, tmp_path):
     for name in DOCUMENTS[commit]:
         layout = "pppppp" if name == "routed_all_easy" else LAYOUT
         (tmp_path / f"{name}.pdf").write_bytes(mixed_pdf(layout, name))
-    script = Path(__file__).with_name(f"pages_written_by_{commit}.py")
+    script = Path(__file__).with_name(f"pages_written_by_{SCRIPTS.get(commit, commit)}.py")
     with database_of(request.param, tmp_path) as url:
         job_ids = run_on_release(source, script, url, tmp_path, simulator.base_url)
         open_database(url)
