@@ -11,7 +11,9 @@ validation:
     anchors: warn
     absolute_links: warn
     unrecognized_links: warn
-not_in_nav: contributors/decisions/0*.md
+not_in_nav: |
+  contributors/decisions/0*.md
+  phase3/
 plugins: []
 markdown_extensions: [tables, fenced_code, toc]
 nav:
@@ -61,8 +63,3 @@ nav:
       - contributors/failure-modes.md
       - contributors/benchmarks.md
       - contributors/decisions/README.md
-  - Phase 3 papers:
-      - Implementation notes: phase3/TODOTVDb001_phase3_notes.md
-      - Technical decisions: phase3/TODOTVDb001_phase3_decisions.md
-      - Handoff: phase3/TODOTVDb001_phase3_handoff.md
-      - Testing summary: phase3/TODOTVDb001_phase3_testing_summary.md
