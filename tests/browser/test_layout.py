@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import expect
 
+from models.tables import Job
 from tests.browser.conftest import NARROW
 from tests.browser.day import NOON, seed_activity
 from tests.browser.test_dashboard import BOTH_WAYS, SOON_MS
@@ -48,14 +49,19 @@ def test_long_names_get_the_width_and_keep_their_extension_whole(empty, visit):
     assert name["width"] > table["width"] / 2
 
 
-def test_a_job_without_a_problem_takes_one_line(visit):
+def test_a_job_without_a_problem_takes_one_line(visit, request):
     seed_activity()
+    problems = {"provenance": "mock", "failed_pages": [1], "simulated": True}
+    Job.update(problems).where(Job.state == "completed", Job.cost == 45_000).execute()
     page = visit.log_in()
     visit.driver(page).navigate("Jobs")
     heights = page.eval_on_selector_all(".jobs tbody tr:not(:has(.note))", "rows => rows.map(row => row.offsetHeight)")
     assert len(heights) > 30
     assert max(heights) < 45
+    expect(page.get_by_role("row", name="Local fallback").first).to_be_visible()
     assert page.locator(".scroll").evaluate("table => table.scrollWidth <= table.clientWidth")
+    if folder := request.config.getoption("--screenshots"):
+        page.screenshot(path=folder / "jobs-with-problems.png")
 
 
 def test_first_steps_give_way_to_the_first_job_without_a_reload(empty, visit):

@@ -75,7 +75,7 @@ def test_parts_add_up_to_their_total_as_shown(serve):
     finish(10, NOON, tenant="a")
     finish(1003, NOON, tenant="b")
     spend(3, NOON, zone=ZONE, settle=False)
-    free_pages(NOON, reused=25, routed=50)
+    free_pages(NOON, copied=25, local=50)
     with serve("pay_as_you_go", NOON + MINUTE) as gateway:
         gateway.http.put("/v1/budget", json={"extra_usd": 1, "until": "2h"}).raise_for_status()
         page = home(gateway)
@@ -109,7 +109,7 @@ def test_finished_work_keeps_its_dollars_when_the_plan_changes(serve, old, new, 
         configure_daily_budget(from_usd(Decimal(5), RATES[old]), "5", now=NOON, zone=ZONE, usd=Decimal(5))
     set_budget(parse_budget_key("global/month"), 9_000_000, initiator="test", now=NOON, zone=ZONE)
     earlier = finish(1000, NOON + MINUTE)
-    free_pages(NOON + MINUTE, reused=25, routed=50)
+    free_pages(NOON + MINUTE, copied=25, local=50)
     configure_budget(settings_on(new), NOON + 2 * MINUTE)
     later = finish(10, NOON + 3 * MINUTE)
     batch = Batch.create(

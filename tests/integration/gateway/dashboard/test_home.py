@@ -98,7 +98,7 @@ def test_the_job_list_tags_only_what_is_wrong_and_not_in_the_banner(site, monkey
     admin = site.log_in()
     page = admin.get("jobs").text
     assert ('id="trial"' in page) == has_banner
-    assert re.findall(r'class="tag [^>]*>([^<]+)', page) == ["Completed", *tags]
+    assert re.findall(r'class="tag [^>]*>([^<]+)', page) == [*tags, "Completed"]
     assert ("Simulated" in section(home(admin), "recent")) == ("Simulated" in tags)
 
 
