@@ -1,9 +1,9 @@
-# Scrape targets, using the service names in docker-compose.yml.
+# For separate processes, under their service names in docker-compose.yml. For `parsegate up`, use embedded.yml.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
 
-rule_files: [/etc/prometheus/alerts.yml]
+rule_files: [alerts.yml]
 
 # Alerts are not delivered until you configure an Alertmanager. See docs/operate.md for an example.
 # alerting: { alertmanagers: [{ static_configs: [{ targets: ["alertmanager:9093"] }] }] }
