@@ -50,7 +50,7 @@ class Gauges:
 def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
     with reading():
         return Gauges(
-            _counts(Job.select(Job.state, fn.COUNT(Job.job_id)).where(Job.due_at.is_null(False)).group_by(Job.state)),
+            _unfinished(),
             _counts(
                 Drift.select(Drift.kind, fn.COUNT(Drift.drift_id))
                 .where(Drift.explained_at.is_null())
@@ -68,9 +68,19 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
 def overdue_s(now: datetime) -> float:
     """Return how many seconds the oldest due work has waited: about 0 while the scheduler and workers run."""
     # Skip jobs awaiting admission: thousands become due at midnight and are handled in batches.
-    jobs: Any = Job.select(fn.MIN(Job.due_at)).where(Job.queue_rank.is_null())
-    first: list[Any] = [jobs.scalar(), *(table.select(fn.MIN(table.due_at)).scalar() for table in (Attempt, Delivery))]
+    first = [_first_due_at(Job, Job.queue_rank.is_null()), _first_due_at(Attempt), _first_due_at(Delivery)]
     return float(max([0.0, *((now - due_at).total_seconds() for due_at in first if due_at is not None)]))
+
+
+def _first_due_at(table: Any, *conditions: Any) -> Any:
+    # Without the condition of its partial index, SQLite reads the whole table.
+    return table.select(fn.MIN(table.due_at)).where(table.due_at.is_null(False), *conditions).scalar()
+
+
+def _unfinished() -> dict[str, int]:
+    # Not the bare column: SQLite would group by walking its index, which has every job.
+    state = Job.state.concat("")
+    return _counts(Job.select(state, fn.COUNT(SQL("*"))).where(Job.due_at.is_null(False)).group_by(SQL("1")))
 
 
 def _calls(now: datetime) -> dict[tuple[str, str], int]:

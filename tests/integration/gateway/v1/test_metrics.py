@@ -15,15 +15,18 @@ from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from domain.money.settlement import DriftKind
 from domain.ratelimit.policy import CallOutcome, EndpointGroup, configured_limits
 from gateway.dependencies import host_now
+from models.admin.gauges import read_gauges
 from models.admin.tokens import TokenScope
-from models.db.database import server_now
+from models.db.database import database, server_now
 from models.money import drifts
 from models.money.budgets import set_budget
 from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, end, running_gateway, settings_of
-from tests.support.money import create_job
+from tests.support.money import add_attempt, create_job
+
+JOBS = 100
 
 
 def numbers(gateway: Gateway) -> dict[tuple[str, ...], float]:
@@ -82,3 +85,21 @@ def test_failed_jobs_are_counted_from_zero_and_survive_deletion_and_restarts(kin
             gateway.client(TokenScope.ADMIN).delete(f"/v1/documents/{jobs[0].job_id}").raise_for_status()
         with running_gateway(tmp_path / "store") as restarted:
             assert failures(restarted) == {"failed": 2, "rejected": 1}
+
+
+def test_a_scrape_does_not_read_finished_jobs(tmp_path: Path) -> None:
+    def sqlite_steps() -> int:
+        steps = list[None]()
+        database.connection().set_progress_handler(lambda: steps.append(None), 1)
+        read_gauges(host_now(), settings_of().budget_timezone)
+        database.connection().set_progress_handler(None, 1)
+        return len(steps)
+
+    with state_of("sqlite", tmp_path):
+        before = sqlite_steps()
+        for _ in range(JOBS):
+            job = create_job(host_now())
+            add_attempt(job, 0, host_now())
+            end(job, JobState.RECEIVED, JobState.CANCELLED, reason="test", message="Ended by the test.")
+        Attempt.update(due_at=None).execute()
+        assert sqlite_steps() < before + JOBS
