@@ -170,6 +170,24 @@ def test_a_worker_that_read_the_job_before_it_was_tagged_does_not_upload_it(site
     assert (outcome(site, job_id), sent) == (LOCAL, [])
 
 
+def test_a_worker_that_read_the_job_before_it_was_tagged_does_not_have_it_parsed(site, sent, monkeypatch):
+    job_id = post(site).json()["job_id"]
+    site.world.handle_until("start_parse")
+    monkeypatch.setattr("actors.steps.send.take_permit", lambda *_: post(site, tags=TAG))
+    site.world.services.enqueue("start_parse", job_id=uuid_of(job_id))
+    assert (outcome(site, job_id), sent) == (LOCAL, [FILES])
+
+
+def test_a_late_tag_reaches_every_job_of_its_document(site, sent):
+    job_ids = [post(site).json()["job_id"]]
+    for _ in range(2):
+        site.world.cancel(get_job(uuid_of(job_ids[-1])))
+        job_ids.append(retry(site, job_ids[-1]))
+    post(site, tags=TAG)
+    assert (outcome(site, job_ids[-1]), sent) == (LOCAL, [])
+    assert [get_job(uuid_of(job_id)).tags for job_id in job_ids] == [[TAG]] * 3
+
+
 def test_a_repeated_message_with_the_tag_protects_a_result_from_redo(site, sent):
     site.world.mode = Mode.MOCK
     job = site.wait(str(site.world.submit_sample(document_id="own").job_id))

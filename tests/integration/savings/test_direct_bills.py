@@ -10,7 +10,9 @@ from models.tables import Attempt, Job
 from tests.support import arrange
 from tests.support.dashboard import dashboard_page
 from tests.support.page_ranges import daily_budget, retry, run, submit
+from tests.support.provider.proxy import provider_proxy
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.serving_site import changing_results, site_of
 
 BOOK = mixed_pdf("pTp")
 """It costs 30 credits, or 10 with routing."""
@@ -86,6 +88,34 @@ def test_local_mode_saves_nothing_and_leaves_the_saving_to_the_next_request(both
     assert run(both.site, submit(both.site, easy, tier="agentic", routing="auto"))["saved_credits"] == 0
     both.site.world.mode = Mode.REAL
     assert both.send(easy, routing="auto")["saved_credits"] == both.saved() == 20
+
+
+def test_a_result_with_fallback_pages_saves_nothing(both):
+    site = both.site
+    daily_budget(site, 10)
+    job_id = submit(site, mixed_pdf("pTT"), tier="agentic", routing="auto", split="true")
+    assert run(site, job_id)["state"] == "deferred"
+    site.world.mode = Mode.MOCK
+    daily_budget(site, None)
+    job = run(site, job_id)
+    assert (job["state"], job["provenance"], job["credits"]) == ("completed", "mixed", 10)
+    assert job["saved_credits"] == both.saved() == 0
+
+
+def test_a_truncated_result_saves_nothing(simulator, hooks, tmp_path):
+    def drop_last_page(result):
+        for part in ("markdown", "items", "text"):
+            if result.get(part):
+                del result[part]["pages"][1:]
+
+    hooks.on_response = changing_results(drop_last_page)
+    with (
+        provider_proxy(simulator.base_url, hooks.before, hooks.after) as url,
+        site_of(simulator, tmp_path, url) as site,
+    ):
+        job = run(site, submit(site, mixed_pdf("pTT", "truncated"), tier="agentic", routing="auto"))
+        assert (job["state"], job["truncated"], job["local_pages"]) == ("completed", True, 1)
+        assert job["saved_credits"] == site.http.get("/v1/usage").json()["saved_credits"] == 0
 
 
 def test_a_retry_reports_the_pages_that_its_first_job_copied(both):

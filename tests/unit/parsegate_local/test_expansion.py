@@ -7,7 +7,7 @@ import pytest
 
 from domain.errors import DocumentRefused
 from parsegate_local.estimates.page_count import count_pages
-from parsegate_local.office import workbook
+from parsegate_local.office import expansion, workbook
 from parsegate_local.parser import parse_locally
 from tests.support.samples.bombs import office, part_of, with_parts
 
@@ -78,6 +78,29 @@ def test_a_file_past_a_limit_is_refused_with_that_limit_and_still_priced(name):
         parse_locally(content, name)
     assert refusal.value.reason == "DOCUMENT_TOO_LARGE"
     assert count_pages(content, name).pages >= 1
+
+
+@pytest.mark.parametrize(
+    ("module", "limit", "cells", "name"),
+    [
+        (expansion, "MAX_EMPTY_CELLS", 999, "a.docx"),
+        (expansion, "MAX_COPIES", 10, "a.ods"),
+        (workbook, "MAX_CELLS", 200, "a.xlsx"),
+    ],
+)
+def test_a_file_may_have_exactly_as_many_merged_or_repeated_cells_as_the_limit(monkeypatch, module, limit, cells, name):
+    content = {
+        "a.docx": lambda: docx(f"<w:tbl>{WIDE_WORD_ROW}</w:tbl>"),
+        "a.ods": lambda: opendocument("spreadsheet", table(row(1, (6, TEXT)))),
+        "a.xlsx": lambda: inserted(
+            "xlsx", "xl/worksheets/sheet1.xml", "</worksheet>", '<mergeCell ref="Y1:Z1"/>' * 200
+        ),
+    }[name]()
+    monkeypatch.setattr(module, limit, cells)
+    assert parse_locally(io.BytesIO(content), name).text
+    monkeypatch.setattr(module, limit, cells - 1)
+    with pytest.raises(DocumentRefused, match="limit"):
+        parse_locally(io.BytesIO(content), name)
 
 
 def test_the_empty_cells_that_end_a_real_sheet_do_not_count():

@@ -118,6 +118,9 @@ def test_text_stays_local_if_its_type_and_encoding_are_certain(name, content, re
         ("<input value=5>", "form"),
         ("<math><mi>x</mi></math>", "formula"),
         ("<table><tr><td rowspan=2>a<td>b<tr><td>c</table>", "table"),
+        ("<table><tr><td colspan=2>a<td>b<tr><td>c<td>d<td>e</table>", "table"),
+        ("<table><tr><td>a<td colspan=2>b<tr><td>c<td>d<td>e</table>", "table"),
+        ("<table><tr><td><table><tr><td>a</table></table>", "table"),
         ("<ol type=a><li>one</ol>", "number_format"),
         ("<ol style='list-style-type: upper-roman'><li>one</ol>", "number_format"),
         ("<style>p::before { content: 'Not ' }</style>", "omitted_content"),
@@ -136,6 +139,7 @@ def test_a_web_page_stays_local_if_every_element_is_understood(body, reason):
 WORD_FEATURES = {
     "raised text": (paragraph(run("10"), run("-9", '<w:vertAlign w:val="superscript"/>')), "plain_text"),
     "text box": (text_box("Pay early"), "plain_text"),
+    "two text boxes": (text_box("a") * 2, "plain_text"),
     "many text boxes": (text_box("a") * 3, "layout"),
     "cross-reference": (paragraph(field("REF a", "clause 4")), "plain_text"),
     "field without a result": (paragraph(field("DATE")), "unknown_content"),
@@ -143,6 +147,8 @@ WORD_FEATURES = {
     "form field": (paragraph(field("FORMTEXT", "Ann")), "form"),
     "title row": (table([cell("Prices", '<w:gridSpan w:val="2"/>')], [cell("a"), cell("b")]), "plain_text"),
     "merged rows": (table([cell("a", '<w:vMerge w:val="restart"/>'), cell("b")]), "table"),
+    "cells that span one column": (table([cell("a", '<w:gridSpan w:val="1"/>'), cell("b")]), "plain_text"),
+    "merged columns in the old notation": (table([cell("a", '<w:hMerge w:val="restart"/>'), cell("")]), "table"),
     "merged columns": (table([cell("a", '<w:gridSpan w:val="2"/>'), cell("b")]), "table"),
     "inner table": (table([table([cell("a")]) + paragraph()]), "table"),
     "insertion": (paragraph(f"<w:ins>{run('not')}</w:ins>"), "comment"),
@@ -325,6 +331,16 @@ def test_a_workbook_stays_local_if_every_element_is_understood(feature):
 
 
 @pytest.mark.parametrize(
+    ("neighbour", "reason"), [("C1", "plain_text"), ("C2", "table"), ("C3", "table"), ("C4", "plain_text")]
+)
+def test_a_merged_cell_stays_local_only_if_no_other_value_is_in_its_rows(neighbour, reason):
+    book = workbook([], ["Title"])
+    book.active.merge_cells("A2:B3")
+    book.active[neighbour] = 3
+    assert reason_of(saved(book), "a.xlsx") == reason
+
+
+@pytest.mark.parametrize(
     ("code", "reason"),
     [("0.0;[Red]0.0", "number_format"), ("0.0;[Red]-0.0", "plain_text"), ("0.0_);(0.0)", "plain_text")],
 )
@@ -384,9 +400,14 @@ def add_slide_chart(slide):
     slide.shapes.add_chart(XL_CHART_TYPE.PIE, 0, 0, Inches(2), Inches(2), data)
 
 
-def add_merged_table(slide):
-    grid = slide.shapes.add_table(2, 2, Inches(1), Inches(6), Inches(4), Inches(1)).table
-    grid.cell(0, 0).merge(grid.cell(1, 0))
+def add_panels(slide, count):
+    for _ in range(count):
+        slide.shapes.add_shape(MSO_SHAPE.RECTANGLE, 0, 0, 9999, 9999)
+
+
+def add_merged_table(slide, last_row, last_column):
+    grid = slide.shapes.add_table(2, 3, Inches(1), Inches(6), Inches(4), Inches(1)).table
+    grid.cell(0, 0).merge(grid.cell(last_row, last_column))
 
 
 def add_text_to_layout(slide):
@@ -402,7 +423,11 @@ SLIDE_FEATURES = {
     "arrow": (lambda slide: slide.shapes.add_shape(MSO_SHAPE.RIGHT_ARROW, 0, 0, 9999, 9999), "picture"),
     "picture": (lambda slide: slide.shapes.add_picture(picture(), 0, 0, Inches(1)), "picture"),
     "chart": (add_slide_chart, "picture"),
-    "merged cells": (add_merged_table, "table"),
+    "three panels": (lambda slide: add_panels(slide, 3), "plain_text"),
+    "four panels": (lambda slide: add_panels(slide, 4), "picture"),
+    "merged rows": (lambda slide: add_merged_table(slide, 1, 0), "table"),
+    "merged columns": (lambda slide: add_merged_table(slide, 0, 1), "table"),
+    "title row": (lambda slide: add_merged_table(slide, 0, 2), "plain_text"),
     "hidden slide": (lambda slide: slide._element.set("show", "0"), "omitted_content"),
     "words in the layout": (add_text_to_layout, "omitted_content"),
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from uuid import UUID
@@ -361,6 +362,29 @@ def test_an_attempt_transition_outside_the_table_is_refused(before):
 def test_a_provider_job_is_polled_at_once_if_no_webhook_will_come(created, hint, is_soon):
     change = decide(snapshot("in_doubt", "in_doubt", hinted_job_id=hint), created, NOW)
     assert (change.job["due_at"] < LATER) is is_soon
+
+
+def with_job(name, **columns):
+    situation = deepcopy(SITUATIONS[name])
+    vars(situation.job).update(columns)
+    return situation
+
+
+@pytest.mark.parametrize("tag", ["local-only", "Local_Only"])
+@pytest.mark.parametrize("event", [event for event, _ in TABLE if isinstance(event, e.UploadStarted | e.Submitting)])
+def test_a_local_only_job_is_neither_uploaded_nor_sent(event, tag):
+    assert decide(with_job("reserved", tags=["other"]), event, NOW) is not None
+    assert decide(with_job("reserved", tags=["other", tag]), event, NOW) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "leader", "is_woken"),
+    [("deferred", None, True), ("reserved", None, True), ("new", OTHER, True), ("settled", None, False)],
+)
+def test_the_local_only_tag_joins_the_others_and_wakes_a_job_that_waits_for_the_provider(name, leader, is_woken):
+    change = decide(with_job(name, tags=["other"], leader_job_id=leader), e.MarkedLocalOnly(), NOW)
+    assert change.job["tags"] == ["other", "local-only"]
+    assert (change.job.get("due_at") == NOW) is is_woken
 
 
 def test_a_surplus_job_is_recorded_once():
