@@ -90,16 +90,13 @@ def test_local_mode_saves_nothing_and_leaves_the_saving_to_the_next_request(both
     assert both.send(easy, routing="auto")["saved_credits"] == both.saved() == 20
 
 
-def test_a_result_with_fallback_pages_saves_nothing(both):
-    site = both.site
-    daily_budget(site, 10)
-    job_id = submit(site, mixed_pdf("pTT"), tier="agentic", routing="auto", split="true")
-    assert run(site, job_id)["state"] == "deferred"
-    site.world.mode = Mode.MOCK
-    daily_budget(site, None)
-    job = run(site, job_id)
-    assert (job["state"], job["provenance"], job["credits"]) == ("completed", "mixed", 10)
-    assert job["saved_credits"] == both.saved() == 0
+def test_a_result_with_fallback_pages_saves_nothing(simulator, tmp_path):
+    with site_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="mock") as site:
+        run(site, submit(site, mixed_pdf("pTT", "fallback"), tier="agentic", options=pages("2")))
+        daily_budget(site, 10)
+        job = run(site, submit(site, mixed_pdf("pTT", "fallback"), tier="agentic", routing="auto"))
+        assert (job["state"], job["provenance"], job["credits"]) == ("completed", "mixed", 0)
+        assert job["saved_credits"] == site.http.get("/v1/usage").json()["saved_credits"] == 0
 
 
 def test_a_truncated_result_saves_nothing(simulator, hooks, tmp_path):
@@ -113,8 +110,9 @@ def test_a_truncated_result_saves_nothing(simulator, hooks, tmp_path):
         provider_proxy(simulator.base_url, hooks.before, hooks.after) as url,
         site_of(simulator, tmp_path, url) as site,
     ):
-        job = run(site, submit(site, mixed_pdf("pTT", "truncated"), tier="agentic", routing="auto"))
-        assert (job["state"], job["truncated"], job["local_pages"]) == ("completed", True, 1)
+        # The local pages are worth more than the page that was paid for and not delivered.
+        job = run(site, submit(site, mixed_pdf("pppTT"), tier="agentic", routing="auto"))
+        assert (job["state"], job["truncated"], job["local_pages"]) == ("completed", True, 3)
         assert job["saved_credits"] == site.http.get("/v1/usage").json()["saved_credits"] == 0
 
 
