@@ -4,6 +4,8 @@ import itertools
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from tests.integration.folders.history import History, Request
 from tests.integration.folders.outputs import read_outputs
 
@@ -78,6 +80,7 @@ def test_a_new_name_that_a_rule_matches_gets_its_own_pages(history):
     assert stamp("out/c.md").endswith("agentic_plus")
 
 
+@pytest.mark.slow
 def test_renumbered_files_are_not_paid_for_again_wherever_the_run_is_killed(site, tmp_path_factory, monkeypatch):
     for kill_at in itertools.count(step=2):
         monkeypatch.chdir(tmp_path_factory.mktemp("renumbered"))

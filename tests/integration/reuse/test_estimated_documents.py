@@ -53,6 +53,7 @@ def test_an_empty_answer_for_a_page_in_the_middle_is_not_the_documents_end(site,
         assert page_numbers(site, run(site, submit(site, content))["job_id"]) == [1, 3, 4]
 
 
+@pytest.mark.slow
 def test_an_earlier_releases_empty_answer_in_the_middle_is_not_the_documents_end(site, hooks):
     hooks.on_response = omitting(2)
     content = pdf(4)
@@ -62,6 +63,7 @@ def test_an_earlier_releases_empty_answer_in_the_middle_is_not_the_documents_end
     assert page_numbers(site, run(site, submit(site, content))["job_id"]) == [1, 3, 4]
 
 
+@pytest.mark.slow
 def test_the_end_of_an_earlier_releases_selection_is_not_the_documents_end(site):
     content = pdf(6)
     run(site, select(site, content, "1-2"))

@@ -66,6 +66,7 @@ def test_the_documents_markdown_has_them_and_each_page_stays_as_the_provider_sen
     assert_comes_back(site, job_id)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("routing", ["provider", "auto"])
 def test_an_earlier_result_keeps_its_checksum_and_is_fetched_again(site, routing):
     with earlier_release():
@@ -75,6 +76,7 @@ def test_an_earlier_result_keeps_its_checksum_and_is_fetched_again(site, routing
     assert_comes_back(site, job_id)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("earlier", "wanted"), [("1-3", "1-3"), ("1-3", "2"), ("1-2", "1-3")])
 def test_pages_that_are_copied_from_an_earlier_result_get_them(site, earlier, wanted):
     pdf = mixed_pdf("TTT")
@@ -90,6 +92,7 @@ def test_pages_that_are_copied_from_an_earlier_result_get_them(site, earlier, wa
     assert site.world.stats()["credits_billed"] == 3
 
 
+@pytest.mark.slow
 def test_a_split_job_that_an_earlier_release_began_gets_them_on_every_page(site):
     daily_budget(site, 10)
     with earlier_release():

@@ -222,6 +222,7 @@ def mark_as_old(work_key):
     Job.update(work_key=work_key, offer=None, offer_key="", has_old_work_key=True).execute()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fields", [{"routing": "auto"}, {"options": {"page_ranges": {"target_pages": "2"}}}], ids=str)
 def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, fields):
     content = mixed_pdf("pTp")
@@ -236,6 +237,7 @@ def test_pages_under_an_old_work_key_are_reused_after_the_upgrade(site, asked, f
     assert asked == ["2", "1,3"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "extension"), [("download", "bin"), ("Report v1.2", "2")])
 def test_an_old_result_of_a_file_without_an_extension_is_reused_under_any_name(site, name, extension):
     def upload(filename):

@@ -54,6 +54,7 @@ def test_usage_adds_the_savings_of_routing_and_of_copies(site):
     assert (row["pages"], row["saved_credits"]) == ("7", "60")
 
 
+@pytest.mark.slow
 def test_the_sdk_gets_routing_from_the_setting(simulator, tmp_path):
     with site_of(simulator, tmp_path, PARSEGATE_ROUTING="auto", PARSEGATE_ON_BUDGET_EXHAUSTED="reject") as site:
 

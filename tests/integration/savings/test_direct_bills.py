@@ -187,6 +187,7 @@ def test_a_redo_does_not_repeat_the_saving_that_an_earlier_release_stored(both):
     assert both.send(BOOK, routing="auto")["saved_credits"] == 0
 
 
+@pytest.mark.slow
 def test_the_dashboard_shows_a_jobs_saving_and_its_share_of_the_direct_bill(both):
     both.send(BOOK, options=pages("2"))
     job_id = both.send(BOOK)["job_id"]
@@ -197,6 +198,7 @@ def test_the_dashboard_shows_a_jobs_saving_and_its_share_of_the_direct_bill(both
     assert "10 credits" in page.partition("Saved by reuse")[2].partition("</dd>")[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "content", "options"),
     [

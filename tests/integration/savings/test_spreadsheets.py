@@ -61,6 +61,7 @@ def test_buying_a_local_spreadsheet_after_all_takes_back_only_its_own_saving(bot
     assert both.saved() == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("full_count_pages", [800, 0], ids=["classified", "sampled"])
 def test_the_quote_of_a_folder_counts_one_credit_a_sheet(monkeypatch, tmp_path, full_count_pages):
     monkeypatch.setattr(pages, "FULL_COUNT_PAGES", full_count_pages)

@@ -52,7 +52,7 @@ def parts(viewer, **query):
     return report["saved_credits"], report.get("routing_saved_credits"), report.get("privacy_cost_credits")
 
 
-@pytest.mark.parametrize("is_concurrent", [False, True])
+@pytest.mark.parametrize("is_concurrent", [False, pytest.param(True, marks=pytest.mark.slow)])
 def test_five_private_users_with_one_handbook_save_nothing_until_routing_makes_up_for_them(user, admin, is_concurrent):
     users = [user(f"user{number}") for number in range(5)]
     job_ids = [each.submit(HANDBOOK, **ROUTED).json()["job_id"] for each in users] if is_concurrent else []

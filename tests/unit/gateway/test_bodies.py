@@ -23,6 +23,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_json_is_read_as_it_is(value: object) -> None:
     """Whatever can be stored comes through unchanged, escaped or not, as bytes or text."""

@@ -57,6 +57,7 @@ def test_every_route_and_method_is_described(table: dict[str, Resource], said: d
     assert {(path, method) for path, method, _ in operations(said)} == served
 
 
+@pytest.mark.slow
 def test_document_is_valid_openapi(said: dict[str, Any]) -> None:
     """By the metaschemas of OpenAPI 3.1 and of its JSON Schemas, and every reference leads somewhere."""
     assert said["openapi"] == "3.1.0"

@@ -452,6 +452,7 @@ def test_slides_keep_their_speaker_notes_and_may_have_a_running_logo():
     ]
 
 
+@pytest.mark.slow
 def test_the_pool_classifies_a_file_as_a_whole():
     pool = ParserPool()
     try:

@@ -80,6 +80,7 @@ def overtaking(worker, documents=1, **fields):
     return sent.where(Attempt.submitted_at < last_at).count() - before
 
 
+@pytest.mark.slow
 def test_another_tenants_document_waits_for_one_job_of_a_backlog(worker):
     assert overtaking(worker, tenant="small") <= 1
 
@@ -92,6 +93,7 @@ def test_an_urgent_document_goes_first(worker):
     assert overtaking(worker, tenant="busy", priority=5) == 0
 
 
+@pytest.mark.slow
 def test_a_document_of_lower_priority_waits_for_the_whole_backlog(worker):
     waiting = Job.select().where(Job.state.in_([JobState.RECEIVED, JobState.RESERVED])).count()
     assert overtaking(worker, tenant="small", priority=-1) == waiting

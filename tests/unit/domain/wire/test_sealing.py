@@ -16,6 +16,7 @@ from domain.wire.sealing import DEFAULT_PURPOSE, seal, unseal
 KEY, OLD = bytes(range(32)), bytes(range(32, 64))
 
 
+@pytest.mark.slow
 @given(st.text(max_size=200))
 def test_any_active_key_unseals_its_own_values(text: str) -> None:
     sealed = seal([OLD], {"secret": text})

@@ -153,6 +153,7 @@ JSON_VALUES = st.recursive(
 NAMES = ["job_id", "document_id", "parse_job_id", "status", "artifacts", "result", "md", "txt", "json", "error"]
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.sampled_from(NAMES), JSON_VALUES, max_size=4))
 def test_arbitrary_events_raise_only_malformed_003(said: dict[str, Any]) -> None:
     try:
