@@ -13,6 +13,7 @@ from domain.errors import RequestRejected
 from domain.job import events as e
 from domain.job.change import Change
 from domain.job.offers import Offer
+from domain.job.polling import was_sent, was_stored
 from domain.job.states import (
     ATTEMPT_FINAL,
     ATTEMPT_TRANSITIONS,
@@ -422,3 +423,37 @@ def test_a_zero_cost_is_checked_again_only_while_it_may_be_corrected(columns, ag
     situation = snapshot("completed", "completed", settled_at=NOW - age, **columns)
     change = decide(situation, e.ZeroCostsChecked(started_at=NOW - age), NOW)
     assert (change.next_check.due_at is not None) is continues
+
+
+def test_a_zero_cost_is_checked_again_although_another_attempt_was_billed():
+    situation = snapshot("completed", "completed", settled_at=NOW, billed=0)
+    situation.attempts.append(SITUATIONS["settled"].attempts[0])
+    assert decide(situation, e.ZeroCostsChecked(started_at=NOW), NOW).next_check.due_at is not None
+
+
+@pytest.mark.parametrize(("before", "after", "was_paid"), [(0, 1, True), (0, 0, False), (3000, 2000, False)])
+def test_a_result_stops_counting_as_cached_once_its_zero_is_corrected(before, after, was_paid):
+    situation = snapshot("completed", "completed", settled_at=NOW, billed=before, assumed=True, parsed_pages=3)
+    situation.job.provenance = Provenance.CACHED
+    change = decide(situation, e.CostCorrected(attempt_id=A, billed=after, why="why"), NOW)
+    assert (change.job.get("provenance") == Provenance.REAL) is was_paid
+
+
+def test_an_adopted_attempt_records_where_and_when_it_was_sent():
+    """Its bill is asked for there, and an erasure deletes it there."""
+    change = decide(SITUATIONS["reserved"], e.Adopted(created=CREATED, base_url="url", key_id="key"), NOW)
+    assert [change.attempts[A][name] for name in ("base_url", "key_id", "submitted_at")] == ["url", "key", NOW]
+
+
+def test_a_change_of_plan_does_not_close_an_attempt_whose_pages_are_being_stored():
+    storing = snapshot("ingesting", "open", provenance=Provenance.MOCK)
+    assert decide(storing, e.PlanChanged(attempt_id=A, why="why"), NOW) is None
+
+
+@pytest.mark.parametrize(
+    ("provider_job_id", "parsed_pages", "expected"),
+    [("pjb-1", 3, (True, True)), ("pjb-1", None, (True, False)), ("pjb-2", 3, (False, False))],
+)
+def test_a_provider_job_counts_as_stored_only_once_its_pages_are(provider_job_id, parsed_pages, expected):
+    situation = snapshot("parsing", "sent", parsed_pages=parsed_pages)
+    assert (was_sent(situation, provider_job_id), was_stored(situation, provider_job_id)) == expected
