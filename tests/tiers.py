@@ -44,7 +44,6 @@ QUICK_PATHS = (
     "unit/project",
     "integration/actors/admission/test_turns.py",
     "integration/folders/test_sequences.py",
-    "integration/gateway/ocr/test_changed_routing.py",
     "integration/gateway/ocr/test_local_model.py",
     "integration/gateway/test_private_routes.py",
     "integration/gateway/test_private_tokens.py",
@@ -52,7 +51,9 @@ QUICK_PATHS = (
     "integration/lifecycle",
     "integration/reuse",
     "integration/routing",
-    "integration/savings",
+    "integration/savings/test_direct_bills.py",
+    "integration/savings/test_spreadsheets.py",
+    "integration/savings/test_totals.py",
     "acceptance/usage/test_embedded.py",
 )
 """A quick run imports no other test file. It must take under two minutes in one process, without system packages."""

@@ -56,6 +56,7 @@ def test_a_paid_result_serves_a_local_run_whatever_its_tier_and_options(history)
     assert "1 unchanged" in history.parse(PLAIN).output
 
 
+@pytest.mark.slow
 def test_two_folders_with_the_same_file_keep_a_result_each(history):
     history.write("in/terms.pdf")
     history.copy("in/terms.pdf", "in2/terms.pdf")

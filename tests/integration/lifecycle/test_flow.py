@@ -56,6 +56,7 @@ def markdown_of(world: World, job: Job) -> str:
     return world.services.store.read(job.parsed_path).decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda sample: sample.filename)
 def test_each_sample_ends_as_it_should(world: World, sample: Sample) -> None:
     job = world.run_until(world.submit_file(copy_sample(world, sample), tier=sample.tier))

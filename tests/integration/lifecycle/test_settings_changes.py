@@ -34,6 +34,7 @@ def until(world: World, actor: str, job: Job) -> Job:
 # Sending
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("actor", "step"), [("upload_file", upload_file), ("start_parse", start_parse)])
 def test_without_a_key_nothing_is_sent_and_the_job_says_what_is_missing(world: World, actor: str, step: Any) -> None:
     job, original = until(world, actor, world.submit_sample()), world.services

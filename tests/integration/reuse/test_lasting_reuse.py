@@ -61,6 +61,7 @@ def test_a_result_is_reused_a_year_later_and_says_when_it_was_parsed(site, asked
     assert datetime.fromisoformat(parsed_at) <= datetime.fromisoformat(finished_at)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["book.pdf", "notes.txt", "table.csv"])
 def test_a_copy_is_a_source_once_its_original_is_deleted(site, asked, name):
     content = pdf(3) if name.endswith("pdf") else b"a,b\n1,2\n"
@@ -138,6 +139,7 @@ def test_disable_cache_retires_the_older_parse_and_shares_nothing(site, asked, i
     assert run(site, submit(site, content))["reused_from"] == after["job_id"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("ordinary", "fresh"), [("auto", "provider"), ("provider", "auto")])
 def test_a_retired_parse_does_not_come_back_from_the_providers_cache(site, ordinary, fresh):
     content = mixed_pdf("pTp")

@@ -44,6 +44,7 @@ def test_a_page_that_is_selected_meanwhile_is_free_and_so_are_later_ones(site, c
     assert pages_in_files(site, afterwards["job_id"]) == ([3, 4, 5, 6], [3, 4, 5, 6])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("have_arrived", "calls"), [(True, 1), (False, 2)])
 def test_a_result_is_copied_after_two_days_only_if_its_files_have_arrived(site, content, asked, have_arrived, calls):
     site.world.faults(**{"download-fails": 0 if have_arrived else 1})

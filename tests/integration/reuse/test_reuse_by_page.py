@@ -50,6 +50,7 @@ def test_a_retry_copies_what_a_duplicate_paid_for_meanwhile(site, asked):
     assert (asked, billed(site)) == (["1-4", "5-7"], 7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at_once", [False, True])
 def test_failed_pages_of_two_copies_are_retried_once(site, hooks, asked, at_once):
     def fail_page_two(payload):
@@ -191,6 +192,7 @@ def test_a_routed_job_with_only_easy_pages_has_no_attempt(site):
     assert (job["state"], get_snapshot(uuid_of(job["job_id"])).attempts) == ("completed", ())
 
 
+@pytest.mark.slow
 def test_a_lost_result_with_copied_pages_is_fetched_again(site):
     content = pdf(4)
     run(site, select(site, content, "1-2", tier="cost_effective"))
@@ -201,6 +203,7 @@ def test_a_lost_result_with_copied_pages_is_fetched_again(site):
     assert page_numbers(site, job["job_id"], "items") == [2, 3, 4]
 
 
+@pytest.mark.slow
 def test_two_copies_that_are_retried_on_another_tier_pay_once_and_share_no_cheaper_page(site, asked):
     content = pdf(4)
     daily_budget(site, 2)

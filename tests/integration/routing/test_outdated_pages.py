@@ -50,6 +50,7 @@ def is_wrong(site, job_id):
     return any(WRONG in str(result(site, job_id, name)) for name in ("json", "items"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", RELEASED_VERSIONS)
 def test_a_duplicate_gets_new_local_pages_and_the_old_paid_ones(site, asked, earlier_release, version):
     with earlier_release(1, version=version):

@@ -48,6 +48,7 @@ def test_every_kind_of_discrepancy_has_words():
     assert set(DRIFT_LABELS) == set(DriftKind)
 
 
+@pytest.mark.slow
 def test_every_reason_of_a_job_or_webhook_has_words():
     """The gateway's own reasons are left out: they end a request, not a job."""
     codes = {

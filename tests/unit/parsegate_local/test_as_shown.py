@@ -109,6 +109,7 @@ def test_a_hidden_paragraph_has_no_number():
     assert parse(content, "a.docx").pages[0].text == "1. Rent"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("font", "bullet", "shown"),
     [("Wingdings", "\uf0fc", "✓ "), ("Wingdings", "û", "✗ "), ("Arial", "✘", "✘ "), ("Symbol", "\uf0b7", "")],
@@ -147,6 +148,7 @@ def with_notes(settings=""):
     return with_parts(saved(document), "word/_rels/document.xml.rels", footnotes=footnotes, endnotes=endnotes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "first", "second"),
     [("", "1", "2"), ('<w:numStart w:val="7"/>', "7", "8"), ('<w:numFmt w:val="lowerRoman"/>', "i-2", "ii")],
@@ -174,6 +176,7 @@ def letter(*blocks):
     return saved(document)
 
 
+@pytest.mark.slow
 def test_the_header_of_later_pages_needs_a_later_page():
     line = paragraph(run("Thank you."))
     assert kept(letter(line), "a.docx") == "Letterhead\n\nThank you."

@@ -70,6 +70,7 @@ HOSTILE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", HOSTILE)
 def test_a_file_past_a_limit_is_refused_with_that_limit_and_still_priced(name):
     make, limit = HOSTILE[name]

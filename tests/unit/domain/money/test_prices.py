@@ -46,12 +46,14 @@ def test_latest_prices_match_the_providers() -> None:
     assert (LATEST_PRICES.high_confidence, LATEST_PRICES.usd_per_credit) == (5000, Decimal("0.0015"))
 
 
+@pytest.mark.slow
 @given(st.lists(overrides(), max_size=5), overrides(), days)
 def test_a_later_price_does_not_rewrite_history(known: list[Override], later: Override, day: date) -> None:
     if day < later.since:
         assert prices_at(day, [*known, later]) == prices_at(day, known)
 
 
+@pytest.mark.slow
 @given(st.lists(overrides(), max_size=5), days)
 def test_tiers_without_an_override_keep_the_provider_price(changes: list[Override], day: date) -> None:
     prices = prices_at(day, changes)
@@ -62,6 +64,7 @@ def test_tiers_without_an_override_keep_the_provider_price(changes: list[Overrid
     assert set(prices.tiers) == set(TIER_NAMES)
 
 
+@pytest.mark.slow
 @given(st.lists(overrides(), max_size=5), days, days)
 def test_credit_price_is_constant_between_change_days(changes: list[Override], first: date, second: date) -> None:
     first, second = min(first, second), max(first, second)
