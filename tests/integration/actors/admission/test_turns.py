@@ -34,7 +34,7 @@ def kind(request, tmp_path):
 
 @pytest.fixture
 def stopped_clock(monkeypatch):
-    """Only the test lets time pass, or a slow machine would send the backlog while it is still being submitted.
+    """Only the test lets time pass. On a slow machine, permits would otherwise fall due while no scheduler runs.
 
     Each reading adds a microsecond, so that times stay in the order of their events.
     """

@@ -5,8 +5,10 @@ from datetime import UTC, datetime
 import pytest
 
 from domain.job.coverage import (
+    document_numbers,
     ends_at_its_limit,
     first_absent_page,
+    has_readable_result,
     join_pages,
     remaining_after,
     remaining_pages,
@@ -15,8 +17,8 @@ from domain.job.coverage import (
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.offers import Sharing
 from domain.job.page_sets import PageSet
-from domain.job.parts import last_part, provider_part
-from domain.job.states import Provenance
+from domain.job.parts import last_part, provider_part, undivided_part
+from domain.job.states import JobState, Provenance
 from tests.support.job_rows import job_row
 
 NOW = datetime(2026, 11, 24, 12, tzinfo=UTC)
@@ -119,3 +121,30 @@ def test_an_answer_is_offered_by_page_only_if_its_numbers_are_certain(columns, r
     job = job_row("3-8", **columns)
     part = provider_part(job, document(received), Provenance.REAL, asked=pages("3-4"), why="why", parsed_at=NOW)
     assert (part.offer.pages, part.offer.sharing, part.is_final) == (pages(offered), sharing, is_final)
+
+
+def test_a_result_that_cannot_be_divided_may_be_truncated_at_its_limit():
+    job = job_row(pages_guessed=True)
+    assert undivided_part(job, document("1-10"), Provenance.REAL, why="why", parsed_at=NOW).may_go_on
+    assert not undivided_part(job, document("1-9"), Provenance.REAL, why="why", parsed_at=NOW).may_go_on
+
+
+@pytest.mark.parametrize(
+    ("received", "numbers"), [("1-2", {1: 5, 2: 6}), ("1-3", {1: 5, 2: 6, 3: 7}), ("1-4", {}), ("5-7", {})]
+)
+def test_pages_that_the_provider_numbered_from_one_get_their_numbers_back(received, numbers):
+    assert document_numbers(pages("5-7"), document(received).pages) == numbers
+
+
+@pytest.mark.parametrize(
+    ("state", "columns", "is_readable"),
+    [
+        (JobState.COMPLETED, {}, True),
+        (JobState.CANCELLED, {"parsed_pages": 1, "paid_pages": 1}, True),
+        (JobState.CANCELLED, {"parsed_pages": 1}, False),
+        (JobState.PARSING, {"parsed_pages": 1, "paid_pages": 1}, False),
+        (JobState.DEFERRED, {"parsed_pages": 1, "split": True}, True),
+    ],
+)
+def test_paid_pages_can_be_read_however_their_job_ends(state, columns, is_readable):
+    assert has_readable_result(job_row(state=state, **columns)) is is_readable

@@ -19,3 +19,7 @@ def test_operations_agree_with_plain_sets(one, other, count):
 
 def test_an_open_end_is_described_in_words():
     assert (PageSet.selected_by({}) - PageSet.parse("1,3-4")).describe() == "2, 5 to the end"
+
+
+def test_ranges_may_be_given_in_any_order():
+    assert PageSet.parse("7-9,1,3-4") == PageSet.of([1, 3, 4, 7, 8, 9])

@@ -47,6 +47,7 @@ def test_pages_are_usable_until_they_expire_or_are_retired(freshness, faults, us
     ("job", "changes", "stored"),
     [
         ({"selection": "2"}, {}, "1-10"),
+        ({"selection": "2", "page_count": {"sheets": 1}}, {}, ""),
         ({}, {"is_lost": True}, ""),
         ({}, {"failed": pages("1")}, "2-10"),
         ({}, {"sharing": Sharing.SAME_SELECTION}, "1-10"),

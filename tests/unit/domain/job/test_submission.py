@@ -135,3 +135,9 @@ def test_size_limit_is_described_in_its_configured_unit() -> None:
     assert "1,512 MB" in describe_size_limit(1_512_000_000)
     assert "1,500 bytes" in describe_size_limit(1500)
     assert "PARSEGATE_MAX_FILE_MB" in describe_size_limit(1500)
+
+
+def test_only_a_private_tokens_submission_limits_reuse_to_its_user() -> None:
+    shared = Submission(document_id="report", source="file:///srv/a.pdf", user_id="alice")
+    assert shared.private_user is None
+    assert shared.as_private(has_private_id=False).private_user == shared.user_uuid

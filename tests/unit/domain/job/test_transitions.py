@@ -457,3 +457,19 @@ def test_a_change_of_plan_does_not_close_an_attempt_whose_pages_are_being_stored
 def test_a_provider_job_counts_as_stored_only_once_its_pages_are(provider_job_id, parsed_pages, expected):
     situation = snapshot("parsing", "sent", parsed_pages=parsed_pages)
     assert (was_sent(situation, provider_job_id), was_stored(situation, provider_job_id)) == expected
+
+
+@pytest.mark.parametrize(("base_url", "file_id"), [("url", "file"), ("other", None)])
+def test_a_surplus_job_names_the_uploaded_file_only_at_the_address_that_has_it(base_url, file_id):
+    situation = snapshot("parsing", "sent", base_url="url", file_id="file")
+    event = e.SurplusFound(attempt_id=A, provider_job_id="pjb-2", base_url=base_url, project_id=None)
+    assert decide(situation, event, NOW).attempts[event.new_attempt_id]["file_id"] == file_id
+
+
+def test_a_webhook_names_the_provider_job_of_an_attempt_whose_answer_was_lost():
+    change = decide(SITUATIONS["in_doubt"], e.Hinted(provider_job_id="pjb-2"), NOW)
+    assert change.attempts[A]["hinted_job_id"] == "pjb-2"
+
+
+def test_an_attempt_without_a_provider_job_matches_no_event_that_names_none():
+    assert not was_sent(SITUATIONS["in_doubt"], None)

@@ -133,3 +133,8 @@ def test_windows_are_named_by_their_local_days() -> None:
     assert (day.name, month.name) == ("2027-01-01", "2027-01")
     assert month.ends_at == datetime(2027, 1, 31, 23, tzinfo=UTC)
     assert str(GLOBAL_DAY) == "global/day"
+
+
+@pytest.mark.parametrize("scope", ["tenant", "token"])
+def test_a_tenants_or_tokens_budget_finds_its_jobs_by_name(scope: str) -> None:
+    assert parse_budget_key(f"{scope}:acme/day").internal_subject == "acme"

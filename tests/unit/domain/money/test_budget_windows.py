@@ -37,6 +37,14 @@ def test_day_length_follows_time_zone_changes(zone: str, moment: str, name: str,
     assert (window.name, window.ends_at - window.starts_at) == (name, hours * HOUR)
 
 
+@pytest.mark.parametrize(
+    ("period", "start", "end"), [(Period.DAY, "2026-11-25", "2026-11-26"), (Period.MONTH, "2026-11-01", "2026-12-01")]
+)
+def test_a_window_is_a_calendar_day_or_month(period: Period, start: str, end: str) -> None:
+    window = window_at(period, datetime(2026, 11, 25, 12, tzinfo=UTC), ZoneInfo("UTC"))
+    assert (str(window.starts_at.date()), str(window.ends_at.date())) == (start, end)
+
+
 @given(
     zone=st.sampled_from(ZONES).map(ZoneInfo),
     moment=st.integers(1_100_000_000, 2_050_000_000).map(lambda seconds: datetime.fromtimestamp(seconds, UTC)),
