@@ -1,0 +1,233 @@
+"""A pytest plugin that plants small mistakes in the rules, one at a time, and records which of them the tests catch.
+
+    python -m pytest -p tests.mutation --tb=no --mutation-report=report.jsonl
+
+The tests first run once, to see which of them reach each line. Each mistake is then planted in the memory of a forked
+process, which runs the tests that reach it. No source file changes. A second run with the same report tries only the
+mistakes that survived, and appends their new results.
+"""
+
+from __future__ import annotations
+
+import ast
+import copy
+import gc
+import importlib
+import json
+import os
+import random
+import signal
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from itertools import pairwise
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from types import CodeType, FunctionType
+
+import coverage
+import pytest
+
+ROOT = Path(__file__).parents[1]
+RULES = ("domain/job", "domain/money")
+SEED = 0
+CPU_PER_MISTAKE_S = 3.0
+"""Hundreds of tests reach some lines. Running only the quickest can understate the share caught, never overstate it."""
+HANG_S = 60
+
+OPERATORS = {
+    ast.Lt: ast.LtE,
+    ast.LtE: ast.Lt,
+    ast.Gt: ast.GtE,
+    ast.GtE: ast.Gt,
+    ast.Eq: ast.NotEq,
+    ast.NotEq: ast.Eq,
+    ast.Add: ast.Sub,
+    ast.Sub: ast.Add,
+    ast.Mult: ast.FloorDiv,
+    ast.FloorDiv: ast.Mult,
+    ast.BitOr: ast.BitAnd,
+    ast.BitAnd: ast.BitOr,
+}
+NAMES = {"min": "max", "max": "min", "any": "all", "all": "any"}
+
+
+@dataclass
+class Mistake:
+    """A node in a function, and the node that replaces it."""
+
+    path: Path
+    module: ast.Module
+    node: ast.expr | ast.stmt
+    replacement: ast.AST
+
+    def __str__(self) -> str:
+        place = f"{self.path.relative_to(ROOT)}:{self.node.lineno}:{self.node.col_offset}"
+        return f"{place} {ast.unparse(self.node)} => {ast.unparse(self.replacement)}"
+
+    def plant(self) -> None:
+        """Give the module's functions their mistaken code, wherever they were imported or registered."""
+        importlib.import_module(".".join(self.path.relative_to(ROOT).with_suffix("").parts))
+        changed = copy.deepcopy(self.module, {id(self.node): ast.copy_location(self.replacement, self.node)})
+        compiled = compile(ast.fix_missing_locations(changed), str(self.path), "exec", dont_inherit=True)
+        codes = {(code.co_qualname, code.co_firstlineno): code for code in _nested_code(compiled)}
+        gc.unfreeze()
+        for function in gc.get_objects():
+            if type(function) is FunctionType and function.__code__.co_filename == str(self.path):
+                old = function.__code__
+                if "<lambda>" not in old.co_qualname:
+                    function.__code__ = codes[old.co_qualname, old.co_firstlineno]
+        gc.freeze()
+
+
+def _nested_code(code: CodeType) -> Iterator[CodeType]:
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield constant
+            yield from _nested_code(constant)
+
+
+def _with(node: ast.AST, **fields: object) -> ast.AST:
+    changed = copy.copy(node)
+    vars(changed).update(fields)
+    return changed
+
+
+def _replacements(node: ast.AST) -> Iterator[ast.AST]:
+    match node:
+        case ast.Compare(ops=operators):
+            for index, operator in enumerate(operators):
+                if other := OPERATORS.get(type(operator)):
+                    yield _with(node, ops=[*operators[:index], other(), *operators[index + 1 :]])
+        case ast.BinOp(op=operator) | ast.AugAssign(op=operator) if type(operator) in OPERATORS:
+            yield _with(node, op=OPERATORS[type(operator)]())
+        case ast.BoolOp(values=values):
+            for dropped in values:
+                rest = [value for value in values if value is not dropped]
+                yield _with(node, values=rest) if len(rest) > 1 else rest[0]
+        case ast.UnaryOp(op=ast.Not(), operand=operand):
+            yield operand
+        case ast.IfExp():
+            yield node.body
+            yield node.orelse
+        case ast.Constant(value=bool(value)):
+            yield ast.Constant(not value)
+        case ast.Constant(value=int(value)):
+            yield ast.Constant(value + 1)
+        case ast.Name(id=name) if name in NAMES:
+            yield _with(node, id=NAMES[name])
+        case ast.If():
+            yield _with(node, test=ast.Constant(False))
+        case ast.Expr(value=ast.Call()):
+            yield ast.Pass()
+
+
+def all_mistakes() -> list[Mistake]:
+    """Every mistake that can be planted in the body of a function, in a seeded order."""
+    mistakes = []
+    for path in sorted(path for folder in RULES for path in (ROOT / folder).glob("*.py")):
+        module = ast.parse(path.read_text())
+        functions = [node for node in ast.walk(module) if isinstance(node, ast.FunctionDef)]
+        nodes = dict.fromkeys(node for function in functions for line in function.body for node in ast.walk(line))
+        mistakes += [Mistake(path, module, node, other) for node in nodes for other in _replacements(node)]
+    random.Random(SEED).shuffle(mistakes)
+    return mistakes
+
+
+def _passes_in_child(action: Callable[[], bool]) -> bool:
+    """Run `action` in a forked process, and end whatever it leaves running."""
+    child = os.fork()
+    if child == 0:
+        os.setsid()
+        os._exit(0 if action() else 1)
+    _, status = os.waitpid(child, 0)
+    with suppress(ProcessLookupError):
+        os.killpg(child, signal.SIGKILL)
+    return status == 0
+
+
+class Run:
+    """Takes the place of pytest's loop over the tests."""
+
+    def __init__(self, session: pytest.Session) -> None:
+        self.session = session
+        self.tests = {test.nodeid: test for test in session.items}
+        self.seconds: dict[str, float] = {}
+        self.reaching: dict[str, dict[int, list[str]]] = {}
+
+    def trace(self) -> None:
+        """Find the tests that reach each line, and the CPU time of each that passes."""
+        with TemporaryDirectory() as name:
+            folder = Path(name)
+            _passes_in_child(partial(self._trace_into, folder))
+            self.seconds = json.loads((folder / "seconds").read_text())
+            lines = coverage.CoverageData(str(folder / "lines"))
+            lines.read()
+            self.reaching = {path: lines.contexts_by_lineno(path) for path in lines.measured_files()}
+
+    def _trace_into(self, folder: Path) -> bool:
+        included = [f"{ROOT / rules}/*" for rules in RULES]
+        tracer = coverage.Coverage(str(folder / "lines"), include=included, config_file=False)
+        tracer.start()
+        for name, following in pairwise([*self.tests, None]):
+            tracer.switch_context(name)
+            began_s = time.process_time()
+            if self._passes(name, following):
+                self.seconds[name] = time.process_time() - began_s
+        tracer.stop()
+        tracer.save()
+        (folder / "seconds").write_text(json.dumps(self.seconds))
+        return True
+
+    def _passes(self, name: str, following: str | None) -> bool:
+        failures = self.session.testsfailed
+        self.session.config.hook.pytest_runtest_protocol(item=self.tests[name], nextitem=self.tests.get(following))
+        return self.session.testsfailed == failures
+
+    def tests_for(self, mistake: Mistake) -> list[str]:
+        """The quickest tests that reach the mistake."""
+        lines = self.reaching.get(str(mistake.path), {})
+        span = range(mistake.node.lineno, mistake.node.end_lineno + 1)
+        reaching = {name for line in span for name in lines.get(line, ()) if name in self.seconds}
+        chosen = []
+        total_s = 0.0
+        for name in sorted(reaching, key=self.seconds.get):
+            if total_s < CPU_PER_MISTAKE_S:
+                chosen.append(name)
+                total_s += self.seconds[name]
+        return chosen
+
+    def survives(self, mistake: Mistake) -> bool:
+        """True if no test fails with the mistake planted."""
+        names = self.tests_for(mistake)
+
+        def plant_and_run() -> bool:
+            mistake.plant()
+            return all(self._passes(name, following) for name, following in pairwise([*names, None]))
+
+        return not names or _passes_in_child(plant_and_run)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--mutation-report", type=Path, required=True, help="the file of results, one JSON object a line")
+    parser.addoption("--mutation-sample", type=int, help="try only this many mistakes")
+
+
+def pytest_runtestloop(session: pytest.Session) -> bool:
+    report = session.config.getoption("mutation_report")
+    earlier = [json.loads(line) for line in report.read_text().splitlines()] if report.exists() else []
+    caught = {result["mistake"] for result in earlier if result["caught"]}
+    sample = all_mistakes()[: session.config.getoption("mutation_sample")]
+    run = Run(session)
+    run.trace()
+    for test in session.items:
+        test.add_marker(pytest.mark.timeout(HANG_S))
+    for mistake in sample:
+        if str(mistake) in caught:
+            continue
+        result = {"mistake": str(mistake), "caught": not run.survives(mistake), "tests": len(run.tests_for(mistake))}
+        with report.open("a") as file:
+            print(json.dumps(result), file=file)
+    return True
