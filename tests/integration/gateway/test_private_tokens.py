@@ -64,6 +64,14 @@ def test_private_token_reuses_what_its_user_bought_with_another_token(office, us
         assert other.parse(content)["credits"] == PRICE
 
 
+def test_a_uuid_does_not_make_the_users_of_two_tenants_one_user(office, user):
+    name = uuid4()
+    content = office.pdf(PAGES)
+    user(name, is_private=False).parse(content)
+    job = user(name, tenant="globex").parse(content)
+    assert (job["credits"], job["copied_from"]) == (PRICE, [])
+
+
 def test_private_job_does_not_wait_for_another_users_running_job(office, user):
     content = office.pdf(PAGES)
     users = [user(None, is_private=False), user("alice"), user("bob")]

@@ -12,6 +12,7 @@ from tests.support.dashboard import dashboard_page
 from tests.support.page_ranges import daily_budget, retry, run, submit
 from tests.support.provider.proxy import provider_proxy
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.routed_files import word_pages
 from tests.support.serving_site import changing_results, site_of
 
 BOOK = mixed_pdf("pTp")
@@ -88,6 +89,11 @@ def test_local_mode_saves_nothing_and_leaves_the_saving_to_the_next_request(both
     assert run(both.site, submit(both.site, easy, tier="agentic", routing="auto"))["saved_credits"] == 0
     both.site.world.mode = Mode.REAL
     assert both.send(easy, routing="auto")["saved_credits"] == both.saved() == 20
+
+
+def test_a_word_files_blank_page_saves_nothing(both):
+    job = both.send(word_pages("one", "", "three"), "letter.docx", routing="auto")
+    assert (job["local_pages"], job["saved_credits"]) == (3, 20)
 
 
 def test_a_result_with_fallback_pages_saves_nothing(simulator, tmp_path):

@@ -81,6 +81,15 @@ def test_the_cost_of_privacy_counts_for_the_tenant_that_paid_again(user, admin):
     assert (parts(acme), parts(globex), parts(admin)) == ((40, 40, None), (10, 30, 20), (50, 70, 20))
 
 
+def test_paying_again_for_what_a_private_user_bought_is_a_cost_of_privacy_too(user, admin):
+    shared = user(None, is_private=False)
+    shared.parse(mixed_pdf("p" * 4), **ROUTED)
+    user("alice").parse(HANDBOOK, **ROUTED)
+    shared.parse(HANDBOOK, tier="agentic")
+    assert admin.get("/v1/usage")["credits"] == 90  # Going direct: 100.
+    assert parts(admin) == (10, 40, 30)
+
+
 def test_a_request_that_missed_the_providers_cache_because_of_routing_lowers_routings_part(user, admin):
     acme, globex = user(None, is_private=False), user(None, is_private=False, tenant="globex")
     acme.parse(mixed_pdf("p" * 4), **ROUTED)

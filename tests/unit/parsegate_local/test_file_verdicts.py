@@ -9,6 +9,7 @@ import pytest
 from docx.shared import Inches
 from openpyxl.chart import BarChart, Reference
 from openpyxl.comments import Comment
+from openpyxl.formatting.rule import CellIsRule
 from openpyxl.styles import Font
 from pptx.chart.data import CategoryChartData
 from pptx.enum.chart import XL_CHART_TYPE
@@ -308,7 +309,13 @@ def add_chart(sheet):
     sheet.add_chart(chart)
 
 
+def add_condition(sheet, font):
+    sheet.conditional_formatting.add("B2", CellIsRule(operator="equal", formula=["3"], font=font))
+
+
 SHEET_FEATURES = {
+    "bold on a condition": (lambda sheet: add_condition(sheet, Font(bold=True)), "plain_text"),
+    "struck out on a condition": (lambda sheet: add_condition(sheet, Font(strike=True)), "number_format"),
     "page number": (lambda sheet: setattr(sheet.oddFooter.center, "text", "Page &P of &N"), "plain_text"),
     "header": (lambda sheet: setattr(sheet.oddHeader.center, "text", "Confidential"), "omitted_content"),
     "hidden sheet": (lambda sheet: setattr(sheet.parent.create_sheet(), "sheet_state", "hidden"), "omitted_content"),
@@ -386,6 +393,13 @@ def test_word_files_and_slides_are_never_kept_without_the_address_of_a_link(addr
 def test_a_formula_with_a_stored_result_stays_local():
     content = edited(saved(workbook([2, "=A1*3"])), "xl/worksheets/sheet1.xml", "</f>", "</f><v>6</v>")
     assert classify(content, "a.xlsx").pages[0].text == "Sheet\n2\t6"
+
+
+@pytest.mark.parametrize(("is_stale", "reason"), [(False, "plain_text"), (True, "formula")])
+def test_a_stored_zero_is_no_result_if_the_workbook_asks_to_be_calculated(is_stale, reason):
+    book = workbook([2, "=A1*3"])
+    book.calculation.fullCalcOnLoad = is_stale
+    assert reason_of(edited(saved(book), "xl/worksheets/sheet1.xml", "</f>", "</f><v>0</v>"), "a.xlsx") == reason
 
 
 def add_boxes(slide, *places):

@@ -67,6 +67,18 @@ def test_search_names_the_newest_job_of_each_tagged_document_until_it_is_deleted
     assert tag(site, document_ids=["own"]) == {}
 
 
+def test_search_finds_a_tagged_document_by_its_url_before_it_is_fetched(site):
+    urls = [f"http://127.0.0.1:9/{name}.pdf" for name in ("tagged", "other")]
+    for url, tags in zip(urls, ([TAG], []), strict=True):
+        site.http.post("/v1/documents", json={"source_url": url, "tags": tags}).raise_for_status()
+
+    def found(headers=None):
+        response = site.http.post("/v1/local-only/search", json={"source_urls": urls}, headers=headers)
+        return [item["source_url"] for item in response.json()["documents"]]
+
+    assert (found(), found(token(site, tenant="globex"))) == (urls[:1], [])
+
+
 def test_no_redo_retry_or_waiting_job_is_uploaded_after_tagging(site):
     site.world.mode = Mode.MOCK
     parsed = str(site.wait(submit(site, BOOK, "other name.pdf")).job_id)
