@@ -58,7 +58,7 @@
       scales: { x: { time: false, range: (_, low, high) => [low - 0.6, high + 0.6] }, y: { range: (_, low, high) => [0, high > 0 ? high * 1.15 : 1] } },
       axes: [
         { ...axis, grid: { show: false }, incrs: [1, 2, 3, 4, 6, 12, 28, 56, 112, 224], space: 46, values: (_, splits) => splits.map((at) => (Number.isInteger(at) ? label(at) : "")) },
-        { ...axis, size: 60, space: 40, incrs: (_, __, ___, high) => STEPS.filter((step) => high <= 0.01 || step >= 0.01), values: (_, splits) => splits.map(dollars) },
+        { ...axis, size: 60, space: 26, incrs: (_, __, ___, high) => STEPS.filter((step) => high <= 0.01 || step >= 0.01), values: (_, splits) => splits.map(dollars) },
       ],
       series: [{}, bars("--saved"), bars("--spent")],
       plugins: [tooltip()],
