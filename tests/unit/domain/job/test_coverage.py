@@ -10,6 +10,7 @@ from domain.job.coverage import (
     first_absent_page,
     has_readable_result,
     join_pages,
+    provenance_of,
     remaining_after,
     remaining_pages,
     retryable_pages,
@@ -17,7 +18,7 @@ from domain.job.coverage import (
 from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.offers import Sharing
 from domain.job.page_sets import PageSet
-from domain.job.parts import last_part, provider_part, undivided_part
+from domain.job.parts import last_part, offer_with_part, provider_part, undivided_part
 from domain.job.states import JobState, Provenance
 from tests.support.job_rows import job_row
 
@@ -148,3 +149,17 @@ def test_pages_that_the_provider_numbered_from_one_get_their_numbers_back(receiv
 )
 def test_paid_pages_can_be_read_however_their_job_ends(state, columns, is_readable):
     assert has_readable_result(job_row(state=state, **columns)) is is_readable
+
+
+@pytest.mark.parametrize(("is_truncated", "parsed_at"), [(False, NOW), (True, None)])
+def test_a_result_that_cannot_be_divided_is_offered_only_if_it_is_whole(is_truncated, parsed_at):
+    job = job_row()
+    part = undivided_part(job, document("1-10"), Provenance.REAL, why="why", parsed_at=NOW)
+    offer = offer_with_part(job, part, from_provider=pages("1-10"), is_truncated=is_truncated)
+    assert offer.oldest_parse_at == parsed_at
+
+
+def test_a_result_is_mixed_if_one_page_has_another_provenance():
+    local = ParsedPage(2, provenance=Provenance.LOCAL)
+    results = [[], [ParsedPage(1)], [ParsedPage(1), local]]
+    assert [provenance_of(result, Provenance.REAL) for result in results] == ["real", "real", "mixed"]

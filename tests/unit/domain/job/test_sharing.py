@@ -141,3 +141,9 @@ def test_the_pages_of_an_earlier_release_are_never_taken_for_newer_than_they_are
     assert parsed_at_of(released_job()) == NOW
     assert parsed_at_of(copy) == copy.created_at - TWO_DAYS
     assert (sources_of(released_job()), sources_of(copy)) == ([], [A])
+
+
+@pytest.mark.parametrize(("parsed_pages", "absent_from"), [(4, 5), (6, None)])
+def test_an_earlier_release_may_have_taken_a_blank_range_for_the_documents_end(parsed_pages, absent_from):
+    job = released_job(old_remaining_pages="", old_own_pages="1-4", old_absent_from=5, parsed_pages=parsed_pages)
+    assert offer_of(job).absent_from == absent_from

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from uuid import UUID
@@ -473,3 +474,16 @@ def test_a_webhook_names_the_provider_job_of_an_attempt_whose_answer_was_lost():
 
 def test_an_attempt_without_a_provider_job_matches_no_event_that_names_none():
     assert not was_sent(SITUATIONS["in_doubt"], None)
+
+
+def test_a_job_that_is_admitted_at_once_stores_its_keys_and_retires_earlier_parses():
+    pricing = replace(PRICING, retired_key="retired")
+    event = e.Admitted(provenance=Provenance.REAL, reservation=RESERVATION, pricing=pricing)
+    columns = decide(SITUATIONS["new"], event, NOW).job
+    assert (columns["work_key"], columns["retired_key"], columns["newest_parse_at"]) == ("key", "retired", NOW)
+
+
+def test_a_further_attempt_takes_the_next_number():
+    event = e.Admitted(provenance=Provenance.REAL, reservation=RESERVATION)
+    change = decide(snapshot("deferred", "never_made", queue_rank=1), event, NOW)
+    assert change.attempts[event.new_attempt_id]["number"] == 2

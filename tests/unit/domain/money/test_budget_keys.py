@@ -138,3 +138,8 @@ def test_windows_are_named_by_their_local_days() -> None:
 @pytest.mark.parametrize("scope", ["tenant", "token"])
 def test_a_tenants_or_tokens_budget_finds_its_jobs_by_name(scope: str) -> None:
     assert parse_budget_key(f"{scope}:acme/day").internal_subject == "acme"
+
+
+def test_a_users_budget_may_name_its_tenant() -> None:
+    key = parse_budget_key("user@acme:alice/day")
+    assert (key.tenant, key.subject) == ("acme", "alice")

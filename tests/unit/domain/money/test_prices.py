@@ -95,7 +95,6 @@ def test_the_plan_chooses_the_rate_unless_a_setting_overrides_it(environment, ra
     assert str(read_settings(environment, None).prices_at(NOON).rate) == rate
 
 
-@pytest.mark.slow
 @given(st.lists(overrides(since=st.just(date.min) | days), min_size=1, max_size=4, unique_by=lambda one: one.since))
 def test_overrides_round_trip_through_text(changes: list[Override]) -> None:
     credits_only = [Override(change.since, change.credits) for change in changes if change.credits]
