@@ -44,7 +44,6 @@ class JobView:
     tier: str
     pages: str
     cost: Amount
-    is_free: bool
     saved: Amount | None
     saved_by: str
     submitted_at: str
@@ -71,7 +70,6 @@ class JobView:
             tier=job.tier,
             pages=_describe_pages(job),
             cost=prices.amount(job.cost),
-            is_free=job.cost == 0,
             saved=prices.amount(saving.total) if saving.total else None,
             saved_by=" and ".join(name for name, amount in saving._asdict().items() if amount),
             submitted_at=formatter.time(job.created_at),

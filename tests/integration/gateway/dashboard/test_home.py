@@ -102,10 +102,10 @@ def test_the_job_list_tags_only_what_is_wrong_and_not_in_the_banner(site, monkey
     assert ("Simulated" in section(home(admin), "recent")) == ("Simulated" in tags)
 
 
-def test_the_job_list_names_the_source_of_a_free_result(site):
+def test_the_job_list_names_the_source_of_a_result(site):
     free_pages(NOON, copied=2)
     free_pages(NOON, local=2)
-    assert {"Reused", "Local parser"} <= set(re.findall(r">([^<]+)</td>", site.log_in().get("jobs").text))
+    assert {"Reused", "Local parser"} <= set(re.findall(r'"source">([^<]+)', site.log_in().get("jobs").text))
 
 
 def test_spending_is_grouped_within_what_a_token_may_see(site):
