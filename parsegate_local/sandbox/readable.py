@@ -43,11 +43,18 @@ def _python() -> Iterator[Path]:
     yield from map(Path, (*domain.__path__, *parsegate_local.__path__))
     libraries = [Path(prefix, name) for prefix in (sys.prefix, sys.base_prefix) for name in ("lib", sys.platlibdir)]
     yield from libraries
-    for entry in map(Path, sys.path):
+    for entry in _import_paths():
         if entry.name in _PACKAGE_FOLDERS or os.path.isfile(entry) or any(map(entry.is_relative_to, libraries)):
             yield entry
         else:  # It may be a checkout or a home folder, with anything beside the code.
             yield from filter(_is_code, _entries(entry))
+
+
+def _import_paths() -> set[Path]:
+    """Python's path, and the real folders of packages that were installed as symbolic links, as uv can do."""
+    entries = set(map(Path, sys.path))
+    installed = (path for entry in entries for path in _entries(entry) if path.suffix == ".dist-info")
+    return entries | {_resolve(path / "METADATA").parent.parent for path in installed}
 
 
 def _is_code(path: Path) -> bool:

@@ -114,6 +114,21 @@ def test_the_child_keeps_what_it_needs():
     assert probe(needs) == dict.fromkeys(needs, "worked")
 
 
+def test_the_child_imports_a_package_whose_files_are_links(tmp_path, monkeypatch):
+    cache = tmp_path / "cache"
+    packages = tmp_path / "site-packages"
+    for name in ("linked/__init__.py", "linked-1.0.dist-info/METADATA"):
+        for folder in (cache, packages):
+            (folder / name).parent.mkdir(parents=True)
+        (cache / name).touch()
+        (packages / name).symlink_to(cache / name)
+    (cache / "notes.txt").write_text("marker")
+    monkeypatch.setenv("PYTHONPATH", f"{PROBED_CHILD}{os.pathsep}{packages}")
+
+    attempts = {"import": "import linked", "read beside it": f"open({str(cache / 'notes.txt')!r})"}
+    assert not_refused(attempts) == {"import": "worked"}
+
+
 def test_the_child_finds_the_systems_language_data(monkeypatch):
     monkeypatch.delenv("TESSDATA_PREFIX")
     find = "from parsegate_local.pdf.tessdata import installed_languages; assert installed_languages().available"
