@@ -42,8 +42,8 @@ LONG_NAME: Final = "Harbour_Claims_2026-Q3_consolidated_loss_adjuster_report_wit
 FILENAMES: Final = (
     "invoice-{}.pdf",
     "Policy schedule {}.pdf",
-    "claim-form-{}.pdf",
     "scan_{}.tiff",
+    "claim-form-{}.pdf",
     LONG_NAME,
     "{}.pdf",
 )
