@@ -26,7 +26,7 @@ from dataclasses import astuple
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-from domain.errors import DocumentRefused, RequestRejected, StoreUnavailable
+from domain.errors import BadSetting, DocumentRefused, RequestRejected, StoreUnavailable
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages
 from domain.system import MemoryGauge, limit_address_space
@@ -78,6 +78,9 @@ def main(arguments: list[str]) -> None:
         missing = confine(folder, list(map(Path, sandbox.private_paths))) if sandbox.is_on else []
         check_interval_s = None if limit_address_space(memory_bytes) else MEMORY_CHECK_INTERVAL_S
         threading.Thread(target=_guard, args=(folder, memory, memory_bytes, check_interval_s), daemon=True).start()
+    except BadSetting as error:
+        send_message(parent, {"failed": str(error)})
+        return
     except Exception as error:  # noqa: BLE001 - the parent raises it
         send_message(parent, {"failed": f"{type(error).__name__}: {error}"})
         return

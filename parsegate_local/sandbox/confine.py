@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from parsegate_local.sandbox import landlock, seccomp
-from parsegate_local.sandbox.imports import remember_modules
+from parsegate_local.sandbox.imports import check_readable, code_samples, remember_modules
 from parsegate_local.sandbox.readable import listed_folders, readable_paths
 
 _PR_SET_NO_NEW_PRIVS: Final = 38
@@ -25,12 +25,16 @@ def confine(folder: Path, private: Sequence[Path]) -> list[str]:
 
     Returns:
         What is missing, in words. Nothing if the confinement is full.
+
+    Raises:
+        BadSetting: once confined, this process cannot read its own code.
     """
     libc = ctypes.CDLL(None, use_errno=True)
     if not hasattr(libc, "prctl") or libc.prctl(*map(ctypes.c_ulong, (_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))):
         return [f"{_WITHOUT_LANDLOCK} (no Landlock)", f"{_WITHOUT_SECCOMP} (no seccomp)"]
     remember_modules()
     readable = readable_paths(private)
+    samples = code_samples()
     missing = []
     try:
         landlock.restrict(libc, readable, listed_folders(), folder)
@@ -40,4 +44,5 @@ def confine(folder: Path, private: Sequence[Path]) -> list[str]:
         seccomp.restrict(libc)
     except OSError as error:
         missing.append(f"{_WITHOUT_SECCOMP} (seccomp: {error.strerror})")
+    check_readable(samples)
     return missing

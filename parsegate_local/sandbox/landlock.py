@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import resource
 import stat
 import struct
 from collections.abc import Sequence
@@ -59,15 +60,20 @@ def restrict(libc: ctypes.CDLL, readable: Sequence[Path], listed: Sequence[Path]
 
 
 def _allow(libc: ctypes.CDLL, ruleset: int, path: Path, access: int) -> None:
+    """Add a rule, and leave its path open for the life of the process.
+
+    A rule belongs to an inode. Once a path is closed, a 9p mount such as WSL's `/mnt/c` gives it a new inode, which
+    has no rule (https://github.com/landlock-lsm/linux/issues/21).
+    """
     try:
         descriptor = os.open(path, os.O_PATH)
     except OSError:  # This system does not have it.
         return
-    try:
-        if not stat.S_ISDIR(os.fstat(descriptor).st_mode):
-            access &= _Access.TO_FILES.value
-        _call(libc, _ADD_RULE, ruleset, _PATH_BENEATH, struct.pack("=Qi", access, descriptor), 0)
-    finally:
+    if not stat.S_ISDIR(os.fstat(descriptor).st_mode):
+        access &= _Access.TO_FILES.value
+    _call(libc, _ADD_RULE, ruleset, _PATH_BENEATH, struct.pack("=Qi", access, descriptor), 0)
+    max_open_files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if descriptor > max_open_files // 2:  # The other half is for parsing.
         os.close(descriptor)
 
 
