@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import os
 import sys
 import threading
@@ -11,7 +12,7 @@ from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from functools import partial
 from random import Random
-from typing import Any
+from typing import Any, Final
 
 import httpx
 from dramatiq import Broker, Middleware
@@ -39,6 +40,10 @@ from models.ratelimit.limiter import RateLimiter
 from models.storage.store import WORKER_PATIENCE_S, Store
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import guarded_client
+from parsegate_local.pool import ParserPool
+
+FIRST_WORKER_PROCESS: Final = "Process-1"
+"""The name that `multiprocessing` gives to the first process of Dramatiq's CLI."""
 
 
 def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> Context:
@@ -108,6 +113,20 @@ def _warn_if_alerts_are_blocked(settings: Settings) -> None:
         log.warning(
             "budget alerts cannot be sent to PARSEGATE_BUDGET_ALERT_URL",
             fix="If its host is private, add it to PARSEGATE_PRIVATE_HOSTS. 'parsegate doctor' gives the reason.",
+        )
+
+
+def check_parsers(parsers: ParserPool) -> None:
+    """Start a local parser, and log a warning if its sandbox is incomplete. A server calls this once.
+
+    Raises:
+        BadSetting, StoreUnavailable: no parser can start, so every job would wait.
+    """
+    if missing := parsers.missing_confinement():
+        log.warning(
+            "the local parser's sandbox is incomplete",
+            missing=", and ".join(missing),
+            fix="For files from strangers, use Linux 5.13 or newer with Landlock enabled.",
         )
 
 
@@ -188,6 +207,8 @@ class Startup(Middleware):
             settings = read_settings()
             self._until_shutdown.enter_context(open_shared_data(settings, is_worker=True))
             context = self.start(broker, settings)
+            if multiprocessing.current_process().name == FIRST_WORKER_PROCESS:
+                check_parsers(context.parsers)
             store_configured_mode(context)
             self._mode = context.mode()
 

@@ -20,7 +20,7 @@ from actors.middleware.chain import build_middleware
 from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.lost_simulator import resend_simulated
 from actors.registry import declare_actors
-from actors.startup import build_context, close_context, store_configured_mode
+from actors.startup import build_context, check_parsers, close_context, store_configured_mode
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
 from domain.errors import RequestRejected
@@ -143,7 +143,7 @@ def _embedded(
                 serving(settings, EmbeddedPublisher(broker.send, pool, context.clock), pool, listener)
             )
             return
-        context.parsers.missing_confinement()  # If no parser can start, say so instead of letting every job wait.
+        check_parsers(context.parsers)
         recover_after_restart(context)
         if is_simulated:
             resend_simulated(context)
@@ -165,6 +165,7 @@ def running_worker(
 ) -> Iterator[tuple[dramatiq.Worker, tuple[Component, ...]]]:
     """Run worker threads and a scheduler in this process, over RabbitMQ. The database must be open."""
     context = actors.boot.start(actors.broker, settings)
+    check_parsers(context.parsers)
     store_configured_mode(context)
     if is_simulated:
         resend_simulated(context)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import tempfile
+from contextlib import closing
 from typing import Final
 
 import click
@@ -72,14 +73,18 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     Example: parsegate gateway --host 0.0.0.0 --port 8080
     """
     from actors.data_set import open_shared_data
+    from actors.startup import check_parsers
     from gateway.server.threaded import bind
     from parsegate.runtime.gateway import running_gateway
     from parsegate.runtime.supervisor import wait_for_signal
+    from parsegate_local.pool import ParserPool
 
     configure_telemetry("gateway")
     listener = bind(host, port)
-    settings = _read_settings(proxy_headers)
-    with open_shared_data(require_secret_key(settings), is_worker=False), running_gateway(settings, listener) as server:
+    settings = require_secret_key(_read_settings(proxy_headers))
+    with closing(ParserPool(settings=settings)) as parsers:
+        check_parsers(parsers)
+    with open_shared_data(settings, is_worker=False), running_gateway(settings, listener) as server:
         print_mode(settings)
         print_ready(server.url)
         wait_for_signal(server.components)

@@ -395,6 +395,22 @@ def test_every_process_prints_its_mode_at_startup(
     start_program(*command, environment=settings).wait_for(r"^mode local \(default, without LLAMA_CLOUD_API_KEY\): ")
 
 
+@pytest.mark.parametrize("command", ["gateway --port 0", "worker --processes 2", "up --port 0"])
+def test_a_server_warns_once_of_an_incomplete_sandbox(
+    start_program: Start, command: str, amqp_url: str, postgres_url: str
+) -> None:
+    settings = {
+        "PARSEGATE_AMQP_URL": amqp_url,
+        "PARSEGATE_DATABASE_URL": postgres_url,
+        "PARSEGATE_SECRET_KEY": SECRET_KEY,
+        "PYTHONPATH": str(Path(__file__).parents[2] / "support" / "without_linux"),
+    }
+    output_of(start_program("db", "migrate", environment=settings))
+    server = start_program(*command.split(), environment=settings)
+    server.wait_for(r"(?s)ready on|worker ready.*worker ready")
+    assert server.output.count("no Landlock") == 1
+
+
 def test_up_prints_how_to_log_in_without_the_token(start_program: Start, tmp_path: Path) -> None:
     up = start_program("up", "--port", "0")
     url = up.wait_for(r"^ready on (\S+)$")[1]

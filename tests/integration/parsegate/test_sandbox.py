@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import socket
+import sys
 from contextlib import ExitStack, closing
 from pathlib import Path
 
@@ -276,3 +277,71 @@ def test_doctor_says_what_is_missing(mode, path, is_ok, words, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(path))
     finding = checks._check_sandbox(read_settings({"PARSEGATE_SANDBOX": mode}))
     assert (finding.ok, words in finding.message) == (is_ok, True)
+
+
+@pytest.mark.parametrize(("path", "warnings"), [("", 0), (WITHOUT_LINUX, 1)], ids=["full", "incomplete"])
+def test_up_warns_once_if_the_sandbox_is_incomplete(path, warnings, start_program):
+    server = start_program("up", "--port", "0", environment={"PYTHONPATH": str(path)})
+    server.ready_url()
+    assert server.output.count("Landlock enabled") == warnings
+
+
+def test_the_child_keeps_the_path_of_each_rule_open():
+    """On a 9p mount, a rule lasts only while its path is open."""
+    package = SUPPORT.parents[1] / "parsegate_local"
+    is_open = (
+        "import contextlib; held = []\n"
+        "for descriptor in range(1024):\n"
+        "    with contextlib.suppress(OSError): held.append(os.fstat(descriptor))\n"
+        "for path in ({!r}, tempfile.gettempdir()):\n"
+        "    [status for status in held if os.path.samestat(status, os.stat(path))] or os.close(-1)"
+    )
+    assert probe({"open": is_open.format(str(package))}) == {"open": "worked"}
+
+
+def test_more_rules_than_the_limit_on_open_files_all_apply(tmp_path, monkeypatch):
+    limit = 64
+    modules = tmp_path / "modules"
+    modules.mkdir()
+    names = [f"module_{number}" for number in range(2 * limit)]
+    for name in names:
+        (modules / f"{name}.py").touch()
+    lower_limit = f"resource.setrlimit(resource.RLIMIT_NOFILE, ({limit}, {limit}))"
+    (modules / "sitecustomize.py").write_text(
+        f"import resource; {lower_limit}\n{(PROBED_CHILD / 'sitecustomize.py').read_text()}"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(modules))
+    assert probe({"import": f"import {', '.join(names)}"}) == {"import": "worked"}
+
+
+def losing_the_rule_for(folder_name, tmp_path):
+    """Return a `PYTHONPATH` with which the child's sandbox leaves out the folders of this name."""
+    folder = tmp_path / "lost-rule"
+    folder.mkdir()
+    (folder / "sitecustomize.py").write_text(
+        "import sys\n"
+        "if 'parsegate_local.child' in sys.orig_argv:\n"
+        "    from parsegate_local.sandbox import confine\n"
+        "    paths = confine.readable_paths\n"
+        f"    confine.readable_paths = lambda private: [p for p in paths(private) if {folder_name!r} not in p.parts]"
+    )
+    return str(folder)
+
+
+@pytest.mark.parametrize("lost", ["parsegate_local", "domain", Path(sys.prefix).name])
+def test_doctor_fails_if_the_confined_child_cannot_read_its_code(lost, tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", losing_the_rule_for(lost, tmp_path))
+    finding = checks._check_sandbox(read_settings({}))
+    assert not finding.ok
+    assert lost in finding.message
+    assert "PARSEGATE_SANDBOX=off" in finding.message
+
+
+@pytest.mark.parametrize("command", ["up --port 0", "parse notes.txt", "quote notes.txt"])
+def test_a_child_that_cannot_read_its_code_ends_the_command_with_the_remedy(command, start_program, tmp_path):
+    (tmp_path / "notes.txt").write_text("A note.")
+    environment = {"PYTHONPATH": losing_the_rule_for("parsegate_local", tmp_path)}
+    program = start_program(*command.split(), environment=environment)
+    assert program.wait() != 0
+    assert "PARSEGATE_SANDBOX=off" in program.output
+    assert "Traceback" not in program.output
