@@ -42,16 +42,19 @@ class LocalOnlySearchRequest(BaseModel, extra="forbid"):
 
 
 class LocalOnlyRequest(BaseModel, extra="forbid"):
-    """The documents to tag. `user_id` and `tenant` have the same defaults and rules as in a submission."""
+    """The documents to tag. `user_id` and `tenant` have the same rules as in a submission."""
 
     sha256: list[Sha256] = Field(
-        [], max_length=MAX_VALUES, fail_fast=True, description="Tag all of the user's documents with these bytes."
+        [],
+        max_length=MAX_VALUES,
+        fail_fast=True,
+        description="Tag all of the tenant's documents with these bytes that the token may change.",
     )
     document_ids: list[ShownId] = Field(
         [], max_length=MAX_VALUES, fail_fast=True, description="Also tag these, if the token may change them."
     )
-    user_id: CallerId | None = None
-    tenant: ShortText | None = None
+    user_id: CallerId | None = Field(None, description="Limits `sha256` to this user's documents.")
+    tenant: ShortText | None = Field(None, description="Defaults to the token's tenant.")
 
 
 class LocalOnlyDocument(ResponseModel):
@@ -164,5 +167,6 @@ def _find(request: LocalOnlyRequest, owner: Submission, bearer: Bearer) -> list[
     document_ids = [internal_id(owner.tenant, given) for given in request.document_ids]
     document_ids += [private_id(owner.tenant, owner.user_uuid, given) for given in request.document_ids]
     listed = find_by_id(document_ids, Reach(bearer.reach.tenant, bearer.user_id))
-    with_content = find_by_content(request.sha256, Reach(owner.tenant, owner.user_uuid))
+    user_id = bearer.user_id if request.user_id is None else owner.user_uuid
+    with_content = find_by_content(request.sha256, Reach(owner.tenant, user_id))
     return list({job.document_id: job for job in [*with_content, *listed]}.values())

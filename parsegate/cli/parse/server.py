@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 
 from domain.config.sources import LOCK_FILE, redact_url
 from domain.errors import BadSetting, StoreUnavailable
+from domain.ids import NO_USER
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
@@ -87,7 +88,13 @@ class Server:
         self, hashes: Sequence[str], document_ids: Sequence[str], user_id: str | None
     ) -> list[Mapping[str, Any]]:
         """Tag the user's documents with these contents, and the listed ones. Return those that have the tag now."""
-        by_content = self._post_in_batches("/v1/local-only", "sha256", hashes, user_id=user_id)
+        try:
+            # A request without a user would cover every user's documents.
+            by_content = self._post_in_batches("/v1/local-only", "sha256", hashes, user_id=user_id or str(NO_USER))
+        except APIError as error:
+            if user_id is not None or error.code != "foreign_user":
+                raise
+            by_content = self._post_in_batches("/v1/local-only", "sha256", hashes)  # The token has a user of its own.
         by_id = self._post_in_batches("/v1/local-only", "document_ids", document_ids, user_id=user_id)
         return [*(by_content or ()), *(by_id or ())]
 

@@ -5,6 +5,7 @@ from uuid import uuid4
 
 import pytest
 
+from domain.ids import NO_USER
 from domain.settings import Mode
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope, create_token
@@ -120,12 +121,25 @@ def test_only_the_named_users_documents_in_the_tokens_tenant_are_tagged(site):
     globex = token(site, tenant="globex")
     default, alice, foreign = post(site), post(site, user_id="alice"), post(site, headers=globex)
 
-    assert set(tag(site)) == {default}
+    assert set(tag(site, sha256=[DIGEST], user_id=str(NO_USER))) == {default}
     assert (search(site), search(site, globex)) == ({default}, set())
     assert set(tag(site, token(site, user_id="alice"))) == {alice}
     assert set(tag(site, token(site, TokenScope.ADMIN), sha256=[DIGEST], tenant="globex")) == {foreign}
     assert (search(site), search(site, globex)) == ({default, alice}, {foreign})
     assert search(site, token(site, user_id="alice", is_private=True)) == {alice}
+
+
+def test_without_a_user_the_tag_covers_all_of_the_tenants_documents_that_the_token_may_change(site):
+    private = token(site, user_id="carol", is_private=True)
+    own = {post(site), post(site, user_id="alice"), post(site, user_id=str(uuid4())), post(site, headers=private)}
+    bob = post(site, user_id="bob")
+    post(site, headers=token(site, tenant="globex"))
+
+    assert set(tag(site, token(site, user_id="bob"))) == {bob}
+    assert set(tag(site, sha256=[DIGEST], user_id="bob")) == search(site) == {bob}
+    assert set(tag(site)) == search(site) == {*own, bob}
+    assert set(tag(site, token(site, TokenScope.ADMIN))) == {*own, bob}
+    assert {run(site, job_id)["provenance"] for job_id in own} == {"mock"}
 
 
 def test_listed_documents_are_tagged_only_if_the_token_may_change_them(site):
