@@ -10,9 +10,11 @@ import posixpath
 import shutil
 import sqlite3
 import threading
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from enum import IntEnum
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -39,7 +41,6 @@ _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS files (path TEXT, sha256 TEXT, name TEXT, PRIMARY KEY (path, sha256));
     CREATE INDEX IF NOT EXISTS files_by_name ON files (name);
     CREATE TABLE IF NOT EXISTS local_only (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
-    CREATE INDEX IF NOT EXISTS local_only_by_label ON local_only (label);
     CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
 """
 
@@ -221,8 +222,35 @@ class Manifest:
         """Whether an input is one that must not be uploaded, or a copy, a later version or a moved version of one."""
         if self._run("SELECT 1 FROM local_only WHERE source = ? OR content = ?", os.fsencode(source), content or None):
             return True
-        namesakes = self._run("SELECT source FROM local_only WHERE label = ?", os.fsencode(label))
-        return any(os.path.isabs(path) and not os.path.exists(path) for (path,) in namesakes)
+        namesakes = self._local_only_by_name.get(os.path.basename(label), ())
+        return any(self._has_moved(old_source, old_label, source, label) for old_source, old_label in namesakes)
+
+    @cached_property
+    def _local_only_by_name(self) -> dict[str, list[tuple[str, str]]]:
+        """The source and first label of the files that earlier runs protected, by their file name."""
+        files = defaultdict(list)
+        for row in self._run("SELECT DISTINCT source, label FROM local_only"):
+            source, label = map(os.fsdecode, row)
+            if os.path.isabs(source):
+                files[os.path.basename(source)].append((source, label))
+        return files
+
+    def _has_moved(self, old_source: str, old_label: str, source: str, label: str) -> bool:
+        """Whether an input may be a recorded file in its new place.
+
+        A label depends on the folder that a run names, so any end of the file's old path may be its label now.
+        """
+        if label == old_label and not os.path.exists(old_source):
+            return True
+        if label != old_label and not old_source.endswith(f"/{label}"):
+            return False
+        return not os.path.exists(os.path.dirname(old_source)) or self.was_copied_with(old_source, source)
+
+    def was_copied_with(self, old_source: str, source: str) -> bool:
+        """Whether an input was copied from `old_source` along with this folder, whose original is still beside that."""
+        to_output = os.path.relpath(self.folder, os.path.dirname(source))
+        old_output = os.path.normpath(os.path.join(os.path.dirname(old_source), to_output))
+        return old_output != str(self.folder) and os.path.isdir(os.path.join(old_output, STATE_FOLDER))
 
     def local_only_files(self) -> list[str]:
         """Return the paths whose files must not be uploaded."""

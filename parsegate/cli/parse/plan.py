@@ -13,7 +13,7 @@ from domain.job.states import FINAL, JobState
 from parsegate.cli.parse.decision import is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
-from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, Origin
+from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.report import Report
@@ -113,11 +113,7 @@ class Planner:
         """Whether the entry's own input no longer needs it: it is gone, or it was copied along with this folder."""
         if entry.is_kept:
             return False
-        if not os.path.lexists(entry.source):
-            return True
-        to_output = os.path.relpath(self._manifest.folder, os.path.dirname(item.source))
-        its_output = os.path.normpath(os.path.join(os.path.dirname(entry.source), to_output))
-        return its_output != str(self._manifest.folder) and os.path.isdir(os.path.join(its_output, STATE_FOLDER))
+        return not os.path.lexists(entry.source) or self._manifest.was_copied_with(entry.source, item.source)
 
     def _start_over(self, task: Task, origin: Origin) -> None:
         """Give up the task's job. A renamed or copied file takes the original's instead."""
