@@ -69,7 +69,7 @@ exclude_option: Final = click.option(
     "--exclude",
     metavar="PATTERN",
     multiple=True,
-    help="Within a folder, leave out the files and folders that match, such as drafts or '*.log'. Can be repeated.",
+    help="Leave out the files and folders that match, such as drafts or '*.log'. Can be repeated.",
 )
 _OPTIONS: Final = (
     click.option("--tier", type=Choice(list(TIERS)), help="The LlamaParse tier."),

@@ -61,6 +61,7 @@ def quote(
     Example: parsegate quote contracts
     """
     from parsegate.cli.parse.inputs import is_pattern
+    from parsegate.cli.parse.selection import describe_excluded, is_excluded_argument
 
     names = [path for path in paths if not os.path.isdir(path) and not is_pattern(path)]
     for name in names:
@@ -70,8 +71,14 @@ def quote(
     if offline or len(names) < len(paths) or not has_server(settings):
         _show_estimate(paths, exclude, fields, settings, as_json=as_json)
         return
-    check_document_id(fields, len(paths))
-    show_quote([DOCUMENT.convert(path, None, click.get_current_context()) for path in paths], fields, as_json)
+    excluded = {path for path in paths if is_excluded_argument(path, exclude)}
+    if excluded:
+        click.echo(describe_excluded(excluded), err=True)
+    files = [DOCUMENT.convert(path, None, click.get_current_context()) for path in paths if path not in excluded]
+    if not files:
+        raise RequestRejected("Found no documents to quote.")
+    check_document_id(fields, len(files))
+    show_quote(files, fields, as_json)
 
 
 def _show_estimate(

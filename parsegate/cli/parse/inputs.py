@@ -22,7 +22,13 @@ from urllib.parse import unquote, urlsplit
 from domain.config.sources import redact_url
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest, filename_of
-from parsegate.cli.parse.selection import has_readable_type, is_clutter, matches_pattern
+from parsegate.cli.parse.selection import (
+    describe_excluded,
+    has_readable_type,
+    is_clutter,
+    is_excluded,
+    is_excluded_argument,
+)
 from parsegate.runtime.data_folder import is_internal
 from parsegate_local.file_kind import file_kind, file_suffix
 from parsegate_local.pool import ParserPool
@@ -67,7 +73,8 @@ class Finder:
     """Finds the inputs of ``parse``, ``quote`` and ``compare``.
 
     It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
-    files that it left out because neither parser reads their type.
+    files that it left out because neither parser reads their type. `excluded` has the `Input.source` of each
+    file, folder and URL that ``--exclude`` left out.
 
     Args:
         manifest: of the output folder. Without one, standard input cannot be read.
@@ -85,6 +92,7 @@ class Finder:
         exclude: Sequence[str] = (),
     ) -> None:
         self.other_types: list[str] = []
+        self.excluded: set[str] = set()
         self._manifest = manifest
         self._data_dir = data_dir.resolve()
         self._fail = fail
@@ -105,9 +113,16 @@ class Finder:
             else:
                 root, paths = self._expand(argument)
                 for start in paths:
+                    typed = root if is_pattern(argument) else argument
+                    if is_excluded_argument(typed, self._exclude):
+                        self.excluded.add(_source(start))
+                        roots.add(os.path.abspath(root))  # The results of the others keep their places.
+                        continue
                     for path in self._files(start, root or "."):
                         roots.add(os.path.abspath(root))
                         files.setdefault(_source(path), path)
+        if self.excluded:
+            self._note(describe_excluded(self.excluded))
         base = os.path.commonpath(roots) if roots else ""
         documents = self._without_other_types(files, named=set(map(_source, arguments)))
         return [Input(path, source, os.path.relpath(path, base), path) for source, path in documents.items()] + others
@@ -135,15 +150,16 @@ class Finder:
         matches = [os.path.join(root, match) for match in found]
         if not matches:
             self._fail(argument, "No file matches this pattern.")
-        return root, [path for path in matches if not self._is_within_excluded(path, root or ".")]
+        return root, [path for path in matches if not self._is_within_skipped(path, root or ".")]
 
-    def _is_within_excluded(self, path: str, root: str) -> bool:
+    def _is_within_skipped(self, path: str, root: str) -> bool:
         below = Path(os.path.relpath(path, root))
-        return any(self._is_excluded(os.path.join(root, part), root) for part in (below, *below.parents)[:-1])
+        return any(self._is_skipped(os.path.join(root, part), root) for part in (below, *below.parents)[:-1])
 
-    def _is_excluded(self, path: str, root: str) -> bool:
+    def _is_skipped(self, path: str, root: str) -> bool:
         """Whether a path that was found, rather than named, is excluded, Parsegate's own or a folder of results."""
-        if any(matches_pattern(pattern, path, root) for pattern in self._exclude):
+        if is_excluded(path, root, self._exclude):
+            self.excluded.add(_source(path))
             return True
         if not os.path.isdir(os.path.join(path, STATE_FOLDER)):
             return is_internal(Path(_source(path)), self._data_dir)
@@ -182,7 +198,7 @@ class Finder:
             return []
         self._visited.add(str(real))
         paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not is_clutter(name))
-        return [path for path in paths if not self._is_excluded(path, root)]
+        return [path for path in paths if not self._is_skipped(path, root)]
 
     def _url(self, url: str) -> Iterator[Input]:
         try:
@@ -192,6 +208,9 @@ class Finder:
             self._fail(redact_url(url), "Invalid URL.")
             return
         path = url if parts.scheme == "s3" else unquote(parts.path)  # An S3 key is not encoded.
+        if is_excluded_argument(path, self._exclude):
+            self.excluded.add(URL_SOURCE + digest)
+            return
         name = posixpath.basename(path.rstrip("/")) or parts.hostname or "document"
         yield Input(redact_url(url), URL_SOURCE + digest, name, url)
 

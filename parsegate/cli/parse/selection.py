@@ -1,16 +1,19 @@
-"""Decides which of a folder's files are documents. A file that is named on its own always is one."""
+"""Decides which of a folder's files are documents, and what ``--exclude`` leaves out."""
 
 from __future__ import annotations
 
 import os
 import re
 import unicodedata
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Collection, Sequence
 from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import BinaryIO, Final
 
 from domain.errors import RequestRejected
 from llamaparse.file_names import has_document_extension
+from parsegate.cli.formatting import pluralize
 from parsegate_local.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
 from parsegate_local.pool import ParserInternalError, ParserPool
 
@@ -29,6 +32,16 @@ _CLUTTER_NAMES: Final = (
 _CLUTTER: Final = re.compile("|".join(_CLUTTER_NAMES), re.IGNORECASE | re.DOTALL)
 _ARCHIVE_SUFFIXES: Final = frozenset({".7z", ".cab", ".cpio", ".dmg", ".gz", ".img", ".iso", ".rar", ".tar"})
 """Such a file can have a PDF near its start, which would pass for the file's own type."""
+_SHORTCUT_SUFFIXES: Final = frozenset(
+    {
+        *(".url", ".lnk", ".website", ".appref-ms", ".library-ms", ".search-ms"),  # Windows
+        *(".webloc", ".inetloc", ".fileloc", ".webbookmark", ".desktop"),  # macOS and Linux
+        *(".gdoc", ".gsheet", ".gslides", ".gdraw", ".gform", ".gmap", ".gsite", ".gscript"),  # Google Drive
+        *(".gjam", ".gtable", ".glink", ".gnote", ".gvid", ".gshortcut"),
+        *(".paper", ".papert", ".web"),  # Dropbox
+    }
+)
+"""Such a file has only the address of a document, often as text that would pass for a document itself."""
 
 
 def is_clutter(name: str) -> bool:
@@ -36,21 +49,43 @@ def is_clutter(name: str) -> bool:
     return _CLUTTER.fullmatch(name) is not None
 
 
-def matches_pattern(pattern: str, path: str, root: str) -> bool:
-    """Whether a pattern of ``--exclude`` matches a path that was found in the folder `root`.
+def is_excluded(path: str, root: str, patterns: Sequence[str]) -> bool:
+    """Whether a pattern of ``--exclude`` matches a path that was found in the folder `root`."""
+    below = os.path.relpath(path, root)
+    return any(_matches_path(pattern, path, below, is_folder=os.path.isdir(path)) for pattern in patterns)
 
-    It must match the end of the path within `root`, or the whole path. With a final slash, it matches only folders.
+
+def is_excluded_argument(path: str, patterns: Sequence[str]) -> bool:
+    """Whether a pattern of ``--exclude`` matches a path from the command line, or one of the folders that it spells."""
+    typed = Path(os.path.normpath(path))
+    return any(
+        _matches_path(pattern, str(part), str(part), is_folder=part != typed or os.path.isdir(path))
+        for part in (typed, *typed.parents)
+        if part.name not in {"", ".."}
+        for pattern in patterns
+    )
+
+
+def describe_excluded(paths: Collection[str]) -> str:
+    """Count what ``--exclude`` left out. A folder counts once, whatever it holds."""
+    kinds = Counter("folder" if os.path.isdir(path) else "file" for path in paths)
+    counts = " and ".join(pluralize(number, kind) for kind, number in sorted(kinds.items()))
+    return f"Left out {counts} because of --exclude."
+
+
+def _matches_path(pattern: str, path: str, tail: str, *, is_folder: bool) -> bool:
+    """Whether a pattern matches the end of a path, or its absolute form. With a final slash, it matches only folders.
+
+    A pattern that begins with a wildcard must match within `tail`, the last part of the path.
     """
-    if pattern.endswith("/") and not os.path.isdir(path):
-        return False
     wanted = _parts(os.path.expanduser(pattern))
-    if not wanted:
+    if not wanted or (pattern.endswith("/") and not is_folder):
         return False
-    if _matches(["**", *wanted], _parts(os.path.relpath(path, root))):
+    if _matches(["**", *wanted], _parts(tail)):
         return True
-    # A wildcard for the first part would match the folders around `root`.
-    is_whole_path = "*" not in wanted[0]
-    return is_whole_path and any(_matches(wanted, _parts(whole)) for whole in (path, os.path.abspath(path)))
+    if "*" in wanted[0]:
+        return False
+    return _matches(["**", *wanted], _parts(path)) or _matches(wanted, _parts(os.path.abspath(path)))
 
 
 def _parts(path: str) -> list[str]:
@@ -73,6 +108,8 @@ def has_readable_type(path: str, parsers: ParserPool) -> bool:
     name = os.path.basename(path)
     if has_document_extension(name):
         return True
+    if file_suffix(name) in _SHORTCUT_SUFFIXES:
+        return False
     try:
         with open(path, "rb") as content:
             reject_media(content, name)

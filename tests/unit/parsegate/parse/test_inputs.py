@@ -144,7 +144,8 @@ def test_a_folders_unreadable_types_are_counted_in_one_line_and_content_decides(
         ("sub/drafts", "a.pdf drafts/b.pdf sub/drafts.txt"),
         ("sub/**/*.pdf", "a.pdf drafts/b.pdf sub/drafts.txt"),
         ("./in/drafts", "a.pdf sub/drafts/c.pdf sub/drafts.txt"),
-        ("in", "a.pdf drafts/b.pdf sub/drafts/c.pdf sub/drafts.txt"),
+        ("in", ""),
+        ("*/drafts/*.txt", "a.pdf drafts/b.pdf sub/drafts/c.pdf sub/drafts.txt"),
     ],
 )
 @pytest.mark.parametrize("argument", ["in", "in/**", "in/*"])
@@ -153,6 +154,39 @@ def test_excluded_files_and_folders_are_left_out(argument, pattern, left):
     assert find(argument, exclude=[pattern]) == (left.split(), [])
 
 
-def test_a_file_that_is_named_is_not_excluded():
-    create("in/a.pdf")
-    assert find("in/a.pdf", exclude=["*.pdf"])[0] == ["a.pdf"]
+@pytest.mark.parametrize("pattern", ["private", "private/", "in/private", "priv*", "*/private", "{here}/in/private"])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "in/private in/public",
+        "in/private/ ./in/public",
+        "in/private/a.pdf in/private/old/b.pdf in/public/c.pdf",
+        "in/private/old in/public",
+        "in/private/*.pdf in/public/*.pdf",
+        "{here}/in/private/a.pdf {here}/in/public/c.pdf",
+    ],
+)
+def test_what_is_named_is_excluded_too_and_the_rest_keeps_its_place(arguments, pattern, capsys):
+    create("in/private/a.pdf", "in/private/old/b.pdf", "in/public/c.pdf")
+    here = Path.cwd()
+    assert find(*arguments.format(here=here).split(), exclude=[pattern.format(here=here)]) == (["public/c.pdf"], [])
+    assert capsys.readouterr().out.count("--exclude") == 1
+
+
+def test_one_line_counts_what_was_excluded(capsys):
+    create("in/a.pdf", "in/b.log", "in/private/c.pdf", "d.log")
+    urls = ["https://example.org/private/e.pdf", "https://example.org/f.pdf"]
+    assert find("in", "d.log", *urls, exclude=["*.log", "private/"])[0] == ["in/a.pdf", "f.pdf"]
+    assert "3 files and 1 folder" in capsys.readouterr().out
+
+
+def test_a_pattern_does_not_match_the_folders_that_were_not_typed(monkeypatch):
+    create("private/in/a.pdf", "private/work/b.pdf")
+    monkeypatch.chdir("private/work")
+    assert find("../in", ".", exclude=["private", ".*"])[0] == ["in/a.pdf", "work/b.pdf"]
+
+
+def test_shortcuts_in_a_folder_are_counted_as_other_types(capsys):
+    create("in/a.txt", "in/b.gdoc", "in/c.gsheet", "in/d.URL", "in/e.pdf.lnk", "in/f.webloc", "in/g.desktop")
+    assert find("in") == (["a.txt"], [])
+    assert capsys.readouterr().out.startswith("Skipped 6 files")

@@ -1,0 +1,81 @@
+"""Files that ``parse`` must not upload, however they are named or moved."""
+
+import shutil
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from domain.errors import RequestRejected
+from models.admin.tokens import TokenScope, create_token
+from tests.support.samples.mixed_pdfs import mixed_pdf
+
+TAG = ("--tag", "local-only")
+
+
+def write(*paths):
+    for path in map(Path, paths):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(mixed_pdf("p", uuid4().hex))
+
+
+def uploads(site, *arguments):
+    """Run a command, and return the names of the files that the provider received."""
+    before = len(site.provider_jobs())
+    outcome = site.run(*arguments)
+    assert outcome.status == 0, outcome.output
+    return sorted(job.name for job in site.provider_jobs()[before:])
+
+
+@pytest.mark.parametrize("command", [("parse", "-o", "out"), ("compare", "-o", "report.html")], ids=lambda one: one[0])
+@pytest.mark.parametrize("pattern", ["*", "*/*.pdf"])
+def test_an_excluded_folder_is_not_uploaded_when_the_shell_names_it(history, site, command, pattern):
+    write("in/private/a.pdf", "in/public/b.pdf")
+    expanded = map(str, Path("in").glob(pattern))
+    assert uploads(site, *command, *expanded, "--exclude", "private") == ["b.pdf"]
+
+
+def test_a_server_is_not_sent_an_excluded_file_to_quote(history, site):
+    write("in/private/a.pdf", "in/public/b.pdf")
+    outcome = site.run("quote", "in/private/a.pdf", "in/public/b.pdf", "--exclude", "private")
+    assert (outcome.status, "a.pdf" in outcome.output, "b.pdf" in outcome.output) == (0, False, True)
+    with pytest.raises(RequestRejected):
+        site.run("quote", "in/private/a.pdf", "--exclude", "private")
+
+
+@pytest.mark.parametrize("move", [shutil.move, shutil.copytree], ids=["renamed", "copied"])
+@pytest.mark.parametrize(
+    ("earlier", "later"),
+    [(["in/hr", "in"], "in"), (["in/hr"], "in"), (["in/hr"], ""), (["in/hr", "in"], "in/hr")],
+)
+def test_an_edited_file_stays_local_after_its_project_has_moved(history, site, move, earlier, later):
+    write("old/in/hr/a.pdf", "old/in/public/a.pdf")
+    assert uploads(site, "parse", f"old/{earlier[0]}", "-o", "old/out", *TAG) == []
+    for folder in earlier[1:]:
+        assert uploads(site, "parse", f"old/{folder}", "-o", "old/out") == ["a.pdf"]
+
+    move("old", "new")
+    write("new/in/hr/a.pdf", "new/in/hr/b.pdf")
+    shutil.rmtree("new/in/public")
+    assert uploads(site, "parse", f"new/{later}", "-o", "new/out") == ["b.pdf"]
+
+
+def test_a_file_of_the_same_name_in_another_folder_is_not_local_only(history, site):
+    write("old/in/hr/a.pdf", "old/in/public/a.pdf")
+    site.run("parse", "old/in/hr", "-o", "old/out", *TAG)
+    shutil.move("old", "new")
+    assert uploads(site, "parse", "new/in", "-o", "new/out") == ["a.pdf"]
+
+
+@pytest.mark.parametrize("token_user", [None, "bob"])
+def test_the_tag_of_a_run_leaves_the_documents_of_other_users_alone(history, site, monkeypatch, token_user):
+    write("in/a.pdf")
+    site.run("submit", "in/a.pdf", "--user-id", "alice")
+    monkeypatch.setattr(
+        site, "token", create_token(uuid4().hex, TokenScope.SUBMIT, now=site.world.now(), user_id=token_user)
+    )
+    site.run("submit", "in/a.pdf")
+    site.finish_jobs()
+
+    assert site.run("parse", "in", "-o", "out", *TAG).status == 0
+    assert {(job["user_id"] == "alice", bool(job["tags"])) for job in site.jobs()} == {(True, False), (False, True)}
