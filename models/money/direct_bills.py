@@ -66,6 +66,14 @@ def predict_saving(
         return _price_of_free_pages(request, pages, count, prices).less(bill.spent)
 
 
+def is_repeat(request: Request, work_key: str | None, tenant: str) -> bool:
+    """Whether the provider's cache would serve a request now, after a job of the tenant that is not private."""
+    with reading():
+        bill, _ = _find_bill(request, request.sent_at, work_key, lock=False)
+        first = None if bill.job_id is None else Job.get_or_none(Job.job_id == bill.job_id)
+    return first is not None and first.tenant == tenant and not first.is_private
+
+
 def _enter(
     payer: Job,
     now: datetime,

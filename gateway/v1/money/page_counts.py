@@ -118,6 +118,7 @@ class Counted:
         upload_name: the name under which the provider would get it, if it was uploaded.
         reused_pages: how many pages its job would copy from other jobs.
         copied_pages: their true number, if the file was uploaded. `reused_pages` is a part of the estimate.
+        reused_ranges: which pages `reused_pages` counts, if the file was uploaded and others must be paid for.
     """
 
     filename: str
@@ -130,6 +131,7 @@ class Counted:
     reused_pages: int = 0
     upload_name: str = ""
     copied_pages: int = 0
+    reused_ranges: PageSet = EMPTY
 
 
 @dataclass(frozen=True)

@@ -82,6 +82,7 @@ class _Line(NamedTuple):
     paid_pages: int
     saving: Saving
     may_cost_more: MayCostMore | None
+    is_repeat: bool
 
     @property
     def amount(self) -> Millicredits:
@@ -157,6 +158,12 @@ class FileQuote(RoutedPages):
         default=None, description="The cost of the estimated pages, in credits."
     )
     sheets: Omittable[int] = Field(default=None, description="The number of sheets in a spreadsheet.")
+    reused_page_ranges: Omittable[str] = Field(
+        default=None, description="Which pages the `reused_pages` are, such as `1-3,7`, if others must be paid for."
+    )
+    is_repeat: Omittable[bool] = Field(
+        default=None, description="Present if the tenant repeats a request that LlamaParse still has in its cache."
+    )
     routing_note: Omittable[str] = Field(default=None, description="Why every page is priced despite `routing=auto`.")
     price_note: Omittable[str] = Field(default=None, description="Why the document can cost more, for people.")
     error: Omittable[str] = Field(
@@ -333,7 +340,7 @@ class Quotes(Resource):
         if may_cost_more is None and may_wait and self._settings.has_later_prices(now):
             may_cost_more = MayCostMore.PRICE_CHANGE
         saving = predictor.predict(document, paid_pages=paid_pages, local_pages=price.local_pages)
-        return _Line(document, price, fit, paid_pages, saving, may_cost_more)
+        return _Line(document, price, fit, paid_pages, saving, may_cost_more, predictor.is_repeat(document))
 
 
 def check_fits(
@@ -465,6 +472,13 @@ def _file_view(line: _Line, submission: Submission, prices: Prices) -> FileQuote
     if plan.is_estimate:
         view.estimated_pages = plan.estimated
         view.estimated_credits = to_credits(plan.estimate)
+    if document.reused_ranges:
+        view.reused_page_ranges = str(document.reused_ranges)
+    if document.reused_ranges and document.pages.guessed:
+        missing_pages = min(line.paid_pages, document.pages.pages - document.reused_pages)
+        view.estimated_credits = to_credits(plan.amount(missing_pages))
+    if line.is_repeat:
+        view.is_repeat = True
     if document.pages.sheets:
         view.sheets = document.pages.sheets
     if document.routing_note is not None:

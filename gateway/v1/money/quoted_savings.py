@@ -9,7 +9,7 @@ from domain.job.submission import Submission
 from domain.money.savings import PageOrigins, Request, Saving, price_of_free_pages
 from domain.settings import Mode, Settings
 from gateway.v1.money.page_counts import Counted
-from models.money.direct_bills import predict_saving
+from models.money.direct_bills import is_repeat, predict_saving
 
 
 class SavingPredictor:
@@ -27,19 +27,26 @@ class SavingPredictor:
         """The saving of the next document. A private token is shown none (`Reach.is_private`)."""
         if self._mode is Mode.MOCK or self._submission.is_private or not (local_pages or document.copied_pages):
             return Saving()
-        submission = self._submission
-        sha256 = document.sha256
-        request = Request(
-            content_sha256=sha256 or "", tier=submission.tier, options=submission.options, sent_at=self._now
-        )
+        request = self._request(document)
         pages = PageOrigins(bought=paid_pages, copied=document.copied_pages, local=local_pages)
         count = document.pages if document.pages.guessed else None
-        if sha256 is None:
+        if document.sha256 is None:
             return price_of_free_pages(request, pages, count, self._prices)  # Without its bytes, a file counts as new.
-        if sha256 in self._seen and not request.disables_cache:
+        if document.sha256 in self._seen and not request.disables_cache:
             return Saving()
-        self._seen.add(sha256)
-        work_key = work_key_for(
-            self._settings, sha256, document.upload_name, submission.tier, submission.options, submission.tenant
-        )
-        return predict_saving(request, pages, count, self._prices, work_key)
+        self._seen.add(document.sha256)
+        return predict_saving(request, pages, count, self._prices, self._work_key(document))
+
+    def is_repeat(self, document: Counted) -> bool:
+        """Whether the provider would serve the tenant's request again for free. A private token is never told."""
+        if document.sha256 is None or self._submission.is_private:
+            return False
+        return is_repeat(self._request(document), self._work_key(document), self._submission.tenant)
+
+    def _request(self, document: Counted) -> Request:
+        tier, options = self._submission.tier, self._submission.options
+        return Request(content_sha256=document.sha256 or "", tier=tier, options=options, sent_at=self._now)
+
+    def _work_key(self, document: Counted) -> str | None:
+        tier, options, tenant = self._submission.tier, self._submission.options, self._submission.tenant
+        return work_key_for(self._settings, document.sha256 or "", document.upload_name, tier, options, tenant)

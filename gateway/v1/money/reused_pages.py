@@ -53,7 +53,8 @@ def with_reused_pages(settings: Settings, now: datetime, submission: Submission,
         copied |= pages
     # If the count is an estimate, the copied pages may go beyond it, and at least one is left to pay for.
     counted = PageSet.selected_by(submission.options).first(selected_count)
-    return replace(document, reused_pages=min(len(copied & counted), selected_count - 1))
+    reused = (copied & counted).first(selected_count - 1)
+    return replace(document, reused_pages=len(reused), reused_ranges=reused)
 
 
 def _count_copies(plan: Plan, *, is_estimate: bool) -> int:

@@ -7,7 +7,7 @@ import signal
 import tempfile
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
@@ -15,7 +15,7 @@ from typing import Any, Final
 import click
 
 from domain.errors import BadSetting, RequestRejected
-from domain.money.amounts import format_usd, from_credits, to_usd
+from domain.money.amounts import format_usd, to_usd
 from domain.money.page_limits import plan_pages
 from domain.money.prices import Prices
 from domain.money.pricing import DEFAULT_TIER, TIERS, pricing_terms
@@ -30,10 +30,9 @@ from parsegate.cli.parse.local_only import describe_deletion, find_tagged_jobs
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import read_input
-from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts
+from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts, server_prices
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server, open_server
-from parsegate.cli.quote_notes import read_rate
 from parsegate.cli.savings.files import CountedFile, count_files
 from parsegate.cli.savings.pages import Verdicts
 from parsegate.cli.savings.prices import Saving, price_saving
@@ -280,12 +279,9 @@ class _Run:
         self.console.failed(name, problem)
 
     def _prices(self, server: Server | None) -> Prices:
-        """Return the configured prices, with the server's price for a page and a credit if there is a server."""
-        prices = self.settings.prices_at(datetime.now(UTC))
         if server is None:
-            return prices
-        page = price_counts(server.client, [{"pages": 1}], self.fields)
-        return replace(prices, tiers={page["tier"]: from_credits(str(page["credits"]))}, rate=read_rate(page))
+            return self.settings.prices_at(datetime.now(UTC))
+        return server_prices(server.client, self.settings, self.fields["tier"])
 
     def _saving(self, verdicts: Mapping[CountedFile, Verdicts], prices: Prices) -> Saving:
         return price_saving(verdicts, pricing_terms(self.fields["tier"], {}, prices), prices.rate)

@@ -175,7 +175,7 @@ def _parse(
     planner = Planner(manifest, writer, fields, server.origin, report, is_routed=is_routed)
     with report.progress("Pricing"):
         decisions = {task: jobs.preview(task) for task in planner.tasks(versions, local_only.inputs)}
-        lines = list(quote_lines(server, decisions, fields, sample))
+    lines = list(quote_lines(server, decisions, fields, sample, report, dry_run=dry_run))
     for line in lines or (["There is nothing new to submit."] if dry_run else []):
         report.say(line)
     if not dry_run:

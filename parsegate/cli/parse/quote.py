@@ -3,22 +3,36 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from decimal import Decimal
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from domain.job.page_sets import PageSet
+from domain.job.routing import provider_option
 from domain.job.states import Provenance
-from domain.money.amounts import format_usd
+from domain.money.amounts import format_usd, from_credits
+from domain.money.prices import Prices
 from domain.money.upper_bounds import MayCostMore
+from domain.settings import Routing, Settings, read_settings
 from parsegate.cli.parse.decision import Decision, Reason
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.price import (
+    FileQuote,
+    Price,
+    Quotes,
+    depends_on_content,
+    estimate_price,
+    price_without_routing,
+    without_duplicates,
+)
 from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import count, format_time
+from parsegate.cli.parse.report import Report, count, format_time
 from parsegate.cli.parse.server import Server
-from parsegate.cli.quote_notes import rate_note
+from parsegate.cli.quote_notes import rate_note, read_rate
 from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
 
@@ -34,7 +48,7 @@ _COST_CAUSES: Final = {
     MayCostMore.PRICE_CHANGE: "documents that wait until the prices change",
 }
 """The word "about" is warning enough that routing or reuse can fail."""
-_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets", "local_pages", "reused_pages")
+_COUNT_FIELDS: Final = ("pages", "pages_guessed", "kind", "estimated_pages", "sheets", "reused_pages")
 
 
 def check_fields(client: Client, fields: Mapping[str, Any]) -> Any:
@@ -47,11 +61,18 @@ def check_fields(client: Client, fields: Mapping[str, Any]) -> Any:
 
 
 def quote_lines(
-    server: Server, decisions: Mapping[Task, Decision], fields: Mapping[str, Any], sample: Mapping[str, Any]
+    server: Server,
+    decisions: Mapping[Task, Decision],
+    fields: Mapping[str, Any],
+    sample: Mapping[str, Any],
+    report: Report,
+    *,
+    dry_run: bool,
 ) -> Iterator[str]:
-    """Say what the run is about to pay for. `sample` is from `check_fields`."""
+    """Say what the run is about to pay for. `sample` is from `check_fields`. Only a dry run classifies pages."""
     parsed = [task for task, decision in decisions.items() if decision.is_new_parse]
     billable = [task for task in parsed if not task.is_local_only]
+    local_only = count(len(parsed) - len(billable), "local-only document")
     reasons = Counter(decision.reason for decision in decisions.values())
     if lost := reasons[Reason.LOST]:
         yield f"The server no longer has {count(lost, 'document')}, which must be parsed again."
@@ -60,66 +81,105 @@ def quote_lines(
             f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
             "Only those pages are billed, and the budget applies."
         )
-    if local_only := len(parsed) - len(billable):
-        yield f"Quote: {count(local_only, 'local-only document')}, at no cost."
     if billable and sample["mode"] == "mock":
         yield f"Quote: {count(len(billable), 'document')}, at no cost."
         yield f"Documents are parsed by {server.parser}."
     elif billable:
-        yield from _price_lines(server.client, billable, fields)
+        with report.progress("Pricing"):
+            quotes = _quote_without_routing(server.client, billable, fields)
+        unpriced = len(billable) - len(quotes)
+        if quotes:
+            files = without_duplicates(quotes, fields.get("options", {}))
+            price = _price(server.client, files, fields, sample, dry_run=dry_run)
+            unpriced += len(price.left_out)
+            files = {item: file for item, file in files.items() if item not in price.left_out}
+            yield _describe_price(price, len(billable) - unpriced, list(files.values()), sample)
+            yield from _saving_lines(price, files, fields, sample)
+            yield from _budget_forecast(server.client, price, files, fields, sample)
+        if unpriced:
+            yield (
+                f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
+                "are priced when they are submitted. The budget applies to them too."
+            )
         yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
+    if len(billable) < len(parsed):
+        yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
 
 
-def _price_lines(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> Iterator[str]:
-    quotes: dict[Task, Mapping[str, Any]] = {}
-    for batch in _batches([task for task in tasks if not task.input.is_url]):
-        quotes |= _quote_files(client, batch, fields)
-    if files := list(quotes.values()):
-        yield _describe_price(files)
-        yield from _saving_lines(quotes)
-        # `pages` is the page limit, which the budget may have reduced.
-        counts = [{name: file[name] for name in _COUNT_FIELDS if name in file} for file in files[:MAX_DOCUMENTS]]
-        yield from budget_lines(price_counts(client, counts, without_page_selection(fields)))
-    if unpriced := len(tasks) - len(files):
-        yield (
-            f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
-            "are priced when they are submitted. The budget applies to them too."
-        )
+def _is_routed(sample: Mapping[str, Any]) -> bool:
+    """Whether routing is in effect, by a flag or by the server's setting. `sample` is from `check_fields`."""
+    return "local_pages" in sample
 
 
-def _describe_price(files: Sequence[Mapping[str, Any]]) -> str:
-    unbounded = [file for file in files if not file["is_upper_bound"]]
-    pages_word = "about" if any(file["pages_guessed"] for file in unbounded) else "up to"
-    pages = count(sum(file["pages"] for file in files), "page")
-    price_word = "about" if unbounded else "at most"
-    price = format_usd(_total(files, "usd"))
-    line = f"Quote: {count(len(files), 'document')}, {pages_word} {pages} on {files[0]['tier']}, {price_word} {price}."
-    notes = {file.get("price_note") for file in unbounded}
+def _price(
+    client: Client, files: Quotes, fields: Mapping[str, Any], sample: Mapping[str, Any], *, dry_run: bool
+) -> Price:
+    options = fields.get("options", {})
+    if dry_run and (_is_routed(sample) or depends_on_content(files, options)):
+        prices = server_prices(client, read_settings(), sample["tier"])
+        return estimate_price(files, sample["tier"], options, prices, is_routed=_is_routed(sample))
+    return price_without_routing(files.values(), read_rate(sample))
+
+
+def _describe_price(price: Price, documents: int, files: Sequence[FileQuote], sample: Mapping[str, Any]) -> str:
+    has_guessed_pages = any(file["pages_guessed"] for file in files)
+    is_upper_bound = all(file["is_upper_bound"] for file in files) and not has_guessed_pages and not price.is_estimate
+    pages = f"{'about' if has_guessed_pages else 'up to'} {count(price.pages, 'page')}"
+    amount = f"{'at most' if is_upper_bound else 'about'} {format_usd(price.usd)}"
+    if _is_routed(sample) and price.local_pages is None:
+        amount += " without routing"
+    line = f"Quote: {count(documents, 'document')}, {pages} on {sample['tier']}, {amount}."
+    notes = {file.get("price_note") for file in files}
     if causes := [cause for note, cause in _COST_CAUSES.items() if note in notes]:
         return f"{line} It can be more for {' and '.join(causes)}."
     return line
 
 
-def _saving_lines(quotes: Mapping[Task, Mapping[str, Any]]) -> Iterator[str]:
-    files = list(quotes.values())
+def _saving_lines(price: Price, files: Quotes, fields: Mapping[str, Any], sample: Mapping[str, Any]) -> Iterator[str]:
     parts = []
-    if local_pages := int(_total(files, "local_pages")):
-        parts.append(f"routing parses {count(local_pages, 'page')} locally")
-    elif notes := Counter(file["routing_note"] for file in files if "routing_note" in file):
-        [(note, number)] = notes.most_common(1)
-        yield f"{count(number, 'document')}: {note}"
-    if reused_pages := int(_total(files, "reused_pages")):
+    if price.local_pages:
+        about = "about " if price.local_pages_by_file is None else ""
+        parts.append(f"routing parses {about}{count(price.local_pages, 'page')} locally")
+    if reused_pages := sum(file.get("reused_pages", 0) for file in files.values()):
         parts.append(f"earlier results already have {count(reused_pages, 'page')}")
     if parts:
-        # LlamaParse would serve a copy for free, so only the first of equal files saves anything.
-        originals = {task.fingerprints.request: file for task, file in reversed(list(quotes.items()))}
-        saved = _total(originals.values(), "saved_usd")
-        saving = format_usd(saved) if saved else "nothing over going straight to LlamaParse"
+        saving = format_usd(price.saved_usd) if price.saved_usd else "nothing over going straight to LlamaParse"
         yield f"{' and '.join(parts).capitalize()}, which saves {saving}."
+    yield from price.notes
+    if not _is_routed(sample):
+        return
+    if (option := provider_option(fields.get("options", {}))) is not None:
+        yield f"Routing is off because only the provider can honour the option {option!r}."
+    elif price.local_pages is None:
+        yield "Routing will lower the price by every page that it parses locally. --dry-run estimates how many."
+    elif not price.local_pages and price.local_pages_by_file:
+        yield "Routing parses none of the new pages locally."
 
 
-def _total(files: Iterable[Mapping[str, Any]], name: str) -> Decimal:
-    return sum((Decimal(str(file.get(name, 0))) for file in files), Decimal(0))
+def _budget_forecast(
+    client: Client, price: Price, files: Quotes, fields: Mapping[str, Any], sample: Mapping[str, Any]
+) -> Iterator[str]:
+    counts = []
+    for item, file in itertools.islice(files.items(), MAX_DOCUMENTS):
+        # `pages` is the page limit, which the budget may have reduced.
+        counts.append({name: file[name] for name in _COUNT_FIELDS if name in file})
+        if price.local_pages_by_file is not None:
+            counts[-1]["local_pages"] = price.local_pages_by_file.get(item, 0)
+    if not counts:
+        return
+    quote = price_counts(client, counts, without_page_selection(fields))
+    may_keep_pages = _is_routed(sample) and provider_option(fields.get("options", {})) is None
+    if not may_keep_pages or price.local_pages_by_file is not None:
+        yield from budget_lines(quote)
+    elif over := sum(not file["fits"] for file in quote["files"]):
+        yield f"Without routing, {over:,} of them would exceed the remaining budget. With it, they may fit."
+
+
+def server_prices(client: Client, settings: Settings, tier: str) -> Prices:
+    """Return the configured prices, with the server's price for a credit and for a page on the tier."""
+    prices = settings.prices_at(datetime.now(UTC))
+    page = price_counts(client, [{"pages": 1}], {"tier": tier})
+    return replace(prices, tiers={**prices.tiers, tier: from_credits(str(page["credits"]))}, rate=read_rate(page))
 
 
 def price_counts(client: Client, counts: Sequence[Mapping[str, Any]], fields: Mapping[str, Any]) -> Any:
@@ -158,6 +218,13 @@ def is_renewal_free(client: Client, job: Job, item: Input) -> bool:
     return bool(quote.json().get("local_pages") and not quote.json()["paid_pages"])
 
 
+def _quote_without_routing(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> dict[Task, FileQuote]:
+    quotes: dict[Task, FileQuote] = {}
+    for batch in _batches([task for task in tasks if not task.input.is_url]):
+        quotes |= _quote_files(client, batch, {**fields, "routing": Routing.PROVIDER.value})
+    return quotes
+
+
 def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:
     batch: list[Task] = []
     size = 0
@@ -172,7 +239,7 @@ def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:
         yield batch
 
 
-def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any]) -> dict[Task, Mapping[str, Any]]:
+def _quote_files(client: Client, batch: Sequence[Task], fields: Mapping[str, Any]) -> dict[Task, FileQuote]:
     """Return the quotes of the files that can be priced. Submitting the others reports what is wrong with them."""
     try:
         with contextlib.ExitStack() as stack:

@@ -1,18 +1,20 @@
-"""Answers ``parsegate quote`` without a server: what routing would save on each tier."""
+"""Estimates what routing would save on each tier, for ``quote`` without a server and for ``parse --dry-run``."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from domain.errors import RequestRejected
-from domain.money.pricing import check_options, pricing_terms
+from domain.job.page_sets import EMPTY, PageSet
+from domain.money.prices import CreditRate
+from domain.money.pricing import Terms, check_options, pricing_terms
 from domain.settings import Settings
-from parsegate.cli.parse.inputs import Finder
+from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.savings.files import Inventory, count_files
 from parsegate.cli.savings.margins import Observation, total_margin
 from parsegate.cli.savings.pages import LOCAL, SURPLUS, Division, divide_pages
@@ -30,14 +32,14 @@ class Estimate:
     """What routing would save on some files.
 
     Args:
-        savings: by tier. Empty if no file can be priced.
+        savings: by tier.
         notes: about files and folders that were skipped.
     """
 
     inventory: Inventory
     division: Division
     savings: Mapping[str, Saving]
-    notes: Sequence[str]
+    notes: Sequence[str] = ()
 
     @property
     def total(self) -> Saving:
@@ -88,12 +90,33 @@ def estimate_savings(
         with readers.progress("Finding files"):
             finder = Finder(None, settings.data_dir, not_found.__setitem__, notes.append, exclude)
             inputs = finder.find(paths)
-        inventory = count_files(readers, inputs, options, settings.max_file_bytes, READ_LIMIT_S)
-        division = divide_pages(readers, inventory.files, deadline)
-    inventory.left_out |= not_found
-    inventory.other_types = finder.other_types
-    savings = {one.tier: price_saving(division.verdicts, one, prices.rate) for one in terms if inventory.files}
-    return Estimate(inventory, division, savings, notes)
+        estimate = estimate_inputs(readers, inputs, options, terms, prices.rate, settings.max_file_bytes, deadline, {})
+    estimate.inventory.left_out |= not_found
+    estimate.inventory.other_types = finder.other_types
+    return replace(estimate, notes=notes)
+
+
+def estimate_inputs(
+    readers: Readers,
+    inputs: Sequence[Input],
+    options: Mapping[str, Any],
+    terms: Sequence[Terms],
+    rate: CreditRate,
+    max_bytes: int,
+    deadline: float,
+    stored: Mapping[Input, PageSet],
+) -> Estimate:
+    """Price files on each of the `terms`.
+
+    Args:
+        deadline: a `time.monotonic` value.
+        stored: the pages to leave out, because they are already paid for.
+    """
+    inventory = count_files(readers, inputs, options, max_bytes, READ_LIMIT_S)
+    unpaid = (replace(file, selected=file.selected - stored.get(file.input, EMPTY)) for file in inventory.files)
+    inventory.files = [file for file in unpaid if file.selected]
+    division = divide_pages(readers, inventory.files, deadline)
+    return Estimate(inventory, division, {one.tier: price_saving(division.verdicts, one, rate) for one in terms})
 
 
 def _tiers_for(options: Mapping[str, Any], tiers: Sequence[str]) -> list[str]:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from domain.job.page_classes import ClassifiedPages, PageReason
+from domain.job.page_classes import ClassifiedPages
 from domain.job.routing import why_not_kept
 from parsegate.cli.savings.files import CountedFile
 from parsegate.cli.savings.margins import Observation, share_margin
@@ -32,8 +32,10 @@ RUN_PAGES: Final = 2
 LOCAL: Final = "local"
 SURPLUS: Final = "surplus"
 """Estimated pages of a local file beyond those that it has here. They may not exist, so no figure includes them."""
+UNCHECKED: Final = "unchecked"
+"""Pages that there was no time to sample. They count as paid."""
 Verdicts = Mapping[str, float]
-"""The number of pages that are `LOCAL` or `SURPLUS`, and of those that are paid, by `PageReason` or `Unrouted`."""
+"""The number of pages that are `LOCAL`, `SURPLUS` or `UNCHECKED`, and of the others by `PageReason` or `Unrouted`."""
 
 
 @dataclass(frozen=True)
@@ -42,12 +44,16 @@ class Division:
 
     Args:
         verdicts: for each file. Those of a sampled file have the proportions of the sample.
-        classified_pages: how many pages were classified.
+        counted_pages: the pages of the files that were classified whole.
+        sampled_pages: the pages that were classified in the other files.
+        ran_out_of_time: fewer pages were classified than a faster machine would have.
         margin: of the local share of all pages, from 0 to 1, at 95% confidence. None if nothing was sampled.
     """
 
     verdicts: Mapping[CountedFile, Verdicts]
-    classified_pages: int
+    counted_pages: int
+    sampled_pages: int
+    ran_out_of_time: bool
     margin: float | None
 
     def total(self) -> Verdicts:
@@ -77,7 +83,8 @@ def divide_pages(readers: Readers, files: Sequence[CountedFile], deadline: float
         )
     counted_pages = sum(file.pages for file in routed if file in known)
     rest = [file for file in routed if file not in known]
-    sample = _classify_sample(readers, rest, max(deadline - time.monotonic(), MIN_SAMPLE_S)) if rest else []
+    runs = _draw_runs(rest)
+    sample = _classify_sample(readers, runs, max(deadline - time.monotonic(), MIN_SAMPLE_S)) if runs else []
     verdicts = known | _extrapolate(sample, rest)
     sampled_pages = sum(len(run.numbers) for run, _ in sample)
     margin = None
@@ -87,7 +94,7 @@ def divide_pages(readers: Readers, files: Sequence[CountedFile], deadline: float
             runs=[_observe(run.file, run_verdicts) for run, run_verdicts in sample],
             sampled_from=sum(file.weight * file.pages for file in rest),
         )
-    return Division(verdicts, counted_pages + sampled_pages, margin)
+    return Division(verdicts, counted_pages, sampled_pages, len(sample) < len(runs), margin)
 
 
 def classify(
@@ -123,7 +130,7 @@ def verdicts_of(file: CountedFile, classified: ClassifiedPages) -> Verdicts:
     return _scale(verdicts, file.pages)
 
 
-def _classify_sample(readers: Readers, files: Sequence[CountedFile], limit_s: float) -> list[tuple[_Run, Verdicts]]:
+def _classify_sample(readers: Readers, runs: Sequence[_Run], limit_s: float) -> list[tuple[_Run, Verdicts]]:
     classify_whole = cache(lambda file: classify(readers, file))
 
     def classify_run(run: _Run) -> Verdicts:
@@ -132,15 +139,13 @@ def _classify_sample(readers: Readers, files: Sequence[CountedFile], limit_s: fl
         return _scale(verdicts_of(run.file, classified), len(run.numbers))
 
     activity = f"Sampling pages for up to {limit_s:.0f} s"
-    return list(
-        readers.run(activity, classify_run, _draw_runs(files), size=lambda run: len(run.numbers), limit_s=limit_s)
-    )
+    return list(readers.run(activity, classify_run, runs, size=lambda run: len(run.numbers), limit_s=limit_s))
 
 
 def _extrapolate(sample: Sequence[tuple[_Run, Verdicts]], files: Sequence[CountedFile]) -> dict[CountedFile, Verdicts]:
     """Give files the proportions of the sample. Spreadsheets have their own, because their pages save much less."""
     sampled = [(run.file, verdicts) for run, verdicts in sample]
-    of_all = _weighted_sum(sampled)
+    of_all = _weighted_sum(sampled) or {UNCHECKED: 1}
     of_spreadsheets = _weighted_sum((file, verdicts) for file, verdicts in sampled if file.count.sheets) or of_all
     of_others = _weighted_sum((file, verdicts) for file, verdicts in sampled if not file.count.sheets) or of_all
     return {file: _scale(of_spreadsheets if file.count.sheets else of_others, file.pages) for file in files}
@@ -165,10 +170,8 @@ def _draw_runs(files: Sequence[CountedFile]) -> list[_Run]:
 
 
 def _scale(verdicts: Verdicts, pages: int) -> Verdicts:
-    """Scale verdicts to a number of pages. Without any, all pages are paid for."""
+    """Scale verdicts to a number of pages."""
     total = sum(verdicts.values())
-    if not total:
-        return {PageReason.UNREADABLE: pages}
     return {reason: number * pages / total for reason, number in verdicts.items()}
 
 

@@ -46,11 +46,11 @@ def price_saving(verdicts: Mapping[CountedFile, Verdicts], terms: Terms, rate: C
     pages = local_pages = full = saved = 0.0
     for file, file_verdicts in verdicts.items():
         local = file_verdicts.get(LOCAL, 0)
-        price = plan_pages(file.count, terms).estimate
+        plan = plan_pages(file.count, terms)
         counted = file.pages - file_verdicts.get(SURPLUS, 0)
         pages += file.weight * counted
         local_pages += file.weight * local
         local_price = lowest_price(local, file.count, terms)
-        full += file.weight * (local_price + price * (counted - local) / file.pages)
+        full += file.weight * (local_price + plan.estimate * (counted - local) / plan.estimated)
         saved += file.weight * local_price
     return Saving(round(pages), round(local_pages), Millicredits(round(full)), Millicredits(round(saved)), rate)

@@ -21,6 +21,7 @@ from parsegate.cli.formatting import pluralize
 from parsegate.cli.parse.inputs import OTHER_TYPE
 from parsegate.cli.savings.estimate import Estimate
 from parsegate.cli.savings.files import Inventory
+from parsegate.cli.savings.pages import UNCHECKED, Division
 from parsegate.cli.savings.prices import Saving
 from parsegate.cli.tables import printable
 
@@ -45,6 +46,7 @@ REASONS: Final[Mapping[str, str]] = {
     PageReason.UNKNOWN_CONTENT: "Content of an unknown kind",
     Unrouted.NOT_PDF: "File types that are not routed",
     Unrouted.PROVIDER_OPTION: "An option that needs LlamaParse",
+    UNCHECKED: "Not checked in time",
 }
 
 
@@ -99,7 +101,8 @@ def _sample_json(estimate: Estimate) -> dict[str, Any] | None:
         return None
     return {
         "documents": len(estimate.inventory.files),
-        "pages": estimate.division.classified_pages,
+        "pages": estimate.division.counted_pages + estimate.division.sampled_pages,
+        "ran_out_of_time": estimate.division.ran_out_of_time or bool(estimate.inventory.unread),
         "margin_points": round(100 * estimate.division.margin, 1),
         "price_margin_percent": round(100 * (estimate.pages_margin or 0), 1),
     }
@@ -132,43 +135,73 @@ def _headline(estimate: Estimate) -> Iterator[str]:
     about = "" if estimate.division.margin is None else "about "
     if total.local_pages:
         verdict = f"Routing would parse {about}{total.local_pages:,} of them locally, for free."
-    else:
+    elif estimate.division.margin is None:
         verdict = "Routing would save nothing on them."
+    else:
+        verdict = "Not all of them were checked, so it is not known whether routing would save anything."
     yield _wrap(verdict)
 
 
 def _price_table(estimate: Estimate) -> Iterator[str]:
-    step = _dollar_step(estimate)
-    rows = []
-    for tier, saving in estimate.savings.items():
-        full = saving.full_usd.quantize(step, ROUND_HALF_UP)
-        saved = saving.saved_usd.quantize(step, ROUND_HALF_UP)
-        rows.append((tier, f"${full:,f}", f"${full - saved:,f}", f"${saved:,f}", _percent(saving.share)))
+    rows = [
+        (tier, *(f"${usd:,f}" for usd in round_dollars(estimate, saving)), _percent(saving.share))
+        for tier, saving in estimate.savings.items()
+    ]
     return _table(("Tier", "At LlamaParse", "With routing", "You save", ""), rows)
+
+
+def round_dollars(estimate: Estimate, saving: Saving) -> tuple[Decimal, Decimal, Decimal]:
+    """Return the price at LlamaParse, the price with routing and the saving, so that they add up as shown."""
+    step = _dollar_step(estimate)
+    full = saving.full_usd.quantize(step, ROUND_HALF_UP)
+    saved = saving.saved_usd.quantize(step, ROUND_HALF_UP)
+    return full, full - saved, saved
 
 
 def _dollar_step(estimate: Estimate) -> Decimal:
     """Return what the table rounds to: cents, unless a price is below a dollar and cents would distort it."""
     savings = estimate.savings.values()
-    if estimate.division.margin is not None or all(saving.full_usd >= 1 for saving in savings):
+    is_sampled = estimate.division.margin is not None
+    if all(saving.full_usd >= 1 for saving in savings):
         return CENT
+    if is_sampled:
+        return min(CENT, *(Decimal(1).scaleb(saving.full_usd.adjusted() - 1) for saving in savings))  # two digits
     exponents = (
         usd.normalize().as_tuple().exponent for saving in savings for usd in (saving.full_usd, saving.saved_usd)
     )
     return min(CENT, Decimal(1).scaleb(min(map(int, exponents))))
 
 
-def _method(estimate: Estimate) -> Iterator[str]:
-    inventory = estimate.inventory
-    if margin := estimate.division.margin:
+def describe_sample(estimate: Estimate) -> Iterator[str]:
+    """Yield what was sampled, and the margins that follow from it."""
+    division = estimate.division
+    if margin := division.margin:
+        if not division.ran_out_of_time:
+            source = f"This comes from {_describe_checked_pages(division)}."
+        elif division.sampled_pages:
+            source = f"Time ran out, so this comes from only {_describe_checked_pages(division)}."
+        else:
+            unchecked = pluralize(estimate.paid_pages.get(UNCHECKED, 0), "page")
+            source = f"Time ran out with a sample of 0 pages, so {unchecked} count at the full price."
         points = pluralize(math.ceil(100 * margin), "percentage point")
-        sample = pluralize(estimate.division.classified_pages, "page")
-        yield _wrap(f"This comes from a random sample of {sample}. The saving's margin is ±{points} (95% confidence).")
+        yield f"{source} The saving's margin is ±{points} (95% confidence)."
     if (pages_margin := estimate.pages_margin) is not None:
-        yield _wrap(
-            f"There was time to count {len(inventory.files):,} of the files. "
+        yield (
+            f"There was time to count {len(estimate.inventory.files):,} of the files. "
             f"The pages and prices are scaled up from those, with a margin of ±{math.ceil(100 * pages_margin)}%."
         )
+
+
+def _describe_checked_pages(division: Division) -> str:
+    if not division.sampled_pages or not division.counted_pages:
+        return f"a random sample of {pluralize(division.sampled_pages + division.counted_pages, 'page')}"
+    sample = pluralize(division.sampled_pages, "page")
+    return f"a random sample of {sample}, besides {division.counted_pages:,} in files that were checked whole"
+
+
+def _method(estimate: Estimate) -> Iterator[str]:
+    inventory = estimate.inventory
+    yield from map(_wrap, describe_sample(estimate))
     if guessed := sum(file.count.guessed for file in inventory.files):
         files = "some files" if inventory.unread else pluralize(guessed, "file")
         yield _wrap(f"The pages of {files} are estimated, because only PDFs and images have a fixed number.")

@@ -13,7 +13,8 @@ from domain.errors import RequestRejected
 from domain.job.page_classes import PageClass, PageReason
 from domain.job.routing import Unrouted
 from parsegate.cli import cli
-from parsegate.cli.savings import pages
+from parsegate.cli.savings import estimate, pages
+from parsegate.cli.savings.readers import Readers
 from parsegate.cli.savings.report import REASONS
 from tests.support.samples.documents import new_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -116,6 +117,7 @@ def test_many_pages_are_sampled_and_the_margin_covers_the_full_count(monkeypatch
     answer = quote("in")
     assert (answer["pages"], answer["sample"]["pages"]) == (66, 20)
     assert abs(answer["tiers"][0]["saved_percent"] - 100 * 44 / 66) < answer["sample"]["margin_points"] < 30
+    assert not answer["sample"]["ran_out_of_time"]
     assert sum(answer["paid_reasons"].values()) == answer["paid_pages"]
     assert "±" in run("quote", "in")
 
@@ -123,6 +125,29 @@ def test_many_pages_are_sampled_and_the_margin_covers_the_full_count(monkeypatch
 def test_files_that_a_full_count_has_no_time_for_are_sampled(monkeypatch):
     monkeypatch.setattr(pages, "FULL_COUNT_LIMIT_S", 0)
     assert quote("in")["local_pages"] == 4
+
+
+def test_pages_that_there_was_no_time_for_are_not_called_unreadable_or_useless_for_routing(monkeypatch):
+    monkeypatch.setattr(pages, "FULL_COUNT_LIMIT_S", 0)
+    monkeypatch.setattr(pages, "MIN_SAMPLE_S", 0)
+    monkeypatch.setattr(estimate, "TIME_LIMIT_S", 0)
+    answer = quote("in")
+    assert answer["paid_reasons"] == {"unchecked": 6}
+    assert (answer["sample"]["pages"], answer["sample"]["ran_out_of_time"]) == (0, True)
+    output = run("quote", "in")
+    assert ("Time ran out" in output, "save nothing" in output) == (True, False)
+
+
+def test_a_sample_that_was_cut_short_is_given_with_its_real_size(monkeypatch):
+    Path("in/long.pdf").write_bytes(mixed_pdf("T" * 20))
+    run_all = Readers.run
+    sizes = {"Checking": 1, "Sampling": 2}
+
+    def run_some(readers, activity, work, items, **limits):
+        return run_all(readers, activity, work, items[: sizes.get(activity.split()[0])], **limits)
+
+    monkeypatch.setattr(Readers, "run", run_some)
+    assert re.search(r"Time ran out.* sample of 4 pages, besides 4 ", run("quote", "in"))
 
 
 def test_a_dry_run_of_compare_needs_no_key_and_no_report():
