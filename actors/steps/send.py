@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 from uuid import UUID
 
 from actors.admission.admit import admit_after, admit_if_waiting
@@ -50,7 +50,7 @@ from domain.job.provider_request import options_for_range, range_of
 from domain.job.sharing import abandoned_since
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.learning import DEFAULT_PAUSE_S
-from domain.settings import Mode
+from domain.settings import Mode, Settings
 from domain.wire.signatures import EVENT_ROUTE, job_secret
 from llamaparse.provider import Forbidden, JobRequest, Missing, Provider, ProviderJob, Tags
 from models.admin.runtime_settings import read_flags
@@ -198,7 +198,17 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
     return uploaded
 
 
-def build_request(context: Context, job: Job, attempt: Attempt, *, bypass_cache: bool = False) -> JobRequest:
+class Sender(Protocol):
+    """The installation that sends a request: a worker's `Context`, or a live check."""
+
+    @property
+    def settings(self) -> Settings: ...
+
+    @property
+    def instance(self) -> str: ...
+
+
+def build_request(context: Sender, job: Job, attempt: Attempt, *, bypass_cache: bool = False) -> JobRequest:
     """Build the create request for an attempt whose document is counted and uploaded."""
     assert job.pages is not None
     assert attempt.file_id is not None

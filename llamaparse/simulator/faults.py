@@ -53,6 +53,7 @@ FAULTS: Final[Mapping[str, str]] = MappingProxyType(
         "usage-zero": "the job is billed, but `usage.credits` is 0",
         "usage-zero-once": "the job is billed, but `usage.credits` is 0 on the first request",
         "usage-wrong": "the job is billed twice its price, and `usage.credits` reports that amount",
+        "range-billed-as-whole": "a job with `target_pages` is billed for every page of its file",
         # webhooks, for each event of each configuration
         "webhook-lost": "the event is never sent",
         "webhook-doubled": "the event is delivered twice, with the same event id",

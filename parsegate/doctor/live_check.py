@@ -16,16 +16,16 @@ from uuid import uuid4
 
 from domain.errors import CredentialRefused, CreditsExhausted, ParsegateError, ProviderBusy, ProviderRejected
 from domain.money.amounts import format_credits, format_credits_with_unit
-from domain.money.pricing import Terms
-from domain.wire.signatures import EVENT_ROUTE, job_secret
+from domain.money.prices import Prices
+from domain.money.pricing import pricing_terms
 from llamaparse.client import LlamaParseClient
 from llamaparse.provider import JobStatus
-from llamaparse.schemas import Job, WebhookConfiguration
+from llamaparse.schemas import Job
 from models.admin.rejected_webhooks import rejections_for_job
-from parsegate.doctor import live_probes
+from parsegate.doctor import live_probes, live_routing
 from parsegate.doctor.checks import Finding
 from parsegate.doctor.live_probes import REPORT_ADVICE
-from parsegate.doctor.live_session import TAG, TIER, LiveRun, Observation, Sample, UnexpectedBehaviour, job_metadata
+from parsegate.doctor.live_session import TAG, TIER, LiveRun, Observation, Sample, UnexpectedBehaviour
 from parsegate.doctor.sample_pdf import build_pdf
 
 PAGES: Final = 4
@@ -49,26 +49,21 @@ class LiveFinding(Finding):
     observed: str = ""
 
 
-def max_cost(terms: Terms) -> int:
+def max_cost(prices: Prices) -> int:
     """Return the maximum cost of a run at the configured prices, in millicredits."""
-    return PAGES * terms.page_price + live_probes.spreadsheet_allowance(terms)
+    terms = pricing_terms(TIER, {}, prices)
+    return PAGES * terms.page_price + live_probes.spreadsheet_allowance(terms) + live_routing.max_cost(prices)
 
 
 class LiveCheck:
-    """The checks of one run.
-
-    Args:
-        secret_keys: the first key signs the webhook. If there are none, no webhook is requested.
-    """
+    """The checks of one run."""
 
     _first_job: Job
 
-    def __init__(self, session: LiveRun, secret_keys: tuple[bytes, ...] = ()) -> None:
+    def __init__(self, session: LiveRun) -> None:
         self._session, self._client, self._settings = session, session.client, session.settings
-        self._secret_keys = secret_keys if session.settings.public_url is not None else ()
         self._text = f"Parsegate live check {session.check_id}"
         self._sample = self._pdf(self._text)
-        self._metadata = job_metadata()
         self._listed_job: Job | None = None
         self._settle_s = session.wait_s
 
@@ -88,9 +83,7 @@ class LiveCheck:
     def _run_job_checks(self) -> Iterator[LiveFinding]:
         session, first = self._session, self._first_job
         yield self._run_check("list", self._check_list)
-        yield self._run_check(
-            "metadata", lambda: live_probes.probe_metadata(session, self._metadata, first, self._listed_job)
-        )
+        yield self._run_check("metadata", lambda: live_probes.probe_metadata(session, first, self._listed_job))
         yield (parsed := self._run_check("result", self._check_result))
         if not parsed.ok:  # the remaining checks need a completed job
             return
@@ -99,6 +92,7 @@ class LiveCheck:
         yield self._run_check("fast Markdown", lambda: live_probes.probe_fast_markdown(session, first.id))
         yield self._run_check("link", lambda: live_probes.probe_link(session, first.id))
         yield self._run_check("end is final", self._check_final_state)
+        yield self._run_paid_check("routed job", lambda: live_routing.check_routed_job(session))
         yield self._run_paid_check("cancel", self._check_cancel)
         yield self._run_check("unknown job", self._check_unknown_job)
         yield self._run_paid_check(
@@ -109,10 +103,9 @@ class LiveCheck:
 
     def _run_paid_check(self, name: str, check: Callable[[], Observation | str]) -> LiveFinding:
         """Run a check that creates a job, but only while the stated maximum cost is known to hold."""
-        billed = self._session.billed
-        if not billed[self._first_job.id]:
+        if not self._session.billed[self._first_job.id]:
             return LiveFinding(name, True, "the price of a page is unknown", observed=SKIPPED)
-        if any((amount or 0) > self._session.terms.page_price for amount in billed.values()):
+        if self._session.has_overspent:
             return LiveFinding(name, True, "at these prices it could exceed the stated cost", observed=SKIPPED)
         return self._run_check(name, check)
 
@@ -147,16 +140,7 @@ class LiveCheck:
         )
 
     def _check_create(self) -> str:
-        check_id = self._session.check_id
-        webhooks = [
-            WebhookConfiguration(
-                url=f"{self._settings.public_url}{EVENT_ROUTE.format(job_id=check_id)}",
-                signing_secret=job_secret(key, str(check_id)),
-                events=("parse.success",),
-            )
-            for key in self._secret_keys[:1]
-        ]
-        self._first_job = self._session.submit(self._sample, self._metadata, webhooks)
+        self._first_job = self._session.submit(self._sample)
         if not self._is_tagged(self._first_job) and not self._is_tagged(self._session.get(self._first_job.id).job):
             raise UnexpectedBehaviour(
                 "a job does not carry the user_metadata that it was created with", _DOUBLE_PAYMENT_WARNING
@@ -164,7 +148,8 @@ class LiveCheck:
         return "a file was uploaded and its job created"
 
     def _is_tagged(self, job: Job) -> bool:
-        return (job.user_metadata or {}).get(TAG) == self._metadata[TAG]
+        sent = self._session.requests[self._first_job.id].user_metadata
+        return (job.user_metadata or {}).get(TAG) == sent[TAG]
 
     def _check_list(self) -> str:
         started, since = time.monotonic(), self._first_job.created_at
@@ -197,7 +182,7 @@ class LiveCheck:
         return f"parsed after {time.monotonic() - started:.1f} s, with the right text and within the page limit"
 
     def _check_price(self) -> str:
-        started, expected = time.monotonic(), self._session.terms.page_price
+        started, expected = time.monotonic(), self._session.terms().page_price
         billed = self._session.cost(self._first_job.id, self._session.wait_s)
         elapsed_s = time.monotonic() - started
         if not billed:
@@ -208,15 +193,18 @@ class LiveCheck:
             )
         self._settle_s = min(self._session.wait_s, MIN_SETTLE_S + 3 * elapsed_s)
         if billed != expected:
+            fix = "set PARSEGATE_PRICES to the provider's new prices"
+            if billed > expected:
+                fix += "; if they have not changed, it bills pages beyond the page limit, so do not go live"
             raise UnexpectedBehaviour(
                 f"a page of {TIER} cost {format_credits_with_unit(billed)} "
                 f"instead of the expected {format_credits(expected)}",
-                "set PARSEGATE_PRICES to the provider's new prices",
+                fix,
             )
         return f"{format_credits_with_unit(billed)} for a page of {TIER}, as expected, reported after {elapsed_s:.1f} s"
 
     def _check_webhook(self) -> Observation | str:
-        if not self._secret_keys:
+        if not self._session.requests[self._first_job.id].webhook_configurations:
             return Observation(SKIPPED, "without PARSEGATE_PUBLIC_URL and a secret key, results are polled")
 
         def fetch() -> str | None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import closing
 from http import HTTPStatus
 from typing import Final
@@ -13,7 +12,7 @@ from domain.money.pricing import Terms
 from llamaparse.provider import DownloadFailed, JobStatus
 from llamaparse.schemas import Job
 from parsegate.doctor.live_session import LiveRun, Observation, Sample, UnexpectedBehaviour
-from parsegate.doctor.sample_xlsx import XLSX_TYPE, build_xlsx
+from parsegate.doctor.sample_xlsx import build_xlsx
 from parsegate.egress.address_guard import AddressGuard
 
 SHEETS: Final = 2
@@ -35,11 +34,12 @@ def spreadsheet_allowance(terms: Terms) -> int:
     return max(spreadsheet_estimate(terms), SHEETS * (1 + CELLS_PER_SHEET) * terms.page_price)
 
 
-def probe_metadata(session: LiveRun, sent: Mapping[str, str], created: Job, listed: Job | None) -> Observation:
+def probe_metadata(session: LiveRun, created: Job, listed: Job | None) -> Observation:
     """Whether Parsegate's five metadata entries are accepted, and which responses return them."""
     if session.metadata_refusal is not None:
         message = f"one entry is accepted, but not the five that Parsegate sends: {session.metadata_refusal}"
         raise UnexpectedBehaviour(message, f"do not go live: every job would be refused; {REPORT_ADVICE}", "refused")
+    sent = session.requests[created.id].user_metadata
     jobs = {"create": created, "get": session.get(created.id).job} | ({"list": listed} if listed else {})
     returned = {name: job.user_metadata for name, job in jobs.items() if job.user_metadata}
     if altered := [name for name, entries in returned.items() if not sent.items() <= entries.items()]:
@@ -99,7 +99,7 @@ def probe_same_file(session: LiveRun, sample: Sample, first_id: str, settle_s: f
     job = session.submit(sample)
     if job.id == first_id:
         return Observation("earlier_job", f"the create call returns the earlier job ({job.status}), not a new one")
-    _require_completed(session, job.id, "the same PDF")
+    require_completed(session, job.id, "the same PDF")
     billed = session.cost(job.id, settle_s)
     if billed is None:
         return Observation("new_job_no_usage", f"a new job; its usage is still null after {settle_s:.0f} s")
@@ -132,9 +132,9 @@ def probe_failed_job(session: LiveRun, settle_s: float) -> Observation:
 def probe_spreadsheet(session: LiveRun, settle_s: float) -> Observation:
     """Whether a small workbook costs no more than Parsegate estimates."""
     cells = [[f"{session.check_id} {sheet} {row}" for row in range(CELLS_PER_SHEET)] for sheet in range(SHEETS)]
-    job = session.submit(Sample("live-check.xlsx", build_xlsx(cells), XLSX_TYPE), max_pages=SHEETS)
-    _require_completed(session, job.id, "a small workbook")
-    billed, expected = session.cost(job.id, settle_s), spreadsheet_estimate(session.terms)
+    job = session.submit(Sample("live-check.xlsx", build_xlsx(cells), pages=SHEETS))
+    require_completed(session, job.id, "a small workbook")
+    billed, expected = session.cost(job.id, settle_s), spreadsheet_estimate(session.terms())
     description = f"{SHEETS} sheets of {CELLS_PER_SHEET} cells"
     if billed is None:
         return Observation("usage_null", f"the usage for {description} is still null after {settle_s:.0f} s")
@@ -146,9 +146,8 @@ def probe_spreadsheet(session: LiveRun, settle_s: float) -> Observation:
     return Observation("as_estimated" if billed == expected else "below_estimate", message)
 
 
-def _require_completed(session: LiveRun, job_id: str, description: str) -> None:
+def require_completed(session: LiveRun, job_id: str, description: str, fix: str = REPORT_ADVICE) -> None:
+    """Wait for a job to end, and raise `UnexpectedBehaviour` unless it has completed."""
     job = session.wait_until_final(job_id)
     if job.status is not JobStatus.COMPLETED:
-        raise UnexpectedBehaviour(
-            f"{description} ended as {job.status}: {job.error_message}", REPORT_ADVICE, "not_completed"
-        )
+        raise UnexpectedBehaviour(f"{description} ended as {job.status}: {job.error_message}", fix, "not_completed")

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
+import hashlib
 import io
 import re
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 from uuid import UUID, uuid4
 
+from actors.steps.send import build_request
 from domain.errors import ParsegateError, ProviderBusy, ProviderRejected, Transient
-from domain.money.pricing import Terms
+from domain.money.prices import Prices
+from domain.money.pricing import Terms, pricing_terms
 from domain.settings import Settings
-from llamaparse.adapter import TAG_KEYS, encode_tags
+from llamaparse.adapter import TAG_KEYS, LlamaParseProvider, to_parse_request
 from llamaparse.client import LlamaParseClient
-from llamaparse.provider import Tags
-from llamaparse.schemas import Job, ParseRequest, ParseResult, WebhookConfiguration
+from llamaparse.provider import JobRequest
+from llamaparse.schemas import Job, ParseRequest, ParseResult
+from models import tables
 
 TIER: Final = "fast"
 TAG: Final = TAG_KEYS["attempt_id"]
@@ -61,16 +65,19 @@ class Observation:
 
 @dataclass(frozen=True)
 class Sample:
-    """A file to parse."""
+    """A file to parse, and what a real job would know about it.
+
+    Args:
+        pages: how many of its first pages the job wants.
+        hard_page: the only one that is left for the provider after routing.
+    """
 
     name: str
     content: bytes
-    content_type: str = "application/pdf"
-
-
-def job_metadata() -> dict[str, str]:
-    """The five entries that Parsegate sends with every job, with random values of the real lengths."""
-    return encode_tags(Tags(uuid4().hex, uuid4(), uuid4(), uuid4(), uuid4().hex))
+    pages: int = 1
+    hard_page: int | None = None
+    tier: str = TIER
+    options: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass
@@ -78,24 +85,41 @@ class LiveRun:
     """One run against the provider.
 
     Args:
-        terms: the prices that Parsegate expects on `TIER`.
+        prices: those that Parsegate expects.
         wait_s: the longest wait for any one thing.
 
     Attributes:
         billed: millicredits by job id; None until the provider reports them.
+        requests: by job id, with all their metadata even if it was refused.
         metadata_refusal: the provider's message, if it refused the five metadata entries.
     """
 
     settings: Settings
-    client: LlamaParseClient
-    terms: Terms
+    provider: LlamaParseProvider
+    prices: Prices
     wait_s: float
     check_id: UUID = field(default_factory=uuid4)
+    instance: str = field(default_factory=lambda: uuid4().hex)
     billed: dict[str, int | None] = field(default_factory=dict)
+    requests: dict[str, ParseRequest] = field(default_factory=dict)
     metadata_refusal: str | None = None
+    _max_costs: dict[str, int] = field(default_factory=dict)
     _files: list[str] = field(default_factory=list)
     _unfinished: set[str] = field(default_factory=set)
     _project_ids: set[str] = field(default_factory=set)
+
+    @property
+    def client(self) -> LlamaParseClient:
+        return self.provider.client
+
+    @property
+    def has_overspent(self) -> bool:
+        """True if a job cost more than all its pages should."""
+        return any((self.billed[job_id] or 0) > amount for job_id, amount in self._max_costs.items())
+
+    def terms(self, tier: str = TIER) -> Terms:
+        """The prices that Parsegate expects on a tier."""
+        return pricing_terms(tier, {}, self.prices)
 
     def call(self, request: Callable[[], _T], retry_on: type[ParsegateError] = Transient) -> _T:
         """Make a call, repeating it after `retry_on` for up to `wait_s`."""
@@ -126,38 +150,43 @@ class LiveRun:
             raise UnexpectedBehaviour(f"{message} after {self.wait_s:g} s", fix, "timeout")
         return value
 
-    def submit(
-        self,
-        sample: Sample,
-        metadata: Mapping[str, str] | None = None,
-        webhooks: Sequence[WebhookConfiguration] = (),
-        max_pages: int = 1,
-    ) -> Job:
+    def submit(self, sample: Sample) -> Job:
         """Upload a file and create its job. This costs money, so the create call is repeated only after a refusal."""
-        file = self.call(
-            lambda: self.client.upload_file(io.BytesIO(sample.content), sample.name, content_type=sample.content_type)
-        )
+        attempt_id = uuid4()
+        file = self.call(lambda: self.provider.upload(io.BytesIO(sample.content), sample.name, attempt_id))
         self._files.append(file.id)
         self._project_ids.add(file.project_id or "")
-        entries = metadata or job_metadata()
+        request = to_parse_request(self._build_request(sample, attempt_id, file.id))
 
-        def create(sent: Mapping[str, str]) -> Job:
-            request = ParseRequest(
-                tier=TIER, file_id=file.id, max_pages=max_pages, user_metadata=sent, webhook_configurations=webhooks
-            )
-            return self.call(lambda: self.client.create_job(request), ProviderBusy).job
+        def create(metadata: Mapping[str, str]) -> Job:
+            return self.call(lambda: self.client.create_job(replace(request, user_metadata=metadata)), ProviderBusy).job
 
+        one_entry = {TAG: request.user_metadata[TAG]}
         try:
-            job = create({TAG: entries[TAG]} if self.metadata_refusal else entries)
+            job = create(one_entry if self.metadata_refusal else request.user_metadata)
         except ProviderRejected as error:
-            if self.billed:  # an earlier job has shown that the metadata is not the reason
+            if self.billed:  # an earlier job has shown whether five entries are accepted
                 raise
-            job = create({TAG: entries[TAG]})
+            job = create(one_entry)
             self.metadata_refusal = str(error)
         self.billed.setdefault(job.id, None)
+        self.requests.setdefault(job.id, request)
+        self._max_costs[job.id] = sample.pages * self.terms(sample.tier).page_price
         self._unfinished.add(job.id)
         self._project_ids.add(job.project_id)
         return job
+
+    def _build_request(self, sample: Sample, attempt_id: UUID, file_id: str) -> JobRequest:
+        """Build a request as a worker does, from rows that are never stored."""
+        sha256 = hashlib.sha256(sample.content).hexdigest()
+        document = tables.Document(document_id=uuid4(), filename=sample.name, raw_sha256=sha256)
+        job = tables.Job(
+            job_id=self.check_id, document=document, tier=sample.tier, options=sample.options, pages=sample.pages
+        )
+        asked = f"1-{sample.pages}" if sample.hard_page is None else str(sample.hard_page)
+        request = build_request(self, job, tables.Attempt(attempt_id=attempt_id, file_id=file_id, target_pages=asked))
+        # Only the first job asks for a webhook, because the gateway records each event as rejected.
+        return replace(request, webhook_url=None) if self.billed else request
 
     def get(self, job_id: str, *expand: str) -> ParseResult:
         """The job with these expansions."""
@@ -194,15 +223,17 @@ class LiveRun:
         return text
 
     def clean_up(self) -> None:
-        """Cancel and delete what this run created, as far as the provider allows."""
-        for remove, ids in (
+        """Cancel and delete what this run created, as far as the provider allows. Read any late usage first."""
+        unreported = [job_id for job_id, amount in self.billed.items() if not amount]
+        for finish, ids in (
             (self.client.cancel_job, self._unfinished),
+            (partial(self.cost, seconds=0), unreported),
             (self.client.delete_job, self.billed),
             (self.client.delete_file, self._files),
         ):
             for resource_id in ids:
                 with suppress(ParsegateError):
-                    self.call(partial(remove, resource_id), ProviderBusy)
+                    self.call(partial(finish, resource_id), ProviderBusy)
 
 
 def _pause(seconds: float, deadline: float) -> float:

@@ -66,6 +66,7 @@ class JobFaults:
     usage_zero: bool
     usage_zero_once: bool
     usage_wrong: bool
+    range_billed_as_whole: bool
 
 
 @dataclass(eq=False)

@@ -196,6 +196,7 @@ class JobStore:
             usage_zero=fires("usage-zero"),
             usage_zero_once=fires("usage-zero-once"),
             usage_wrong=fires("usage-wrong"),
+            range_billed_as_whole=fires("range-billed-as-whole"),
         )
 
     async def _process(self, job: Job) -> None:
@@ -291,6 +292,8 @@ class JobStore:
         job.cache_hit = cache_hit
         if not cache_hit:
             job.billed = result.bill.credits * (WRONG_BILL_FACTOR if job.faults.usage_wrong else 1.0)
+            if job.faults.range_billed_as_whole and job.params.page_ranges.target_pages is not None:
+                job.billed = job.billed * result.document.total_pages / len(result.document.pages)
         self._set_status(job, JobStatus.COMPLETED)
 
     def _fail(self, job: Job, reason: str) -> None:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import logging
 import platform
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import TYPE_CHECKING, Final
 
 import click
+from pydantic import SecretStr
 
 from domain.config.sources import SECRET_KEY_FILE, redact_url
 from domain.errors import BadSetting
 from domain.money.amounts import format_credits_with_unit, format_usd, to_credits, to_usd
-from domain.money.pricing import pricing_terms
 from domain.settings import DEFAULT_BASE_URL, read_settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.output import json_option, print_json
@@ -34,25 +34,27 @@ REGIONS: Final = {DEFAULT_BASE_URL: "LlamaCloud US", "https://api.cloud.eu.llama
 def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     """Test the real provider, and print a report that is safe to paste into a bug report.
 
-    It checks the key, price, result, webhook, list and cancellation, and observes what the provider does with the same
-    file twice, a failed job, Markdown on fast, a spreadsheet, a download link and Parsegate's metadata.
+    It checks the key, price, result, webhook, list and cancellation, and that a routed job pays only for its hard page.
+    It observes what the provider does with the same file twice, a failed job, Markdown on fast, a spreadsheet, a
+    download link and Parsegate's metadata. Its requests are built as a worker builds them.
 
     It states its maximum cost and asks before it pays; no budget counts that cost. With PARSEGATE_PUBLIC_URL, start
     the gateway and a worker first: the event must reach them. Exit status 1 means that a check differs.
 
     Example: parsegate live-check
     """
+    from llamaparse.adapter import LlamaParseProvider
     from llamaparse.client import LlamaParseClient
     from parsegate.doctor.live_check import LiveCheck, max_cost
-    from parsegate.doctor.live_session import TIER, LiveRun
+    from parsegate.doctor.live_session import LiveRun
 
     configure_logs(logging.CRITICAL)
     settings, now = read_settings(), datetime.now(UTC)
     if settings.api_key is None:
         raise BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it to the key that you want to test.")
     prices = settings.prices_at(now)
-    terms = pricing_terms(TIER, {}, prices)
-    cost = f"{format_credits_with_unit(max_cost(terms))} ({format_usd(to_usd(max_cost(terms), prices.usd_per_credit))})"
+    maximum = max_cost(prices)
+    cost = f"{format_credits_with_unit(maximum)} ({format_usd(to_usd(maximum, prices.usd_per_credit))})"
     if not yes:
         question = f"This check costs at most {cost} at {redact_url(settings.base_url)}. Continue?"
         click.confirm(question, abort=True, err=True)
@@ -68,24 +70,24 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
         title += f", through the proxy in {proxy.variable}"
     click.echo(f"{title}\nIt costs at most {cost} at the configured prices.\n", err=as_json)
     findings = []
+    api_key = settings.api_key.get_secret_value()
+    if settings.public_url is not None and not settings.secret_key:
+        stored_keys = read_secret_keys(settings.data_dir / SECRET_KEY_FILE)
+        settings = settings.model_copy(update={"secret_key": tuple(map(SecretStr, stored_keys))})
     with ExitStack() as stack:
-        keys: tuple[bytes, ...] = ()
         if settings.public_url is not None:
-            stored_keys = () if settings.secret_key else read_secret_keys(settings.data_dir / SECRET_KEY_FILE)
-            keys = (*settings.secret_key_bytes, *map(bytes.fromhex, stored_keys))
             stack.enter_context(existing_database(settings))
-        client = stack.enter_context(
-            LlamaParseClient(settings.base_url, settings.api_key.get_secret_value(), proxies=settings.proxies)
-        )
-        session = LiveRun(settings, client, terms, wait_s)
-        for finding in LiveCheck(session, keys).run():
+        client = LlamaParseClient(settings.base_url, api_key, proxies=settings.proxies)
+        provider = stack.enter_context(closing(LlamaParseProvider(client, private_hosts=settings.private_hosts)))
+        session = LiveRun(settings, provider, prices, wait_s)
+        for finding in LiveCheck(session).run():
             findings.append(finding)
             if not as_json:
                 click.echo(_format_finding(finding))
     differing = sum(not finding.ok for finding in findings)
     billed = sum(filter(None, session.billed.values()))
     if as_json:
-        costs = {"max_credits": float(to_credits(max_cost(terms))), "reported_credits": float(to_credits(billed))}
+        costs = {"max_credits": float(to_credits(maximum)), "reported_credits": float(to_credits(billed))}
         checks = [
             {"name": item.name, "well": item.ok, "words": item.message, "mend": item.fix, "observed": item.observed}
             for item in findings

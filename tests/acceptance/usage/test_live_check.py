@@ -19,7 +19,7 @@ from tests.support.system.servers import free_port
 
 CHECKS: Final = (
     *("key", "wrong key", "create", "list", "metadata", "result", "price", "webhook", "fast Markdown", "link"),
-    *("end is final", "cancel", "unknown job", "same file", "failed job", "spreadsheet"),
+    *("end is final", "routed job", "cancel", "unknown job", "same file", "failed job", "spreadsheet"),
 )
 NEVER: Final = frozenset({"list_lag", "usage_never", "webhook_lost"})
 """Faults that make a check wait until it times out."""
@@ -71,8 +71,8 @@ def test_all_checks_pass_within_the_stated_cost(settings: Settings) -> None:
     assert [name for name, one in checks.items() if not one["well"]] == []
     assert tuple(checks) == CHECKS
     after = httpx.get(f"{simulator}/_sim/stats").json()
-    assert after["jobs_created"] - before["jobs_created"] == 5
-    assert after["credits_billed"] - before["credits_billed"] <= 12
+    assert after["jobs_created"] - before["jobs_created"] == 6
+    assert after["credits_billed"] - before["credits_billed"] <= 21
 
 
 def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
@@ -80,7 +80,7 @@ def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
     before = httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"]
     done = check(settings, said="n\n")
     assert (done.returncode, done.stdout) == (130, "")
-    assert re.search(r"12 credits \(\$0\.018\).*\[y/N\]", done.stderr)
+    assert re.search(r"21 credits \(\$0\.0315\).*\[y/N\]", done.stderr)
     assert httpx.get(f"{simulator}/_sim/stats").json()["jobs_created"] == before
 
 
@@ -93,6 +93,7 @@ def test_nothing_is_billed_without_confirmation(settings: Settings) -> None:
         ("job_fails", "result", "FAILED"),
         ("usage_wrong", "price", "2 credits"),
         ("usage_never", "price", "4 s"),
+        ("range_billed_as_whole", "routed job", "9 credits"),
         ("webhook_lost", "webhook", "4 s"),
         ("webhook_badly_signed", "webhook", "signature_"),
     ],

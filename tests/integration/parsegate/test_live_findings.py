@@ -2,14 +2,20 @@
 
 import json
 import re
+from contextlib import nullcontext
+from dataclasses import replace
+from types import SimpleNamespace
+from urllib.parse import parse_qs
+from uuid import uuid4
 
 import pytest
 from click.testing import CliRunner
 
 from parsegate.cli.commands.doctor import doctor
 from parsegate.cli.commands.live_check import live_check as command
-from parsegate.doctor import live_check
-from tests.support.provider.proxy import PARSE, provider_proxy
+from parsegate.doctor import live_check, live_routing
+from tests.support.provider.proxy import FILES, PARSE, provider_proxy
+from tests.support.samples.mixed_pdfs import mixed_pdf
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
 
@@ -47,6 +53,7 @@ def test_default_run_stays_within_the_stated_cost_and_cleans_up(run, provider):
         "metadata": "returned",
         "fast Markdown": "available",
         "link": "downloaded",
+        "routed job": "as_expected",
         "same file": "free_marked",
         "failed job": "free",
         "spreadsheet": "as_estimated",
@@ -119,12 +126,165 @@ def test_no_further_job_is_created_once_a_page_costs_more_than_stated(run, provi
     assert provider.stats()["jobs_created"] == 1
 
 
+def routed_check(found):
+    (check,) = (check for check in found["checks"] if check["name"] == "routed job")
+    return check
+
+
+def test_a_range_that_is_billed_as_the_whole_file_fails_within_the_stated_cost(run, provider):
+    provider.faults(range_billed_as_whole=1)
+    found = report(run)
+    assert (differing(found), found["observed"]["routed job"]) == (["routed job"], "above_estimate")
+    assert "PARSEGATE_ROUTING=provider" in routed_check(found)["mend"]
+    assert provider.stats()["credits_billed"] == found["reported_credits"] <= found["max_credits"]
+
+
+def test_a_refused_sixth_metadata_entry_fails(run, start):
+    found = report(run, url=start(metadata_max_entries=5).base_url)
+    assert (differing(found), found["observed"]["routed job"]) == (["routed job"], "refused")
+    assert "PARSEGATE_ROUTING=provider" in routed_check(found)["mend"]
+
+
+def is_routed_job(each):
+    return (each.response_json or {}).get("job", {}).get("name") == "live-check-routed.pdf"
+
+
+def asking_for(target_pages):
+    def on_request(each):
+        if "target_pages" in (each.request_json or {}).get("page_ranges", {}):
+            each.request_json["page_ranges"]["target_pages"] = target_pages
+
+    return {"on_request": on_request}
+
+
+def answering_with(change):
+    def on_response(each):
+        if is_routed_job(each):
+            change(each.response_json)
+        (each.response_json or {}).pop("result_content_metadata", None)  # its links would lead to the proxy
+
+    return {"on_response": on_response}
+
+
+def numbered(number):
+    def change(body):
+        for part in filter(None, (body.get("markdown"), body.get("text"))):
+            part["pages"][0]["page_number"] = number
+
+    return answering_with(change)
+
+
+def costing(credits):
+    return answering_with(lambda body: body["job"].update(usage={"credits": credits}))
+
+
+@pytest.mark.parametrize(
+    ("hooks", "observed", "is_ok"),
+    [
+        pytest.param(asking_for("1-3"), "wrong_pages", False, id="the range is ignored"),
+        pytest.param(asking_for("1"), "wrong_pages", False, id="another page"),
+        pytest.param(numbered(3), "wrong_pages", False, id="another number"),
+        pytest.param(numbered(1), "renumbered", True, id="numbered from 1"),
+        pytest.param(answering_with(lambda body: body.pop("markdown", None)), "unreadable", False, id="no Markdown"),
+        pytest.param(
+            answering_with(lambda body: body["job"]["user_metadata"].pop("parsegate_pages")),
+            "altered",
+            False,
+            id="the sixth entry is dropped",
+        ),
+        pytest.param(costing(None), "timeout", False, id="no usage"),
+        pytest.param(costing(0), "timeout", False, id="zero usage"),
+        pytest.param(costing(2), "below_estimate", False, id="a lower price"),
+    ],
+)
+def test_the_routed_job_is_judged_by_its_page_and_its_bill(run, provider, hooks, observed, is_ok):
+    wait_s = "3" if observed == "timeout" else "60"
+    with provider_proxy(provider.base_url, **hooks) as url:
+        check = routed_check(report(run, "--wait", wait_s, url=url))
+    assert (check["observed"], check["well"], not check["mend"]) == (observed, is_ok, is_ok)
+
+
+def test_no_further_job_is_created_once_the_routed_job_costs_more_than_its_file(run, provider):
+    with provider_proxy(provider.base_url, **costing(10)) as url:
+        found = report(run, url=url)
+    assert (differing(found), provider.stats()["jobs_created"]) == (["routed job"], 2)
+
+
+def test_usage_that_arrives_late_is_in_the_total(run, provider):
+    def on_response(each):
+        job = (each.response_json or {}).get("job", {})
+        if job.get("name") == "live-check.xlsx":
+            is_last_job_created.append(True)
+        if job.get("name") == "live-check-broken.pdf" and "usage" in job:
+            job["usage"] = {"credits": 1 if is_last_job_created else None}
+
+    is_last_job_created = []
+    with provider_proxy(provider.base_url, on_response=on_response) as url:
+        found = report(run, url=url)
+    assert found["reported_credits"] == provider.stats()["credits_billed"] + 1
+
+
+def paths_in(value, path):
+    """The path of each field in a JSON value, and each string in a list."""
+    if isinstance(value, dict):
+        return {found for name, child in value.items() for found in paths_in(child, f"{path}.{name}")}
+    if isinstance(value, list):
+        names = {f"{path}={child}" for child in value if isinstance(child, str)}
+        return names.union(*(paths_in(child, path) for child in value))
+    return {path}
+
+
+def fields_of(each):
+    """What an upload, a create call or a read of a job sends."""
+    if (each.method, each.path) == ("POST", FILES):
+        return {f"upload.{name.decode()}" for name in re.findall(rb'form-data; name="(\w+)"', each.sent)}
+    if (each.method, each.path) == ("POST", PARSE):
+        return paths_in(each.request_json, "create")
+    if each.method == "GET" and each.path.startswith(f"{PARSE}/"):
+        return paths_in(parse_qs(each.query), "get")
+    return set()
+
+
+def test_it_sends_every_field_that_a_default_or_routed_job_sends(run, world, hooks, receiver, monkeypatch):
+    settings = world.services.settings.model_copy(update={"public_url": receiver.url})
+    world.services = replace(world.services, settings=settings)
+    real, rehearsed = set(), set()
+    hooks.on_request = lambda each: real.update(fields_of(each))
+    (world.folder / "long.pdf").write_bytes(mixed_pdf(20 * "p" + "T" + 21 * "p"))
+    for job in (world.submit_sample(), world.submit_file(world.folder / "long.pdf", routing="auto")):
+        assert world.run_until(job).state == "completed"
+
+    hooks.on_request = lambda each: rehearsed.update(fields_of(each))
+    monkeypatch.setenv("PARSEGATE_PUBLIC_URL", receiver.url)
+    monkeypatch.setenv("PARSEGATE_SECRET_KEY", settings.secret_key[0].get_secret_value())
+    monkeypatch.setattr("parsegate.cli.commands.live_check.existing_database", lambda settings: nullcontext())
+    monkeypatch.setattr(live_check, "rejections_for_job", lambda job_id: [SimpleNamespace(reason="unknown_job")])
+    report(run, url=settings.base_url)
+
+    samples = {
+        "upload.external_file_id",
+        "create.page_ranges.target_pages",
+        "create.webhook_configurations.webhook_url",
+    }
+    assert samples | {"get.expand=items"} <= real
+    assert real - rehearsed == set()
+
+
+def test_routing_chooses_the_same_page_of_the_sample(world, hooks):
+    sample = live_routing.routed_sample(uuid4())
+    (world.folder / sample.name).write_bytes(sample.content)
+    created = []
+    hooks.on_request = lambda each: created.extend(filter(None, [each.request_json]))
+    world.run_until(world.submit_file(world.folder / sample.name, routing="auto"))
+    assert [body["page_ranges"] for body in created] == [{"target_pages": str(sample.hard_page)}]
+
+
 def test_rate_limits_are_waited_out(run, provider):
     provider.faults(too_many_requests=0.25)
     assert differing(report(run)) == []
     stats = provider.stats()
     assert stats["answers_429"] > 0
-    assert (stats["jobs_created"], stats["files"]) == (5, 0)
+    assert (stats["jobs_created"], stats["files"]) == (6, 0)
 
 
 def test_a_job_that_never_ends_is_cancelled(run, provider):
