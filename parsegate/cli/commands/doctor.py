@@ -35,10 +35,6 @@ def doctor(as_json: bool, management: str | None) -> None:
 
     configure_logs(logging.CRITICAL)
     settings, errors = validate_settings()
-    if not as_json:
-        for name, value in display_settings(settings):
-            click.echo(f"{name}={value}")
-        click.echo()
     findings = []
     for finding in run_checks(settings, errors, management):
         findings.append(finding)
@@ -51,6 +47,10 @@ def doctor(as_json: bool, management: str | None) -> None:
             for result in findings
         ]
         print_json({"ok": ok, "checks": checks, "settings": dict(display_settings(settings))})
+    else:
+        click.echo()
+        for name, value in display_settings(settings):
+            click.echo(f"{name}={value}")
     if not ok:
         raise click.exceptions.Exit(1)
 

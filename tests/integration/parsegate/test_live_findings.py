@@ -317,5 +317,11 @@ def test_doctor_tests_the_key(run, key, accepted):
     assert [check["ok"] for check in checks if check["name"] == "provider"] == [accepted]
 
 
+def test_doctor_prints_its_verdicts_before_the_settings(run):
+    verdicts, settings = run(what=doctor).stdout.split("\n\n")
+    assert verdicts.startswith("settings: ok")
+    assert all(re.match(r"[A-Z_]+=", line) for line in settings.splitlines())
+
+
 def test_live_check_stops_at_a_wrong_key(run):
     assert report(run, key="llx-wrong")["observed"] == {"key": "credential_refused"}
