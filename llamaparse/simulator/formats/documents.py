@@ -31,6 +31,9 @@ from parsegate_local.pdfium import PDFIUM_LOCK
 HEAD_BYTES: Final = 1024
 IMAGE_MAGIC: Final = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff", b"GIF87a", b"GIF89a", b"II*\x00", b"MM\x00*", b"BM")
 HEIC_BRANDS: Final = (b"ftypheic", b"ftypheix", b"ftyphevc", b"ftyphevx", b"ftypmif1", b"ftypmsf1")
+OLD_OFFICE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
+OLD_OFFICE_SUFFIXES: Final = (".doc", ".dot", ".xls", ".ppt", ".pot")
+NO_OLD_OFFICE: Final = "UNSUPPORTED_FILE_TYPE: the simulator cannot read DOC, XLS or PPT files, but LlamaParse can."
 BYTE_ORDER_MARKS: Final = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16", b"\xef\xbb\xbf": "utf-8-sig"}
 BINARY_BYTES: Final = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 MAX_BYTES_PER_CHAR: Final = 4
@@ -95,6 +98,8 @@ class DocumentReader:
             return Content("document", [Page(1, error=NO_TEXT_LAYER)])
         if Path(name).suffix.lower() not in KNOWN_SUFFIXES:
             raise UnreadableDocument("UNSUPPORTED_FILE_TYPE")
+        if head.startswith(OLD_OFFICE_MAGIC) and name.lower().endswith(OLD_OFFICE_SUFFIXES):
+            raise UnreadableDocument(NO_OLD_OFFICE)
         if head.startswith(b"PK\x03\x04"):
             return read_package(path, name, params.input_options)
         if size > self.max_pages * CHARS_PER_PAGE * MAX_BYTES_PER_CHAR:

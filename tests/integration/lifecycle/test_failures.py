@@ -49,6 +49,7 @@ from parsegate.demo.documents import SAMPLES, sample_path
 from tests.support import arrange
 from tests.support.database import KINDS, state_of
 from tests.support.provider.simulator_control import Receiver
+from tests.support.samples.office import ole
 from tests.support.world import KEY, SECRET_KEY, World, world_of
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
@@ -486,3 +487,11 @@ def test_the_reference_package_verifies_what_is_sent_over_retries_and_a_rotation
     for verifier, got in ((new_verifier, first), (old_verifier, third)):
         with pytest.raises(WebhookVerificationError):
             verifier.verify(got.body, dict(got.headers))
+
+
+@pytest.mark.parametrize("name", ["letter.doc", "BUDGET.XLS"])
+def test_an_old_office_file_fails_in_a_trial_because_of_the_simulator(world, name):
+    (world.folder / name).write_bytes(ole({"WordDocument": bytes(4096)}))
+    job = world.run_until(world.submit_file(world.folder / name))
+    assert (job.state, job.reason) == (JobState.FAILED, "UNSUPPORTED_FILE_TYPE")
+    assert "simulator" in job.message
