@@ -24,6 +24,7 @@ from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
+from models.storage.web_pages import reject_web_page
 from models.trial.open_data import is_aside
 from parsegate.egress.redirects import MAX_REDIRECTS, follow_redirects
 
@@ -102,7 +103,8 @@ def read_source(
         on_charset: gets the charset that the server states, if any.
 
     Raises:
-        RequestRejected: the source can never be read: a missing file, a folder, a forbidden path or host, or a 4xx.
+        RequestRejected: the source can never be read: a missing file, a folder, a forbidden path or host, a 4xx,
+            or a web page in place of the document.
         SourceUnavailable: the source cannot be read now.
     """
     if _scheme(source) in {"http", "https"}:
@@ -197,7 +199,10 @@ def _read_http(source: str, http: httpx.Client, on_charset: Callable[[str], None
     # `until` makes all redirects share one deadline, which the job's lease relies on.
     limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": MIN_BYTES_PER_S}
 
+    hops: list[httpx.URL] = []
+
     def get(url: httpx.URL) -> httpx.Response:
+        hops.append(url)
         return http.send(http.build_request("GET", url, extensions=dict(limits)), stream=True)
 
     try:
@@ -218,7 +223,11 @@ def _read_http(source: str, http: httpx.Client, on_charset: Callable[[str], None
             charset = stated_charset(response.headers.get("Content-Type"))
             if on_charset and charset and charset != _SERVER_DEFAULT_CHARSET:
                 on_charset(charset)
-            yield from response.iter_raw(CHUNK_BYTES)
+            chunks = response.iter_raw(CHUNK_BYTES)
+            head = next(chunks, b"")
+            reject_web_page(hops, response.headers, head)
+            yield head
+            yield from chunks
     except httpx.TransportError as error:
         raise SourceUnavailable(f"Could not reach {host}: {str(error) or type(error).__name__}") from error
     except httpx.TooManyRedirects:

@@ -28,6 +28,7 @@ REASONS: Final[Mapping[str, str]] = {
     "file_too_large": "File too large",
     "no_such_pages": "No such pages",
     "source_is_folder": "Source is a folder",
+    "source_is_web_page": "Source sent a web page",
     "source_missing": "Source not found",
     "source_refused": "Source not allowed",
     "source_too_many_redirects": "Source redirects too often",

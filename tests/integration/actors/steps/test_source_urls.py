@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from uuid import uuid4
 
 import httpx
 import pytest
 
 from domain.errors import RequestRejected
+from domain.job.states import JobState
 from domain.job.submission import Submission
+from models.jobs.records import get_job
 from models.storage.sources import AllowedPaths, read_source
 from parsegate.egress.transport import guarded_client
+from tests.support.database import make_submission
+from tests.support.samples.drawn_pages import LEASE, paragraph, pdf
 from tests.support.system.raw_server import RawServer, answering, reply
 
 
@@ -18,10 +23,10 @@ def redirect(location, status=302):
     return answering(reply(status, "moved", headers={"Location": location}))
 
 
-def fetch(server):
+def fetch(server, name="a.txt"):
     """Only `outer.example` is allowed, though every name resolves to this machine."""
     with guarded_client(["outer.example"], timeout=httpx.Timeout(5.0), resolve=lambda *_: ["127.0.0.1"]) as http:
-        return b"".join(read_source(f"http://outer.example:{server.port}/a.txt", allowed=AllowedPaths([]), http=http))
+        return b"".join(read_source(f"http://outer.example:{server.port}/{name}", allowed=AllowedPaths([]), http=http))
 
 
 def test_five_redirects_are_followed():
@@ -61,6 +66,58 @@ def test_a_redirect_without_a_location_fails_with_its_status():
     with RawServer(answering(reply(302, ""))) as server, pytest.raises(RequestRejected) as refused:
         fetch(server)
     assert refused.value.reason == "source_http_302"
+
+
+SIGN_IN = '<!DOCTYPE html><html><form><input name="p" type="password"></form></html>'
+APPLICATION = '<head><script src="/app.js"></script></head>'
+EXPORT = "<html><table><tr><td>Lamp</td></tr></table></html>"
+
+
+@pytest.mark.parametrize(
+    ("name", "target", "body", "content_type"),
+    [
+        ("a.pdf", "/login?next=a.pdf", SIGN_IN, "text/html; charset=utf-8"),
+        ("a%2EDOCX?version=2", "/login", APPLICATION, None),
+        ("short", "/a.pdf", "Access denied", "text/html"),
+        ("a.xls", "/login", SIGN_IN, "text/html"),
+        ("a.doc", "/login", APPLICATION, "text/html"),
+    ],
+)
+def test_a_web_page_in_place_of_a_document_is_rejected(name, target, body, content_type):
+    page = answering(reply(200, body, content_type))
+    with RawServer(redirect(target), page) as server, pytest.raises(RequestRejected) as refused:
+        fetch(server, name)
+    assert refused.value.reason == "source_is_web_page"
+
+
+@pytest.mark.parametrize(
+    ("name", "body"),
+    [
+        ("login.html", SIGN_IN),
+        ("view?file=a.pdf", APPLICATION),
+        ("a.xls", EXPORT),
+        ("a.doc", EXPORT),
+        ("a.pdf", "%PDF-1.7 <html>"),
+        ("a.docx", "PK\x03\x04\x14\x00"),
+    ],
+)
+def test_web_pages_exports_and_mislabelled_documents_are_fetched(name, body):
+    with RawServer(redirect("/download"), answering(reply(200, body, "text/html"))) as server:
+        assert fetch(server, name) == body.encode()
+
+
+def test_a_sign_in_page_costs_nothing_and_the_same_submission_works_once_the_document_is_served(world):
+    bodies = [SIGN_IN.encode()]
+    transport = httpx.MockTransport(lambda request: httpx.Response(200, content=iter(bodies)))
+    world.services = replace(world.services, http=httpx.Client(transport=transport))
+    submission = make_submission(source="http://127.0.0.1/a.pdf")
+    for _ in range(2):
+        job = world.run_until(world.submit(submission))
+        assert (job.state, job.reason, world.stats()["jobs_created"]) == (JobState.FAILED, "source_is_web_page", 0)
+
+    bodies[:] = [pdf(paragraph(60, 100, LEASE))]
+    successor = get_job(world.submit(submission).replaced_by)
+    assert world.run_until(successor).state == JobState.COMPLETED
 
 
 @pytest.mark.parametrize(
