@@ -33,8 +33,9 @@ _SUSPECT: Final = re.compile(rf"[*`\\<|\n~;\]_{_MARKS}](?<![^\W_]_)")
 _BACKSLASH: Final = re.compile(rf"\\(?=[!-/:-@\[-`{{-~{_MARKS}]|[^\S\n]*+\n)")
 _TAG: Final = re.compile(r"<(?=[A-Za-z/!?]|[^\s<>@]++@)")
 _ENTITY: Final = re.compile(r"&(#?\w+;)")
-_TILDES: Final = re.compile("~~+")
-_DELIMITER_RUNS: Final = {"*": re.compile(r"\*+"), "_": re.compile("_+")}
+_DELIMITER_RUNS: Final = {"*": re.compile(r"\*+"), "_": re.compile("_+"), "~": re.compile("~+")}
+_OWN_DELIMITERS: Final = {"*": _STAR, "~": Marks(is_struck=True).opening}
+"""The marks that become these signs, and could then pair with one of the text's own."""
 _PUNCTUATION: Final = re.compile(rf"(?:[^\w{_MARKS}]|_)*+")
 _BLOCK_START: Final = re.compile(
     r"^(?:[0-9]{1,9}(?=[.)](?:\s|$))"
@@ -213,11 +214,9 @@ def _escape(text: str, *, has_code: bool = False) -> str:
         text = _escape_tags(text)
     if "&" in text:
         text = _ENTITY.sub(_escape_entity, text)
-    if "~" in text:
-        text = _escape_tildes(text)
     if "[" in text:
         text = text.replace("](", "\\](")
-    for sign in "*_":
+    for sign in _DELIMITER_RUNS:
         if sign in text:
             text = _escape_delimiters(text, sign)
     return text
@@ -235,17 +234,9 @@ def _escape_entity(entity: re.Match[str]) -> str:
     return "\\" * is_known + entity[0]
 
 
-def _escape_tildes(text: str) -> str:
-    if Marks(is_struck=True).opening in text:
-        return text.replace("~", "\\~")
-    if text.count("~~") > 1:
-        return _TILDES.sub(lambda run: "\\~" * len(run[0]), text)
-    return text
-
-
 def _escape_delimiters(text: str, sign: str) -> str:
-    """Escape stars or underscores if two runs of them could emphasize a part of the text."""
-    is_paired = sign == "*" and _STAR in text
+    """Escape a sign if two runs of it could emphasize or strike out a text. On GitHub, single tildes do too."""
+    is_paired = sign in _OWN_DELIMITERS and _OWN_DELIMITERS[sign] in text
     is_open = False
     pieces: list[str] = []
     position = 0
@@ -260,7 +251,7 @@ def _escape_delimiters(text: str, sign: str) -> str:
 
 
 def _roles(run: re.Match[str]) -> tuple[bool, bool]:
-    """Return whether a run of stars or underscores may open emphasis, and whether it may close it."""
+    """Return whether a run of stars, underscores or tildes may open emphasis, and whether it may close it."""
     before = run.string[run.start() - 1] if run.start() else " "
     after = run.string[run.end() : run.end() + 1] or " "
     is_underscore = run[0][0] == "_"

@@ -80,6 +80,7 @@ def test_generated_text_is_rendered_as_it_was_written(seed):
         "snake_case and first_name@example.com",
         "5 * 3 < 20 > 4",
         "x<y",
+        "3~5 days",
         "Price*, tax* and a 5* hotel",
         r"C:\Users\ann",
         "R&D; AT&T",
@@ -90,6 +91,11 @@ def test_generated_text_is_rendered_as_it_was_written(seed):
 )
 def test_signs_that_are_not_markup_are_not_escaped(text):
     assert writer.paragraph(text) == text
+
+
+@pytest.mark.parametrize("text", ["3~5 days, or 10~14 days", "3~5日、10~14日", "~about~ ten"])
+def test_single_tildes_that_github_would_pair_are_escaped(text):
+    assert writer.paragraph(text) == text.replace("~", "\\~")
 
 
 @pytest.mark.parametrize(
