@@ -20,8 +20,10 @@ class Caveat(Enum):
     IGNORED_STYLES = auto()
     SYMBOL_FONT = auto()
     HIDDEN_TEXT = auto()
+    UNREAD_PART = auto()
     COVERED_TEXT = auto()
     UNCERTAIN_LAYOUT = auto()
+    UNCERTAIN_COLUMNS = auto()
 
 
 _collections: ContextVar[tuple[dict[Caveat, str], ...]] = ContextVar("caveats", default=())

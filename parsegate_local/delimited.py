@@ -15,7 +15,9 @@ from typing import Final
 
 from domain.job.documents import ParsedPage
 from parsegate_local import markdown_writer
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.clean_text import plain_table
+from parsegate_local.office.sheet_tables import Row, split_sheet
 
 MAX_LINES: Final = 4_000_000
 """A row takes a few microseconds however short it is, so more would exceed the parser's time limit."""
@@ -37,26 +39,43 @@ _SAMPLE_CHARS: Final = 64 * 1024
 
 
 def table_page(text: str, default_delimiter: str) -> ParsedPage | None:
-    """Render a text whose lines end in a line feed as a table. Return None if it exceeds one of the limits."""
+    """Render a text whose lines end in a line feed as tables and their titles. Return None if it exceeds a limit."""
     if text.count("\n") > MAX_LINES or _LONG_LINE.search(text):
         return None
-    rows = (row for row in read_rows(text, default_delimiter) if any(map(str.strip, row)))
-    header = next(rows, None)
-    if header is None:
-        return ParsedPage(1)
-    if max(map(len, header)) > MAX_CELL_CHARACTERS:
-        return None
-    width = len(header)
+    blocks: list[str] = []
+    plain: list[str] = []
+    for part in split_sheet(read_rows(text, default_delimiter)):
+        written = (markdown_writer.paragraph(part), plain_table([[part]])) if isinstance(part, str) else _table(part)
+        if written is None:
+            return None
+        blocks.append(written[0])
+        plain.append(written[1])
+    return ParsedPage(1, markdown="\n\n".join(blocks), text="\n".join(plain))
+
+
+def _table(rows: Iterator[Row]) -> tuple[str, str] | None:
+    """Return a table's Markdown and its text, or None if a cell is too long."""
+    header = next(rows)
+    first = header or next(rows)
+    # A delimiter may be part of a value, like the comma of 1,5 or one without its quotes.
+    has_cut_value = not header and "".join(first).lstrip("-").isdecimal()
+    width = len(first)
     markdown: list[str] = []
-    plain = [plain_table([header])]
+    plain: list[str] = []
+    rows = chain([first], rows)
     while batch := list(islice(rows, _BATCH_ROWS)):
         if max(map(len, chain.from_iterable(batch))) > MAX_CELL_CHARACTERS:
             return None
         width = max(width, *map(len, batch))
-        markdown.append("\n".join(map(markdown_writer.table_row, batch)))
+        if width > len(first):
+            has_cut_value |= any(cell.strip() for row in batch for cell in row[len(first) :])
+        body = batch[1:] if header and not plain else batch
+        markdown.append("".join(f"\n{markdown_writer.table_row(row)}" for row in body))
         plain.append(plain_table(batch))
+    if has_cut_value:
+        note_caveat(Caveat.UNCERTAIN_COLUMNS, "A row has more cells than its header, so a value may have been split.")
     head = markdown_writer.table([header + [""] * (width - len(header))])
-    return ParsedPage(1, markdown="\n".join([head, *markdown]), text="\n".join(plain))
+    return "".join([head, *markdown]), "\n".join(plain)
 
 
 def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:

@@ -71,5 +71,6 @@ def parse_locally(
         )
     if not any(page.success and page.text.strip() for page in pages):
         error = next((page.error for page in pages if page.error), None)
-        raise DocumentRefused(error or PERMANENT_FAILURES["NO_DATA_FOUND_IN_FILE"], reason="NO_DATA_FOUND_IN_FILE")
+        no_text = " ".join([PERMANENT_FAILURES["NO_DATA_FOUND_IN_FILE"], *parsed.warnings])  # a warning may say why
+        raise DocumentRefused(error or no_text, reason="NO_DATA_FOUND_IN_FILE")
     return parsed

@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.markdown import TAB, plain_text, render_page
 from parsegate_local.office.numerals import mark_numerals
 from parsegate_local.office.package import (
@@ -30,7 +31,7 @@ from parsegate_local.symbol_fonts import symbol
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(
-    rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]|\\o|\0"
+    rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby|altChunk)[\s/>]|\\o|\0"
 )
 """Most parts have none of these, and need not be parsed twice. ``\\o`` is in ruby, and a null byte in UTF-16."""
 _TAB: Final = re.compile(rb"<(\w+:)(?:tab ?|ptab\s[^<>]*)/>")
@@ -114,6 +115,8 @@ def _simplified(element: Element) -> Iterator[Element]:
     name = local_name(element)
     if name in {"sdtPr", "sdtEndPr"} or _is_deleted(element, name):
         return
+    if name == "altChunk":
+        note_caveat(Caveat.UNREAD_PART, "Content that a program inserted was not read. Save the file again in Word.")
     if text := _text_of(element, name):
         replacement = _sibling(element, "t")
         replacement.text = text

@@ -103,7 +103,7 @@ def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:
         if isinstance(part, str):
             blocks.append(markdown_writer.paragraph(part))
         else:
-            blocks.append(markdown_writer.table(_trimmed(part)))
+            blocks.append(markdown_writer.table(_trimmed(list(part))))
     text = marks_to_plain(plain_table(_trimmed(filled)))
     return ParsedPage(number, "\n\n".join(filter(None, blocks)), f"{name}\n{text}" if name else text)
 

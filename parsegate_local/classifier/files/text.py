@@ -19,7 +19,6 @@ def read_checked_text(content: BinaryIO, filename: str, kind: str, charset: str 
     """Return the pages of a file of the kind "text", "markdown" or "csv". Raises `NeedsProvider` if in doubt."""
     if kind == "csv":
         pages = read_csv(content, filename, charset)
-        _check_columns(pages[0].text)
     elif kind == "markdown":
         pages = read_markdown(content, charset)
         if _EMBEDDED_PICTURE.search(pages[0].text):
@@ -30,15 +29,3 @@ def read_checked_text(content: BinaryIO, filename: str, kind: str, charset: str 
     if _CHANGE_OF_ENCODING.search(content.read()):
         raise NeedsProvider(PageReason.GARBLED)
     return pages
-
-
-def _check_columns(table: str) -> None:
-    """Raise `NeedsProvider` if a delimiter may be part of a value, like the comma of 1,5 or one without its quotes.
-
-    The header is the first row with several cells. Rows before it are titles.
-    """
-    rows = table.split("\n")
-    header = next((row for row in rows if "\t" in row), "")
-    lacks_header = header != rows[0] and header.replace("\t", "").lstrip("-").isdecimal()
-    if lacks_header or max(row.rstrip("\t").count("\t") for row in rows) > header.count("\t"):
-        raise NeedsProvider(PageReason.TABLE)

@@ -45,6 +45,7 @@ _CAVEAT_REASONS: Final = {
     Caveat.HIDDEN_TEXT: PageReason.OMITTED_CONTENT,
     Caveat.COVERED_TEXT: PageReason.LAYOUT,
     Caveat.UNCERTAIN_LAYOUT: PageReason.LAYOUT,
+    Caveat.UNCERTAIN_COLUMNS: PageReason.TABLE,
 }
 _UNDECODED: Final = re.compile("[\ufffd\ue000-\uf8ff]")
 """The replacement character, and the private ones, which mean something only in their font."""

@@ -211,8 +211,38 @@ STOCK_TABLE = "| Item | Count |\n| --- | --- |\n| Desk | 4 |\n| Lamp | 9 |"
     ],
     ids=["titles", "second", "years", "after text", "group", "total", "gap", "corner", "no header", "one column"],
 )
-def test_each_table_of_a_sheet_has_its_own_header(rows, expected):
-    assert kept(saved(workbook(*rows)), "a.xlsx").startswith(f"## Sheet\n\n{expected}")
+@pytest.mark.parametrize("name", ["a.xlsx", "a.csv"])
+def test_each_table_of_a_sheet_has_its_own_header(rows, expected, name):
+    assert kept(sheet(rows, name), name).removeprefix("## Sheet\n\n").startswith(expected)
+
+
+def sheet(rows, name):
+    """A workbook or a CSV file, as the name says."""
+    if name == "a.xlsx":
+        return saved(workbook(*rows))
+    return "\n".join(",".join(str(cell or "") for cell in row) for row in rows)
+
+
+PRICES = [("Supplier", "Item", "Price"), ("North", "Lamp", 9), ("North", "Cable", 4), ()]
+
+
+@pytest.mark.parametrize("name", ["a.xlsx", "a.csv"])
+@pytest.mark.parametrize(
+    "group",
+    [
+        [("South", "Lamp", "on request"), ("South", "Cable", 5)],
+        [("South", "Lamp", "Discontinued"), ("South", "Cable", 5)],
+        [("South", "Desk", "to follow"), ("South", "Hose", 5)],
+        [("South", "Desk"), ("South", "Hose")],
+        [("South", "Desk", 7, "New"), ("East", "Hose", 5)],
+    ],
+    ids=["placeholder", "word", "remark", "empty column", "added column"],
+)
+def test_a_group_of_rows_stays_in_its_table(group, name):
+    markdown = parse(sheet(PRICES + group, name), name).markdown
+    assert "| North | Cable | 4 |" in markdown
+    assert markdown.count("\n| --- |") == 1
+    assert kept(sheet(PRICES + group, "a.xlsx"), "a.xlsx")
 
 
 def test_a_row_that_repeats_a_value_from_above_is_no_header():
@@ -220,15 +250,38 @@ def test_a_row_that_repeats_a_value_from_above_is_no_header():
     assert "| Paint | open | soon |\n| Roof | open | later |" in kept(saved(workbook(*rows)), "a.xlsx")
 
 
-@pytest.mark.parametrize("placeholder", ["-", "N/A"])
+@pytest.mark.parametrize("placeholder", ["-", "N/A", "On request", "to follow"])
 def test_a_missing_value_does_not_make_its_row_a_header(placeholder):
     book = saved(workbook(*STOCK, (), ("Hose", placeholder), ("Rake", 1)))
     assert f"{STOCK_TABLE}\n| Hose | {placeholder} |" in parse(book, "a.xlsx").markdown
 
 
-def test_rows_of_text_that_may_be_a_second_table_are_doubted():
-    rows = [("Name", "Role"), ("Ann", "Cook"), (), ("Site", "Town"), ("Mill", "Leeds")]
-    assert "Site\tTown" in doubted(saved(workbook(*rows)), "a.xlsx")
+@pytest.mark.parametrize("name", ["a.xlsx", "a.csv"])
+@pytest.mark.parametrize(
+    "rows",
+    [
+        [("Name", "Role"), ("Ann", "Cook"), (), ("Site", "Town"), ("Mill", "Leeds")],
+        [*PRICES, ("South", "Desk"), ("East", "Hose")],
+        [*PRICES, ("South", "Desk", "Discontinued"), ("South", "Hose", 5)],
+        [*PRICES, ("South", "Desk", "Discontinued"), ("East", "Lamp", 5)],
+        [("Customer", "Mill"), (), *STOCK],
+    ],
+    ids=["only text", "empty column", "signs of both", "same items", "one row above"],
+)
+def test_rows_that_may_be_a_second_table_are_doubted(rows, name):
+    assert rows[-1][0] in doubted(sheet(rows, name), name)
+
+
+def test_a_long_csv_file_keeps_every_row_of_each_table():
+    rows = [("Stock",), STOCK[0], *((f"Part {index}", index) for index in range(1, 2500)), (), ("Driver", "Trips")]
+    tables = kept(sheet([*rows, ("Early", 3)], "a.csv"), "a.csv").split("\n\n")
+    assert [len(part.split("\n")) for part in tables] == [1, 2501, 3]
+
+
+def test_content_that_a_program_inserted_into_a_word_file_gets_a_warning():
+    content = word_file(paragraph(run("Cover letter.")), f'<w:altChunk xmlns:r="{RELATIONSHIPS}" r:id="aFChunk"/>')
+    content = with_parts(content, "word/_rels/document.xml.rels", aFChunk="<p>The offer</p>")
+    assert doubted(content, "a.docx") == "Cover letter."
 
 
 @pytest.mark.parametrize(
