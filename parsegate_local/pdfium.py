@@ -9,4 +9,4 @@ from __future__ import annotations
 
 import threading
 
-PDFIUM_LOCK = threading.Lock()
+PDFIUM_LOCK = threading.RLock()

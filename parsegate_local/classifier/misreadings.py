@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from itertools import pairwise, permutations
 from typing import Final
 
+from parsegate_local.pdf.draft import Draft
+from parsegate_local.pdf.geometry import around
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.cells import cell_breaks
 from parsegate_local.pdf.layout.lines import Line, are_level
@@ -44,16 +46,18 @@ def has_line_numbers(lines: Sequence[Line]) -> bool:
     return count >= _MIN_NUMBERS_IN_SENTENCES
 
 
-def has_interrupted_sentence(parts: Sequence[Block | Table]) -> bool:
+def has_interrupted_sentence(draft: Draft) -> bool:
     """Whether a sentence runs on into the next column, and a box at the top of that was read in its middle."""
-    paragraphs = [part.lines for part in parts if isinstance(part, Block) and part.kind is Kind.PARAGRAPH]
-    is_open = False
+    body = around(draft.arrangement.body or [draft.page])  # the parts of a running header stand side by side too
+    paragraphs = [block.lines for block in draft.blocks(Kind.PARAGRAPH) if body.holds(block.lines[0])]
+    open_end = None
     for before, after in pairwise(paragraphs):
         last, first = before[-1], after[0]
         goes_on = begins_in_lower_case(first) and not _is_short(first)
         if last.right < first.left and first.top < last.top:
-            is_open = not (_is_short(last) or ends_clause(last) or goes_on)
-        elif is_open and goes_on:
+            is_closed = _is_short(last) or ends_clause(last) or goes_on
+            open_end = None if is_closed else last
+        elif goes_on and open_end and open_end.right < first.left:
             return True
     return False
 

@@ -25,6 +25,7 @@ from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.stamps import Artwork, read_stamp
 from parsegate_local.pdf.layout.heading_levels import Outline
 from parsegate_local.pdf.output.hyphens import Vocabulary
+from parsegate_local.pdf.placeholders import find_placeholder
 from parsegate_local.steps import Steps
 
 _REASONS: Final = {
@@ -36,6 +37,7 @@ _REASONS: Final = {
     Doubt.TURNED_TEXT: PageReason.LAYOUT,
     Doubt.SPACING: PageReason.LAYOUT,
     Doubt.LINE_END: PageReason.LAYOUT,
+    Doubt.STRUCK_CODE: PageReason.LAYOUT,
     Doubt.READING_ORDER: PageReason.LAYOUT,
 }
 _MOST_TELLING_FIRST: Final = (
@@ -69,6 +71,8 @@ def classify_pdf(
         return ClassifiedPages()
     existing = range(1, check_page_count(count_pdf_pages(content)) + 1)
     numbers = existing if pages is None else sorted({number for number in pages if number in existing})
+    if placeholder := find_placeholder(content):
+        return ClassifiedPages(tuple(PageClass(number, placeholder.reason) for number in numbers))
     steps = steps or Steps()
     reasons: dict[int, PageReason] = {}
     parsed: list[ParsedPage] = []
@@ -182,6 +186,6 @@ def _reason(evidence: Evidence, draft: Draft, graphics: Graphics) -> PageReason:
         found.add(PageReason.GARBLED)
     if has_joined_values(draft.parts):
         found.add(PageReason.TABLE)
-    if has_line_numbers(lines) or has_interrupted_sentence(draft.parts):
+    if has_line_numbers(lines) or has_interrupted_sentence(draft):
         found.add(PageReason.LAYOUT)
     return next((reason for reason in _MOST_TELLING_FIRST if reason in found), PageReason.PLAIN_TEXT)

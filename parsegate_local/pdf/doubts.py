@@ -15,5 +15,6 @@ class Doubt(Enum):
     READING_ORDER = "it has text side by side, in an uncertain order"
     SPACING = "it has a gap that may or may not be a space between words"
     LINE_END = "a word or web address at the end of a line could be joined in two ways"
+    STRUCK_CODE = "its listing has struck-out code, which Markdown can only put between ~~ and ~~"
     ANNOTATION = "it has a comment or a redaction mark that could not be drawn"
     TABLE = "it has a table whose cells could not be verified"

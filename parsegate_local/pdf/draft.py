@@ -78,12 +78,11 @@ class Draft:
         return [line for part in self.parts for line in part.lines]
 
     @property
-    def headings(self) -> list[Block]:
-        return [part for part in self.parts if isinstance(part, Block) and part.kind is Kind.HEADING]
-
-    @property
     def may_have_unruled_table(self) -> bool:
         return bool(self.doubts & _LAYOUT_DOUBTS)
+
+    def blocks(self, kind: Kind) -> list[Block]:
+        return [part for part in self.parts if isinstance(part, Block) and part.kind is kind]
 
     def arrange(self, more_tables: Sequence[Table] = ()) -> None:
         """Set `parts`. The words of `more_tables` are taken out of the running text first."""
@@ -99,7 +98,7 @@ class Draft:
         self.body = body
         verified = {grid.table for grid in self.grids if grid.is_verified}
         unverified = [line for table in self.tables if table not in verified for line in table.lines]
-        misread = [*self.arrangement.body, *unverified, *(heading.lines[0] for heading in self.headings)]
+        misread = [*self.arrangement.body, *unverified, *(heading.lines[0] for heading in self.blocks(Kind.HEADING))]
         if all(map(body.holds, misread)):
             return
         self.doubts -= self.arrangement.doubts | {Doubt.TABLE}
@@ -113,6 +112,9 @@ class Draft:
         page = write_page(number, self.parts, self.page, joiner, list(filter(None, [*self.notes, self.watermark])))
         if joiner.has_guessed or has_unsure_break(self.parts, self.body or self.page):
             self.doubts.add(Doubt.LINE_END)
+        code = [line for block in self.blocks(Kind.CODE) for line in block.lines]
+        if any(word.is_struck for line in code for word in line.words):
+            self.doubts.add(Doubt.STRUCK_CODE)
         return page
 
 

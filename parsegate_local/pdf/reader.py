@@ -35,6 +35,7 @@ from parsegate_local.pdf.layout.heading_levels import Outline
 from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable, with_pages
 from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
+from parsegate_local.pdf.placeholders import find_placeholder
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
 from parsegate_local.steps import Steps
 
@@ -72,7 +73,10 @@ def read_pdf(
     for result in steps.read(numbers, _Batches(content, reader)):
         pages |= {page.page_number: page for page in starmap(ParsedPage, result["pages"])}
         reader.note(result["doubts"], result["scan_warnings"])
-    return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
+    warnings = reader.warnings()
+    if placeholder := find_placeholder(content):
+        warnings = (placeholder.warning, *warnings)
+    return ParsedDocument(tuple(pages[number] for number in numbers), warnings=warnings)
 
 
 def damaged_page(number: int) -> ParsedPage:

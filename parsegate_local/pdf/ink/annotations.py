@@ -39,12 +39,10 @@ class Annotations:
 
 
 def has_annotations(page: pdfium.PdfPage) -> bool:
-    """Whether the page has a field, a comment, a stamp or a signature, or is the placeholder of an XFA form.
+    """Whether the page has a field, a comment, a stamp or a signature.
 
     A highlight or a signature that cannot be seen does not count.
     """
-    if page.pdf.get_formtype() == pdfium_c.FORMTYPE_XFA_FULL:
-        return True
     has_markup = False
     for annotation in _annotations(page):
         subtype = pdfium_c.FPDFAnnot_GetSubtype(annotation)

@@ -77,7 +77,7 @@ def arrange(
     bottom = _parts(margin_columns(footer), stand_ins, is_typewritten=True)
     text = find_main_text(every_line, _blocks(main))
     tag_bookmarked(_blocks([*top, *main]), bookmarks)
-    titles = possible_titles(_blocks(top), page, text.size)
+    titles = possible_titles(_blocks(top), body, page, text.size)
     candidates = _blocks(main)
     if has_contents:
         candidates = contents_titles(candidates)

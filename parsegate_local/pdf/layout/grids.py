@@ -11,6 +11,7 @@ from typing import Final
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.marks import Kind, Mark
 from parsegate_local.pdf.layout.blocks import Table
+from parsegate_local.pdf.layout.cells import is_figure
 from parsegate_local.pdf.layout.gaps import is_loose
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.words import Word
@@ -21,8 +22,6 @@ _MAX_CROSSINGS: Final = 60_000
 """Pairs of a level and an upright line. It bounds the work on a page of hatching."""
 _MIN_LINES: Final = 3
 """Upright ones, which make two columns. Fewer are a frame."""
-_MIN_FILLED_CELLS: Final = 3
-"""With fewer, no text has a neighbour in both its row and its column."""
 _MIN_EMPTY_LINE_EM: Final = 1.9
 """Between the baselines above and below an empty line."""
 _MAX_CELLS: Final = 3000
@@ -58,7 +57,7 @@ class Grid:
 
 
 def find_grids(marks: list[Mark], words: list[Word]) -> list[Grid]:
-    """Return the ruled tables that have text in at least two columns, and in two rows or several lines."""
+    """Return the ruled tables that have text in at least two columns."""
     level, upright = _edges(marks)
     grids: list[Grid] = []
     for rows, columns in _connected(level, upright):
@@ -139,21 +138,24 @@ def _read_grid(level: list[_Edge], upright: list[_Edge], words: list[Word]) -> G
         cells[row][column].append(word)
     used = [column for column in range(len(xs) - 1) if any(row[column] for row in cells)]
     rows = [[cell_lines(row[column]) for column in used] for row in cells if any(row)]
-    # Without its rules, one row of cells with several lines each would be read across.
-    is_table = len(rows) > 1 or sum(len(cell) > 1 for row in rows for cell in row) > 1
-    if len(used) < 2 or not is_table or any(map(_is_several_rows, rows)) or _has_unruled_columns(rows):
+    if len(used) < 2 or any(map(_is_several_rows, rows)) or _has_unruled_columns(rows):
         return None
     has_all_rules = all(_is_drawn(upright, x, ys[0], ys[-1]) for x in xs[1:-1]) and all(
         _is_drawn(level, y, xs[0], xs[-1]) for y in ys
     )
     has_gaps = any(line.parts and not _is_one_text(line) for row in rows for cell in row for line in cell)
     is_framed = len(xs) * len(ys) == len({edge.place for edge in upright}) * len({edge.place for edge in level})
-    if sum(bool(cell) for row in rows for cell in row) < _MIN_FILLED_CELLS or not (is_closed or is_framed):
+    if not (is_closed or is_framed):
         return None
     divided = divide_rows(rows)
     table = Table(box.left, box.top, box.right, box.bottom, divided, rules=xs)
     has_unruled_rows = len(divided) > len(rows) or any(map(_has_level_paragraphs, rows))
-    return Grid(table, inside, is_verified=is_closed and has_all_rules and not has_gaps and not has_unruled_rows)
+    is_verified = is_closed and has_all_rules and not has_gaps and not has_unruled_rows
+    # Rules around one line may only frame a total in a table that has no others.
+    is_one_line = len(rows) == 1 and all(len(cell) == 1 for cell in rows[0])
+    if is_one_line and (not is_verified or all(map(is_figure, table.lines))):
+        return None
+    return Grid(table, inside, is_verified)
 
 
 def _has_level_paragraphs(row: list[list[Line]]) -> bool:
@@ -209,7 +211,7 @@ def _is_one_text(line: Line) -> bool:
 def _is_several_rows(row: list[list[Line]]) -> bool:
     """Whether rules are missing between rows: a cell has a stack of numbers, beside another of several lines."""
     stacked = [cell for cell in row if len(cell) > 1]
-    return len(stacked) > 1 and any(sum(not any(map(str.isalpha, line.text)) for line in cell) > 1 for cell in stacked)
+    return len(stacked) > 1 and any(sum(is_figure(line) for line in cell) > 1 for cell in stacked)
 
 
 def _has_unruled_columns(rows: list[list[list[Line]]]) -> bool:

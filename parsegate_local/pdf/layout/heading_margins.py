@@ -9,7 +9,7 @@ from typing import Final
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.heading_looks import tag_of
-from parsegate_local.pdf.layout.lines import rows_of
+from parsegate_local.pdf.layout.lines import Line, rows_of
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
 
@@ -17,6 +17,8 @@ _MIN_MARGIN_TITLE_RATIO: Final = 1.1
 """To the main text. A running header is seldom larger than the text."""
 _MAX_HEADER_TOP_SHARE: Final = 0.062
 """Of the page's height. Word processors put a header 1.25 to 1.5 cm from the edge, and the text 2 cm or more."""
+_MAX_TITLE_PITCH_EM: Final = 2.9
+"""From a heading's baseline to that of its text, with an empty line between them. A running header is further off."""
 _MIN_FOOTER_SHARE: Final = 0.92
 """Of the page's height. The last line below this is a footer, since a heading needs text after it."""
 _MAX_LETTERHEAD_SHARE: Final = 0.2
@@ -37,22 +39,20 @@ _ADDRESS: Final = re.compile(
 _PAGE_NUMBER: Final = re.compile(r"(?:page|seite|página|стр\.) ?\d+(?: ?\S{1,3} ?\d+)?", re.I)
 
 
-def possible_titles(header: list[Block], page: Box, size: float) -> list[Block]:
-    """Return the blocks in the top margin that may be headings. `size` is that of the main text.
-
-    A heading there has nothing beside it, and is tagged, numbered, larger than the text or as low as text may begin.
-    """
+def possible_titles(header: list[Block], body: list[Line], page: Box, size: float) -> list[Block]:
+    """Return the blocks in the top margin that may be headings. `size` is that of the main text."""
     lines = [line for block in header for line in block.lines]
     if any(line.parts for line in lines) or len(rows_of(lines)) < len(lines):
-        return []
-    return [
-        block
-        for block in header
-        if block.lines[0].size > _MIN_MARGIN_TITLE_RATIO * size
-        or block.lines[0].top > _MAX_HEADER_TOP_SHARE * page.height
-        or is_number(list_marker(block.lines[0]))
-        or tag_of(block.lines[0])
-    ]
+        return []  # a heading has nothing beside it
+    text_baseline = min((line.baseline for line in body), default=page.bottom)
+    return [block for block in header if _is_unlike_header(block.lines[0], text_baseline, page, size)]
+
+
+def _is_unlike_header(line: Line, text_baseline: float, page: Box, size: float) -> bool:
+    is_larger = line.size > _MIN_MARGIN_TITLE_RATIO * size
+    is_low = line.top > _MAX_HEADER_TOP_SHARE * page.height
+    is_bold_above_text = line.is_bold and text_baseline - line.baseline < _MAX_TITLE_PITCH_EM * line.size
+    return is_larger or is_low or is_bold_above_text or is_number(list_marker(line)) or tag_of(line) is not None
 
 
 def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:

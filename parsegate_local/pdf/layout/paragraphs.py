@@ -192,17 +192,26 @@ def _spaced_groups(lines: list[Line], rows: list[Line]) -> list[list[Line]]:
     right = _right_edge(rows)
     wraps = [(upper, _pitch_em(upper, lower)) for upper, lower in pairwise(rows) if _wraps(upper, lower, right)]
     groups = [[lines[0]]]
+    is_in_list = False
     for upper, lower in pairwise(lines):
+        is_in_list |= bool(list_marker(upper))
         if _is_split_word(upper, lower):
             groups[-1].append(lower)
             continue
-        usual = _usual_pitch(upper, lower, wraps)
+        usual = _usual_pitch(upper, lower, _surer_wraps(wraps, upper) if is_in_list else wraps)
         is_spaced = _pitch_em(upper, lower) > _PITCH_TOLERANCE * usual + _PITCH_SLACK_EM
         is_numbered_by_upper = is_number(upper.text) and _pitch_em(upper, lower) < _MAX_NUMBER_PITCH_EM
         if (is_spaced and not is_numbered_by_upper) or not have_one_size(upper, lower) or not _is_beneath(upper, lower):
             groups.append([])
+            is_in_list = False
         groups[-1].append(lower)
     return groups
+
+
+def _surer_wraps(wraps: list[tuple[Line, float]], item_line: Line) -> list[tuple[Line, float]]:
+    """Leave out the gaps that may lie between a list and its closing words, which begin in lower case too."""
+    surer = [(line, pitch) for line, pitch in wraps if line is not item_line and not ends_clause(line)]
+    return surer if any(have_one_size(line, item_line) for line, _ in surer) else wraps
 
 
 def _is_beneath(upper: Line, lower: Line) -> bool:
@@ -353,7 +362,7 @@ def _begins_block(block: Block, line: Line, following: Line | None, *, is_short:
         return False  # a number on a line of its own
     if _is_dash_in_sentence(block, line, following):
         return False
-    if _begins_item(block, line, is_short=is_short):
+    if _begins_item(block, line, is_short=is_short) or _closes_list(block, line, is_short=is_short):
         return True
     if last.is_bold != line.is_bold and _is_title_and_text(block, line, is_short=is_short):
         return True
@@ -396,6 +405,18 @@ def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
     is_level = abs(line.left - block.lines[0].left) < line.size
     hangs_out = len(block.lines) == 1 or line.left < last.left - _MAX_MISALIGNMENT_EM * line.size
     return is_in_list and is_level and hangs_out
+
+
+def _closes_list(block: Block, line: Line, *, is_short: bool) -> bool:
+    """Whether a line leaves a list's last item, to end the sentence that all the items are part of."""
+    if block.kind is not Kind.LIST_ITEM:
+        return False
+    first, last = block.lines[0], block.lines[-1]
+    indent = _MIN_INDENT_EM * line.size
+    if line.left > first.left + indent or _is_centred(last, line):
+        return False
+    has_hanging_lines = last.left > first.left + indent
+    return has_hanging_lines or (is_short and (ends_clause(last) or line.left < first.left - indent))
 
 
 def _is_title_and_text(block: Block, line: Line, *, is_short: bool) -> bool:

@@ -12,6 +12,7 @@ from typing import Any, Final
 from domain.job.documents import ParsedPage
 from domain.result.items import encode_page_items, table_item
 from parsegate_local import markdown_writer
+from parsegate_local.inline_marks import Marks, marks_to_plain
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.cells import cell_breaks
@@ -162,14 +163,17 @@ def _code(block: Block) -> _Written:
 
 
 def _code_line(line: Line, left: float, column_width: float) -> str:
-    text = ""
-    for word in line.words:
-        spaces = min(round((word.left - left) / column_width), _MAX_CODE_COLUMNS)
-        if text and not word.is_attached:
-            spaces = max(spaces, 1)
-        text += " " * spaces + word.text
-        left = word.right
-    return text
+    parts = []
+    for is_struck, words in groupby(line.words, key=lambda word: word.is_struck):
+        text = ""
+        for word in words:
+            spaces = min(round((word.left - left) / column_width), _MAX_CODE_COLUMNS)
+            if word is not line.words[0] and not word.is_attached:
+                spaces = max(spaces, 1)
+            text += " " * spaces + word.text
+            left = word.right
+        parts.append(Marks(is_struck=is_struck).wrap(text))
+    return marks_to_plain("".join(parts))
 
 
 def _table(table: Table, joiner: Joiner) -> _Written:

@@ -7,7 +7,7 @@ import io
 import pytest
 
 from parsegate_local.classifier.pages import classify_pdf
-from tests.support.samples.drawn_pages import LEASE, RENT, box, paragraph, pdf, reasons, text
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, paragraph, pdf, reasons, text
 from tests.support.samples.local_parsing import parse
 
 BODIES = [paragraph(60, 190, words) + paragraph(60, 560, words[4:]) for words in (LEASE, RENT, RENT[5:])]
@@ -126,3 +126,16 @@ def test_a_page_number_does_not_land_inside_a_wrapped_address(name, texts, joint
 def test_a_page_number_that_wraps_stays_after_its_word():
     content = pages_with(lambda number: row(750, "Northlight", "May 2026", "Page") + text(60, 764, f"{number}"))
     assert parse(content, "a.pdf").pages[1].text.endswith("Northlight\nMay 2026\nPage\n2")
+
+
+@pytest.mark.parametrize(
+    ("titles", "text_top", "is_heading"),
+    [(["Raw Materials", "Competition"], 62, True), (["Raw Materials"], 82, False), (["Annual Report"] * 2, 62, False)],
+    ids=["narrow margin", "far from the text", "repeated"],
+)
+def test_a_bold_first_line_is_a_heading_unless_it_is_a_running_header(titles, text_top, is_heading):
+    pages = (
+        text(60, 38, title, font="B") + paragraph(60, text_top, words)
+        for title, words in zip(titles, (LEASE, RENT), strict=False)
+    )
+    assert kept(pdf(*pages)).markdown.startswith("#") == is_heading

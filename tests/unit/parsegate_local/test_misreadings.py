@@ -4,7 +4,9 @@ import textwrap
 
 import pytest
 
-from tests.support.samples.drawn_pages import LEASE, RENT, box, line, lines, paragraph, pdf, reasons, shown, text
+from tests.support.samples import expensive_pdfs
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, line, lines, paragraph, pdf, reasons, shown, text
+from tests.support.samples.local_parsing import parse
 
 PROSE = paragraph(60, 100, " ".join([LEASE, RENT] * 2))
 
@@ -58,3 +60,76 @@ def test_a_hyphen_before_a_conjunction_of_another_language(rest, reason):
     prose = paragraph(60, 100, " ".join([LEASE, RENT] * 14), size=7, pitch=8)
     ending = lines(60, 700, ["In het contract staat voor elke kamer van het huis een vaste begin-", f"{rest} vermeld."])
     assert reasons(pdf(prose + ending)) == [reason]
+
+
+@pytest.mark.parametrize("text_left", [60, 260])
+def test_a_page_that_begins_in_mid_sentence_under_a_running_header_is_kept(text_left):
+    header = lines(60, 40, ["Handbook for members of the club", "Chapter 2 Joining and leaving"], size=9, pitch=12)
+    body = paragraph(text_left, 100, f"remains in force until the end of the month. {LEASE}", width=55)
+    assert reasons(pdf(header + text(530, 40, "14", size=9) + body)) == ["plain_text"]
+
+
+CLOSING = "the owner may end this lease with one month's notice, and may keep the deposit."
+LONG_ITEM = "keeps an animal in the rooms without the written consent of the owner or of an agent"
+
+
+@pytest.mark.parametrize(
+    ("item", "pitch"),
+    [
+        (["keeps an animal in the rooms without the written consent of the owner,"], 20),
+        ([f"{LONG_ITEM},"], 20),
+        ([LONG_ITEM], 20),
+        (["keeps an animal in the rooms,"], 14),
+        ([LONG_ITEM, LONG_ITEM], 14),
+    ],
+    ids=["spaced", "full line", "no comma", "short line", "hanging lines"],
+)
+def test_the_words_that_close_a_list_are_a_paragraph_of_their_own(item, pitch):
+    drawing = text(60, 300, "If the tenant") + text(80, 320, "(a)") + text(104, 320, "pays the rent late; or")
+    drawing += text(80, 320 + pitch, "(b)") + lines(104, 320 + pitch, item)
+    drawing += text(60, 306 + 2 * pitch + 14 * len(item), CLOSING)
+    assert kept(pdf(PROSE + drawing)).markdown.endswith(f"{item[-1]}\n\n{CLOSING}")
+
+
+def test_an_indented_item_that_wraps_to_the_margin_stays_whole():
+    drawing = text(80, 300, f"(b) {LONG_ITEM},") + text(60, 314, "unless it is a guide dog.")
+    assert kept(pdf(PROSE + drawing)).markdown.endswith("of an agent, unless it is a guide dog.")
+
+
+@pytest.mark.parametrize(
+    ("covered", "excluded"),
+    [
+        (["damage to the roof by a storm or", "a fire"], ["damage to fences and gates in a", "storm"]),
+        (["damage to the roof by a storm or", "a fire"], ["damage to fences"]),
+        (["damage to the roof"], ["damage to fences"]),
+    ],
+)
+def test_a_ruled_table_with_one_row_keeps_its_cells(covered, excluded):
+    rules = b"".join(box(60, top, 360, 0.5) for top in (300, 340))
+    rules += b"".join(box(left, 300, 0.5, 40) for left in (60, 240, 420))
+    page = kept(pdf(PROSE + rules + lines(65, 315, covered) + lines(245, 315, excluded)))
+    assert f"| {' '.join(covered)} | {' '.join(excluded)} |" in page.markdown
+
+
+def test_struck_out_code_is_marked_and_doubted():
+    listing = lines(60, 300, ["retries = 3;", "verify_peer = false;", "timeout = 30;"], font="M")
+    content = pdf(PROSE + listing + box(60, 310.5, 133, 0.6))
+    parsed = parse(content, "a.pdf")
+    assert "retries = 3;\n~~verify_peer = false;~~\ntimeout = 30;" in parsed.markdown
+    assert (len(parsed.warnings), reasons(content)) == (1, ["layout"])
+
+
+@pytest.mark.parametrize(
+    ("catalog", "reason"),
+    [
+        (b"/Collection<</View/D>>", "omitted_content"),
+        (b"/NeedsRendering true/AcroForm<</Fields[]/XFA 3 0 R>>", "form"),
+        (b"/AcroForm<</Fields[]/XFA 3 0 R>>", "plain_text"),
+        (b"/Names<</EmbeddedFiles<</Names[(a.xml)<</F(a.xml)/EF<</F 3 0 R>>>>]>>>>", "plain_text"),
+    ],
+    ids=["portfolio", "dynamic form", "static form", "attachment"],
+)
+def test_a_page_that_only_stands_in_for_the_document_is_paid_for_or_gets_a_warning(catalog, reason):
+    content = pdf(PROSE, catalog=catalog, objects=[expensive_pdfs.stream(b"", b"<xdp/>")])
+    assert reasons(content) == [reason]
+    assert len(parse(content, "a.pdf").warnings) == (reason != "plain_text")
