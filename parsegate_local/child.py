@@ -133,7 +133,10 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
         (length,) = LENGTH_PREFIX.unpack(parent.recv(LENGTH_PREFIX.size, socket.MSG_WAITALL))
         return json.loads(parent.recv(length, socket.MSG_WAITALL).decode("utf-8", "surrogatepass"))
 
-    steps = Steps(begin, task.get("suspects", ()), task.get("skipped", ()), ask, task.get("is_helper", False))
+    def report(description: str) -> None:
+        send_message(parent, {"page_error": description})
+
+    steps = Steps(begin, task.get("suspects", ()), task.get("skipped", ()), ask, task.get("is_helper", False), report)
     # This timer counts the CPU time of all threads. Its signal, SIGPROF, ends the process.
     signal.setitimer(signal.ITIMER_PROF, task["limit_s"])
     try:

@@ -2,8 +2,8 @@
 
 Over a Unix socket, the parent sends the document's file descriptor and a JSON task, and the child replies with JSON.
 Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
-its pages, and sends each parsed page. Its standard input is a pipe that closes however the parent ends. The child then
-exits, with any program that it has started.
+its pages, and sends each parsed page and page error. Its standard input is a pipe that closes however the parent ends.
+The child then exits, with any program that it has started.
 A child that shares a long PDF also asks questions, each of which the parent answers; see `parsegate_local.sharing`.
 """
 
@@ -27,6 +27,7 @@ from typing import Any, Final, NamedTuple
 from domain.errors import DocumentRefused, StoreUnavailable
 from domain.system import group_usage
 from parsegate_local.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
+from parsegate_local.steps import log_page_error
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 START_TIMEOUT_S: Final = 60.0
@@ -184,6 +185,8 @@ class Child:
                     pages.append([long_texts.pop(index, field) for index, field in enumerate(response["page"])])
                 elif "step" in response:
                     announced.update(step := response["step"])
+                elif "page_error" in response:
+                    log_page_error(response["page_error"])
                 elif "question" in response:
                     reply = answer(response["question"])
                     self._socket.settimeout(self._stall_s)

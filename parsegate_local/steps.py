@@ -7,6 +7,8 @@ without regard to any other, and it is written with the findings of itself and o
 from __future__ import annotations
 
 import json
+import logging
+import traceback
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
@@ -15,7 +17,15 @@ from typing import Any, Final, Protocol
 
 from domain.job.documents import ParsedPage
 
+logger = logging.getLogger(__name__)
+
 BATCH_PAGES: Final = 25
+_LOGGED_FRAMES: Final = 4
+
+
+def log_page_error(description: str) -> None:
+    """Log what `Steps.page_failed` reports."""
+    logger.warning("The local parser could not read %.500s", description)
 
 
 class BatchReader(Protocol):
@@ -45,6 +55,7 @@ class Steps:
         skipped: pages that exceeded a limit even when read alone.
         ask: calls a method of the parent's `SharedDocument`. None outside a child process.
         is_helper: this child only reads batches for another one.
+        report: takes the description of an error to the log. A child has no log of its own.
     """
 
     begin: Callable[[Sequence[int]], None] = lambda numbers: None
@@ -52,6 +63,13 @@ class Steps:
     skipped: Collection[int] = ()
     ask: Callable[..., Any] | None = None
     is_helper: bool = False
+    report: Callable[[str], None] = log_page_error
+
+    def page_failed(self, number: int, error: Exception) -> None:
+        """Report where an error was raised, since it may be a bug. Its message is left out: it may quote the page."""
+        frames = list(traceback.walk_tb(error.__traceback__))[-_LOGGED_FRAMES:]
+        places = " from ".join(f"{frame.f_globals.get('__name__')}:{line}" for frame, line in reversed(frames))
+        self.report(f"page {number}: {type(error).__name__} in {places}")
 
     def read(self, numbers: Sequence[int], reader: BatchReader) -> Iterator[Any]:
         """Yield the result of each batch, in any order. Together they have every page that is not skipped.

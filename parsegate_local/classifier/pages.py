@@ -111,7 +111,8 @@ class _Classifier:
             self._steps.begin([number])
             try:
                 graphics = judge_graphics(evidence, draft)
-            except PAGE_ERRORS:
+            except PAGE_ERRORS as error:
+                self._steps.page_failed(number, error)
                 continue
             words.learn(draft.lines)
             if draft.is_typeset:
@@ -133,7 +134,8 @@ class _Classifier:
                 try:
                     evidence = examine_page(document, number, fonts)
                     draft = draft_page(evidence, bookmarks[number])
-                except PAGE_ERRORS:
+                except PAGE_ERRORS as error:
+                    self._steps.page_failed(number, error)
                     continue
                 del evidence.glyphs[1:]  # they take most of the memory, and now it only matters that there are some
                 yield number, (evidence, draft)
