@@ -1,12 +1,13 @@
 # Shared by the programs in scripts/ and .ci/run: makes .venv from the lock files. Source it; it needs bash and python3.
 #
 #   ensure_environment LEVEL           .venv with the locked packages and the project: `runtime`, `test` has more, `bench` most
+#   ensure_environment_and_servers LEVEL COMMAND    also the Debian packages that COMMAND prints as missing
 #   install_packages PACKAGE...        Debian packages, when apt-get and root are there
 #
 # PYTHON names another interpreter than python3 (see also prefer_optimised). What pip and apt-get read from the
 # environment is left as it is.
 #
-# scripts/demo and scripts/test --quick also run on macOS, so they may use only bash 3.2 and POSIX tools.
+# The plain scripts/demo and scripts/test --quick also run on macOS, so they may use only bash 3.2 and POSIX tools.
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 venv=$root/.venv
@@ -226,4 +227,51 @@ ensure_environment() { # LEVEL
     wanted_setup "$level" >"$stamp"
   fi
   end_turn
+}
+
+# --- Servers
+
+# Debian starts a service when its package is installed, unless this file forbids it. An existing file is restored.
+policy=/usr/sbin/policy-rc.d
+ours="made by Parsegate's scripts"
+
+keep_services_stopped() {
+  trap restore_services EXIT
+  if [ -e "$policy" ] && ! grep -q "$ours" "$policy"; then mv "$policy" "$policy.parsegate"; fi
+  printf '#!/bin/sh\n# %s\nexit 101\n' "$ours" >"$policy"
+  chmod 755 "$policy"
+}
+
+restore_services() {
+  trap - EXIT
+  rm -f "$policy"
+  if [ -e "$policy.parsegate" ]; then mv "$policy.parsegate" "$policy"; fi
+}
+
+# A user who can't install packages gets the whole list at once, before the slow setup starts.
+refuse_if_missing() { # LEVEL COMMAND
+  local missing
+  read -r -a missing <<<"$("$2")"
+  is_set_up "$1" || has_ensurepip || missing=("$(ensurepip_package)" "${missing[@]}")
+  [ ${#missing[@]} = 0 ] || install_packages "${missing[@]}"
+}
+
+ensure_servers() { # COMMAND
+  local missing
+  [ -n "$("$1")" ] || return 0
+  take_turn /etc/os-release
+  read -r -a missing <<<"$("$1")"
+  if [ ${#missing[@]} != 0 ]; then
+    keep_services_stopped
+    install_packages "${missing[@]}"
+    restore_services
+  fi
+  end_turn
+}
+
+ensure_environment_and_servers() { # LEVEL COMMAND
+  find_python
+  [ "$(id -u)" = 0 ] || refuse_if_missing "$1" "$2"
+  ensure_environment "$1"
+  ensure_servers "$2"
 }

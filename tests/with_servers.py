@@ -17,15 +17,12 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import time
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from types import FrameType
 
-from tests.support.system.orphan_processes import adopt_orphans, end_children
+from tests.support.system.private_run import begin_run, end_run, listen, start_together
 from tests.support.system.servers import Postgres, RabbitMQ, Server, StartFailed, chromium_binary, tail
 
 TEARDOWN_S = 60.0
@@ -48,13 +45,7 @@ TOOLS = {"default": ["curl"], "full": ["nginx", "npm", "pgbouncer", "prometheus"
 """By tier: curl runs the reference's example, npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
 """Playwright's bundled Node.js links to this library, which minimal systems lack."""
-MEMORY, ENOUGH_BYTES = Path("/dev/shm"), 4 * 1024**3
-"""The files of servers and tests go in shared memory when this much is free, so that fsync touches no disk."""
 KINDS: dict[str, type[Server]] = {"PARSEGATE_TEST_AMQP_URL": RabbitMQ, "PARSEGATE_TEST_DATABASE_URL": Postgres}
-
-
-class Interrupted(SystemExit):
-    """A signal came; the exit status is the usual 128 and its number."""
 
 
 def wanted() -> list[type[Server]]:
@@ -83,11 +74,6 @@ def _has_library(name: str) -> bool:
     return True
 
 
-def in_memory() -> Path | None:
-    """A folder in memory with enough room, or None."""
-    return MEMORY if MEMORY.is_dir() and shutil.disk_usage(MEMORY).free > ENOUGH_BYTES else None
-
-
 def temporary_files(folder: Path) -> dict[str, str]:
     """The environment that puts temporary files in `folder`, unless it forbids running the scripts that tests write."""
     if os.statvfs(folder).f_flag & getattr(os, "ST_NOEXEC", 0):
@@ -101,22 +87,10 @@ def say(text: str) -> None:
 
 
 def start(servers: list[Server]) -> None:
-    """Start all at the same time.
-
-    Raises:
-        StartFailed: one did not start.
-    """
+    """Start all servers, and say how long it took."""
     begun = time.monotonic()
     say(f"starting {' and '.join(server.name for server in servers)} (about 15 s)")
-    with ThreadPoolExecutor() as pool:
-        started = [pool.submit(server.start) for server in servers]
-        try:
-            for future in started:
-                future.result()
-        except (StartFailed, Interrupted, OSError):
-            for server in servers:
-                server.stop()
-            raise
+    start_together(servers)
     say(f"servers ready after {time.monotonic() - begun:.0f} s")
 
 
@@ -164,17 +138,6 @@ def run(command: list[str], environment: dict[str, str]) -> int:
     return status if status >= 0 else 128 - status
 
 
-def listen(handler: Callable[[int, FrameType | None], None] | signal.Handlers) -> None:
-    """Handle every signal that asks for an end in the same way."""
-    for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(signum, handler)
-
-
-def interrupt(signum: int, frame: FrameType | None) -> None:
-    """Exit immediately, running every `finally` block."""
-    raise Interrupted(128 + signum)
-
-
 def main(arguments: list[str]) -> int:
     """The command's status, or 1 when a server did not start."""
     parser = argparse.ArgumentParser(prog="tests.with_servers", description="Run a command with private servers.")
@@ -187,10 +150,7 @@ def main(arguments: list[str]) -> int:
     if options.missing:
         print(*missing(["default", *(options.tiers or [])]))
         return 0
-    listen(interrupt)
-    adopt_orphans()
-    folder = Path(tempfile.mkdtemp(prefix="parsegate-test-", dir=in_memory()))
-    folder.chmod(0o711)  # PostgreSQL's own user passes through
+    folder = begin_run("parsegate-test-")
     servers = [kind(folder / kind.name.lower()) for kind in wanted()]
     keep = options.debug
     try:
@@ -202,21 +162,20 @@ def main(arguments: list[str]) -> int:
         say(str(failure))
         return 1
     finally:
-        listen(signal.SIG_IGN)
-        end(servers, show_logs=options.debug)
+        end_run(servers)
+        if options.debug:
+            show_logs(servers)
         if keep:
             say(f"logs are in {folder}")
         else:
             shutil.rmtree(folder, ignore_errors=True)
 
 
-def end(servers: list[Server], *, show_logs: bool) -> None:
-    """Stop all; nothing that this run started is left."""
+def show_logs(servers: list[Server]) -> None:
+    """Print the end of each server's logs."""
     for server in servers:
-        server.stop()
-        for log in server.logs if show_logs else []:
+        for log in server.logs:
             say(f"--- {log}\n{tail(log, 200)}")
-    end_children()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Private RabbitMQ and PostgreSQL servers on free loopback ports, for the tests. Standard library only.
+"""Private RabbitMQ and PostgreSQL servers on free loopback ports, for the tests and the demo. Standard library only.
 
 `scripts/test` starts one of each for the whole run (see `tests.with_servers`). Tests that break servers on purpose
 start their own with `start_rabbitmq` and `start_postgres`.
@@ -30,6 +30,7 @@ from typing import ClassVar, Self
 ROOT = Path(__file__).resolve().parents[3]
 START_DEADLINE_S = 120.0
 STOP_DEADLINE_S = 30.0
+QUIT_DEADLINE_S = 5.0
 PORT_ATTEMPTS = 3
 
 # Erlang sizes tables by the limit of open files: in some containers it is a thousand million.
@@ -376,6 +377,14 @@ class Postgres(Server):
                 if b"still in use" not in ended or time.monotonic() > deadline:
                     raise
                 time.sleep(0.2)
+
+    def _end_processes(self) -> None:
+        # If it is killed, PostgreSQL leaves its shared memory behind. So does initdb.
+        for process in list(self._processes):
+            process.send_signal(signal.SIGQUIT)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(QUIT_DEADLINE_S)
+        super()._end_processes()
 
     def _prepare(self) -> None:
         self.port = free_port()
