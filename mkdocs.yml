@@ -22,6 +22,7 @@ nav:
       - guides/tutorial.md
       - guides/parse-files.md
       - guides/submit.md
+      - guides/pipeline.md
       - guides/apps.md
       - guides/spending.md
       - guides/routing.md

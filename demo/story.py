@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import textwrap
 from http import HTTPStatus
 from typing import Final
 
@@ -18,6 +19,7 @@ LETTER: Final = SAMPLES[0]
 CONTRACT: Final = max(SAMPLES, key=lambda sample: sample.pages)
 TIGHT_BUDGET_USD: Final = "0.20"
 """The contract costs $0.18, so it fits this limit, but not what the other samples have left of it."""
+MESSAGE_COLUMNS: Final = 80
 ORDINARY_PATH: Final = ("submit_document", "check_budget", "upload_file", "start_parse", "ingest_result")
 
 
@@ -91,6 +93,7 @@ def show_budget_wait(pipeline: Pipeline) -> None:
     event = pipeline.wait_for_event(document_id, DEFERRED, PARSED, FAILED)
     print_event(event, CONTRACT.filename)
     _require(event["type"] == DEFERRED, f"{CONTRACT.filename} did not wait for budget.")
+    print(textwrap.indent(textwrap.fill(event["data"]["message"], MESSAGE_COLUMNS), "     "))
     was_sent = event["data"]["job_id"] in pipeline.provider_stats()["by_parsegate_job"]
     _require(not was_sent, f"{CONTRACT.filename} was sent to the provider without budget.")
     _set_budget(pipeline, str(SIMULATOR_BUDGET_USD))

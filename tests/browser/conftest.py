@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from io import BytesIO
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 import pytest
+from PIL import Image
 from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 
 from models.admin.tokens import TokenScope, create_token
@@ -123,3 +125,21 @@ def visit(browser: Browser, gateway: Gateway, request: pytest.FixtureRequest) ->
     yield made
     context.close()
     assert [one for one in made.complaints if not any(words in one for words in made.expected)] == []
+
+
+@pytest.fixture
+def capture(request):
+    """Takes a page's screenshot, after checking that the page has content and fits its window."""
+    folder = request.config.getoption("--screenshots")
+
+    def capture(page, name, *, whole=True):
+        picture = page.screenshot(full_page=whole)
+        assert len(picture) > 10_000
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), name
+        if folder is not None:
+            folder.mkdir(parents=True, exist_ok=True)
+            # Few colours keep the manual's pictures small.
+            small = Image.open(BytesIO(picture)).convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE)
+            small.save(folder / f"{name}-{request.node.callspec.id}.png", optimize=True)
+
+    return capture

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from io import BytesIO
 from typing import Final
 
 import pytest
-from PIL import Image
 
 from domain.settings import Mode
 from models.admin.runtime_settings import set_mode
@@ -20,24 +18,6 @@ LOOKS: Final = [
     for scheme in ("light", "dark")
 ]
 PAGES: Final = ("overview", "budgets", "drifts", "deliveries", "tokens", "service", "dead-letters", "webhooks", "jobs")
-
-
-@pytest.fixture
-def capture(request):
-    """Takes a page's screenshot, after checking that the page has content and fits its window."""
-    folder = request.config.getoption("--screenshots")
-
-    def capture(page, name, *, whole=True):
-        picture = page.screenshot(full_page=whole)
-        assert len(picture) > 10_000
-        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), name
-        if folder is not None:
-            folder.mkdir(parents=True, exist_ok=True)
-            # Few colours keep the manual's pictures small.
-            small = Image.open(BytesIO(picture)).convert("RGB").quantize(256, Image.Quantize.MAXCOVERAGE)
-            small.save(folder / f"{name}-{request.node.callspec.id}.png", optimize=True)
-
-    return capture
 
 
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)

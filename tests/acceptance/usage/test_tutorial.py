@@ -66,10 +66,9 @@ def test_tutorial_commands_work_as_documented(tmp_path: Path) -> None:
     "page", ["README.md", *(f"docs/guides/{name}.md" for name in ("submit", "spending", "routing"))]
 )
 def test_examples_work_against_a_local_trial(page: str, tmp_path: Path) -> None:
-    """LlamaIndex's reader needs an environment of its own, so its example is left out."""
     checkout(tmp_path)
     blocks = [(kind, text) for _, kind, text in blocks_of(Path(page))]
-    skipped = re.compile("parsegate up|--until|llama_parse")
+    skipped = re.compile("parsegate up|--until")
     commands = [text for kind, text in blocks if kind == "bash" and not skipped.search(text)]
     programs = [text for kind, text in blocks if kind == "python" and not skipped.search(text)]
     assert commands or programs
@@ -90,3 +89,11 @@ def test_examples_work_against_a_local_trial(page: str, tmp_path: Path) -> None:
             shell(command.replace("JOB_ID", job["job_id"]).replace("scripts/demo", "true"))
         for program in programs:
             assert "Your household policy" in typed(sys.executable, "-c", program)
+
+
+def test_the_readme_shows_what_its_quote_prints(tmp_path: Path) -> None:
+    checkout(tmp_path)
+    command, shown = re.search(
+        r"^(\S+ quote .*)\n```\n\n```text\n([^`]+)", (ROOT / "README.md").read_text(), re.M
+    ).groups()
+    assert shown in run_in(tmp_path, "bash", "-c", command).stdout

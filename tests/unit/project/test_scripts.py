@@ -367,3 +367,23 @@ def test_the_demo_and_the_quick_tests_need_no_gnu_tools(
     done = library(f"'{checkout}'/scripts/{command}", checkout, PATH=posix_tools, PIP_NO_INDEX="1")
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.split()[-1] == last_word
+
+
+@pytest.mark.parametrize(("arguments", "named"), [("--keep", "--distributed"), ("--distributed --kep", "--kep")])
+def test_the_demo_refuses_wrong_options_before_it_installs(checkout: Path, arguments: str, named: str) -> None:
+    shutil.rmtree(checkout / ".venv")
+    done = library(f"'{checkout}/scripts/demo' {arguments}", checkout)
+    assert done.returncode == 1
+    assert re.fullmatch(f"scripts/demo: .*{named}.*\n", done.stderr)
+
+
+def test_the_distributed_demo_lists_its_missing_packages_before_it_installs(checkout: Path, posix_tools: str) -> None:
+    shutil.rmtree(checkout / ".venv")
+    for name in ("demo", "tests"):
+        (checkout / name).symlink_to(ROOT / name)
+    Path(posix_tools, "id").write_text("#!/bin/sh\necho 1000\n")
+    Path(posix_tools, "id").chmod(0o755)
+    done = library(f"'{checkout}/scripts/demo' --distributed --keep", checkout, PATH=posix_tools)
+    assert done.returncode == 1
+    assert re.fullmatch("scripts/demo: .*apt-get install rabbitmq-server .*curl openssl\n", done.stderr)
+    assert not (checkout / ".venv").exists()
