@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Final
 
 from domain.settings import SIMULATOR_KEY
-from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD
 from tests.support.plan import DEFAULT_PLAN
 from tests.support.system.private_run import begin_run, end_run, start_together
 from tests.support.system.processes import Program, ProgramFailed
 from tests.support.system.servers import ROOT, Postgres, RabbitMQ, free_port, tail
 
 LOOPBACK: Final = "127.0.0.1"
+DAILY_BUDGET_USD: Final = "10"
 
 
 class Deployment:
@@ -92,7 +92,7 @@ class Deployment:
             "PARSEGATE_SECRET_KEY": secrets.token_hex(32),
             "PARSEGATE_SOURCE_ROOTS": str(self.uploads),
             "PARSEGATE_PUBLIC_URL": self.gateway_url,
-            "PARSEGATE_DAILY_BUDGET_USD": str(SIMULATOR_BUDGET_USD),
+            "PARSEGATE_DAILY_BUDGET_USD": DAILY_BUDGET_USD,
             "LLAMA_CLOUD_API_KEY": SIMULATOR_KEY,
             "LLAMA_CLOUD_BASE_URL": self.simulator_url,
         }

@@ -8,11 +8,11 @@ import textwrap
 from http import HTTPStatus
 from typing import Final
 
+from demo.deployment import DAILY_BUDGET_USD
 from demo.pipeline import DemoFailed, Event, Pipeline
 from domain.wire.messages import SUBMIT_EXCHANGE
 from domain.wire.signatures import EVENT_ROUTE, lc_signature
 from parsegate.demo.documents import SAMPLES, Sample
-from parsegate.runtime.simulator import SIMULATOR_BUDGET_USD
 
 PARSED, FAILED, DEFERRED = "document.parsed", "document.failed", "document.deferred"
 LETTER: Final = SAMPLES[0]
@@ -96,7 +96,7 @@ def show_budget_wait(pipeline: Pipeline) -> None:
     print(textwrap.indent(textwrap.fill(event["data"]["message"], MESSAGE_COLUMNS), "     "))
     was_sent = event["data"]["job_id"] in pipeline.provider_stats()["by_parsegate_job"]
     _require(not was_sent, f"{CONTRACT.filename} was sent to the provider without budget.")
-    _set_budget(pipeline, str(SIMULATOR_BUDGET_USD))
+    _set_budget(pipeline, DAILY_BUDGET_USD)
     _finish(pipeline, CONTRACT, document_id)
 
 

@@ -3,12 +3,13 @@
 import os
 import re
 import signal
-import subprocess
 import sys
+from importlib.metadata import packages_distributions
 from pathlib import Path
 
 import httpx
 import pytest
+from packaging.utils import canonicalize_name
 
 from parsegate.demo.documents import SAMPLES
 from tests.support.docs.markdown import blocks_of
@@ -115,16 +116,14 @@ def test_a_signal_during_the_start_leaves_nothing(tmp_path, signum):
 
 @pytest.mark.tier("default")
 def test_the_demo_imports_only_what_the_runtime_installs():
-    program = """
-import sys
-from importlib.metadata import packages_distributions
-before = set(sys.modules)
-import demo.__main__
-providers = packages_distributions()
-print(*{name for module in set(sys.modules) - before for name in providers.get(module, [])})
-"""
-    done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=True)
-    imported = set(done.stdout.lower().replace("_", "-").split())
-    locked = set(re.findall(r"^([\w-]+)==", (ROOT / "requirements/runtime.txt").read_text(), re.MULTILINE))
-    assert "pika" in imported
-    assert imported - locked <= {"parsegate"}
+    locked = re.findall(r"^([\w-]+)==", (ROOT / "requirements/runtime.txt").read_text(), re.MULTILINE)
+    installed = {*locked, "parsegate"}
+    absent = [
+        module
+        for module, distributions in packages_distributions().items()
+        if installed.isdisjoint(map(canonicalize_name, distributions))
+    ]
+    assert "pytest" in absent
+    program = "import sys; sys.modules.update(dict.fromkeys(sys.argv[1:])); import demo.__main__"
+    done = run_in(ROOT, sys.executable, "-c", program, *absent)
+    assert done.returncode == 0, done.stderr

@@ -97,7 +97,8 @@ def check_block(kind, text):
             assert yaml.safe_load(text)
         case "bash":
             subprocess.run(["bash", "-n"], input=text, text=True, check=True, capture_output=True)
-            for line in COMMAND.findall(text.replace("\\\n", " ").replace("JOB_ID", A_JOB)):
+            with_a_job = re.sub(r"\$?JOB_ID", A_JOB, text)
+            for line in COMMAND.findall(with_a_job.replace("\\\n", " ")):
                 check_command(shlex.split(line))
         case _:
             raise ValueError(f"no check for the language {kind}")
