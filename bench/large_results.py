@@ -25,7 +25,7 @@ from bench.kit import Table, is_full
 from bench.memory import MB, status_mb
 from gateway.http import result_child
 from gateway.http.result_bodies import LARGE_BYTES
-from parsegate_local.file_kind import MAX_TEXT_BYTES
+from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES
 from tests.support.gateway_harness import sign
 from tests.support.system.installation import SECRET_KEY
 from tests.support.system.processes import Program

@@ -2,7 +2,7 @@
 
 ``python -m parsegate_local.child DESCRIPTOR MEMORY_BYTES MAX_RESIDENT_BYTES SANDBOX FOLDER``
 
-`parsegate_local.child_handle` starts it and describes the protocol.
+`parsegate_local.process.child_handle` starts it and describes the protocol.
 """
 
 from __future__ import annotations
@@ -30,7 +30,11 @@ from domain.errors import BadSetting, DocumentRefused, RequestRejected, StoreUna
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages
 from domain.system import MemoryGauge, limit_address_space
-from parsegate_local.child_handle import (
+from parsegate_local.estimates.page_count import count_pages
+from parsegate_local.file_types.file_extension import detect_extension
+from parsegate_local.file_types.file_kind import file_kind
+from parsegate_local.pdf.named_file import discard_copies
+from parsegate_local.process.child_handle import (
     LENGTH_PREFIX,
     STOP_SIGNALS,
     Sandbox,
@@ -38,13 +42,9 @@ from parsegate_local.child_handle import (
     send_message,
     send_page,
 )
-from parsegate_local.estimates.page_count import count_pages
-from parsegate_local.file_extension import detect_extension
-from parsegate_local.file_kind import file_kind
-from parsegate_local.pdf.named_file import discard_copies
+from parsegate_local.process.steps import HelperFinished, Steps
 from parsegate_local.sandbox.confine import confine
 from parsegate_local.sandbox.imports import store_bytecode
-from parsegate_local.steps import HelperFinished, Steps
 
 NICENESS: Final = 10
 """Lower the child's priority, so that a document that takes minutes does not delay HTTP requests on the same cores."""
@@ -164,11 +164,11 @@ def _run_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO, st
     # Imported late: most children only count, and the Office and HTML readers take five times as long to load as
     # everything else.
     if task["do"] == "draw":
-        from parsegate_local.page_image import draw_page  # noqa: PLC0415
+        from parsegate_local.previews.page_image import draw_page  # noqa: PLC0415
 
         return {"jpeg": base64.b64encode(draw_page(content, task["page"])).decode()}
     if task["do"] == "render":
-        from parsegate_local.safe_html import render_markdown  # noqa: PLC0415
+        from parsegate_local.previews.safe_html import render_markdown  # noqa: PLC0415
 
         pages, images = json.load(content)
         return {"pages": [render_markdown(markdown, images) for markdown in pages]}

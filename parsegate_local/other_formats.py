@@ -7,13 +7,13 @@ from typing import BinaryIO, Final
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
 from parsegate_local.caveats import collect_caveats
-from parsegate_local.file_kind import FileKind
-from parsegate_local.mail import read_mail
+from parsegate_local.file_types.file_kind import FileKind
+from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.old_word import old_word_warnings
 from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.xml_workbook import read_xml_workbook
-from parsegate_local.text import read_csv, read_html, read_markdown, read_text
-from parsegate_local.text_kind import text_kind
+from parsegate_local.text.mail import read_mail
+from parsegate_local.text.reader import read_csv, read_html, read_markdown, read_text
 
 _REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
     "empty": ("NO_DATA_FOUND_IN_FILE", "The file is empty."),

@@ -8,10 +8,10 @@ from typing import BinaryIO, Final
 from domain.errors import PERMANENT_FAILURES, DocumentRefused
 from domain.job.documents import ParsedDocument
 from domain.job.page_ranges import parse_target_pages
-from parsegate_local.file_kind import file_kind
+from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.pdf.images import read_image
 from parsegate_local.pdf.reader import read_pdf
-from parsegate_local.steps import Steps
+from parsegate_local.process.steps import Steps
 
 _ALL_PAGES: Final = 10**9
 

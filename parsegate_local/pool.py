@@ -28,9 +28,9 @@ from domain.job.documents import PageCount, ParsedDocument, ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import SandboxMode, Settings, validate_settings
 from domain.system import usable_cores
-from parsegate_local.child_handle import Child, ChildDied, Sandbox, resource_limit_error
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
-from parsegate_local.sharing import Abandoned, Cores, SharedDocument
+from parsegate_local.process.child_handle import Child, ChildDied, Sandbox, resource_limit_error
+from parsegate_local.process.sharing import Abandoned, Cores, SharedDocument
 
 logger = logging.getLogger(__name__)
 

@@ -16,8 +16,8 @@ from gateway.http.uploads import Upload
 from gateway.resource import Service
 from gateway.v1.money.page_counts import PageCounter
 from llamaparse.file_names import has_document_extension, with_extension
-from parsegate_local.file_extension import detect_extension
-from parsegate_local.file_kind import HEAD_BYTES, ZIP_MAGIC, FileKind, file_kind, is_source_name
+from parsegate_local.file_types.file_extension import detect_extension
+from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, FileKind, file_kind, is_source_name
 
 DETECTION_WAIT_S: Final = 60.0
 _TEXT_KINDS: Final = frozenset({"text", "markdown", "csv", "html"})

@@ -30,7 +30,7 @@ from gateway.openapi.description import JSON, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.v1.documents.submission import FILE
 from models.admin.tokens import TokenScope
-from parsegate_local.file_kind import MAX_TEXT_BYTES, text_too_large_error
+from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, text_too_large_error
 
 FILENAME: Final = Parameter("X-Filename", str, "The file's name, percent-encoded.", "header")
 

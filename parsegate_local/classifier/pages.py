@@ -15,7 +15,7 @@ from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from parsegate_local.classifier.graphics import ArtworkCounter, Graphics, judge_graphics
 from parsegate_local.classifier.misreadings import has_interrupted_sentence, has_joined_values, has_line_numbers
 from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
-from parsegate_local.file_kind import file_kind
+from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.pdf.bookmarks import read_bookmarks
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, open_pdf
 from parsegate_local.pdf.doubts import Doubt
@@ -23,10 +23,10 @@ from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.stamps import Artwork, read_stamp
-from parsegate_local.pdf.layout.heading_levels import Outline
+from parsegate_local.pdf.layout.headings.levels import Outline
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.placeholders import find_placeholder
-from parsegate_local.steps import Steps
+from parsegate_local.process.steps import Steps
 
 _REASONS: Final = {
     Doubt.OCR_LAYER: PageReason.SCAN,

@@ -12,7 +12,7 @@ from parsegate_local.estimates.html import lay_out_html
 from parsegate_local.estimates.layout import FONT_PT, Layout, parse_number, slide_count
 from parsegate_local.estimates.package import StreamedPackage, resolve
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
-from parsegate_local.xml_stream import CHUNK_BYTES, Attributes, XmlReader
+from parsegate_local.file_types.xml_stream import CHUNK_BYTES, Attributes, XmlReader
 
 EMU_PER_POINT: Final = 12_700
 XML_CELL_BYTES: Final = 25

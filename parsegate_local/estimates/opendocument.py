@@ -9,7 +9,7 @@ from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import FONT_PT, Layout, parse_number, slide_count
 from parsegate_local.estimates.package import StreamedPackage
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
-from parsegate_local.xml_stream import Attributes, XmlReader, read_xml
+from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 
 _LENGTH: Final = re.compile(r"([0-9.]{1,20})(cm|mm|in|pt)")
 _POINTS: Final = {"cm": 72 / 2.54, "mm": 72 / 25.4, "in": 72.0, "pt": 1.0}

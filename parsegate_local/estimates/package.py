@@ -5,8 +5,8 @@ from __future__ import annotations
 import posixpath
 from urllib.parse import unquote
 
-from parsegate_local.archives import Archive
-from parsegate_local.xml_stream import Attributes, XmlReader, read_xml
+from parsegate_local.file_types.archives import Archive
+from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 
 
 class _Elements(XmlReader):

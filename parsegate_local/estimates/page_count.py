@@ -13,7 +13,6 @@ from xml.parsers import expat
 
 from domain.errors import DocumentRefused
 from domain.job.documents import PageCount
-from parsegate_local.archives import ARCHIVE_ERRORS
 from parsegate_local.estimates.html import estimate_epub, estimate_html
 from parsegate_local.estimates.old_office import estimate_old_office
 from parsegate_local.estimates.ooxml import estimate_ooxml
@@ -23,7 +22,8 @@ from parsegate_local.estimates.package import StreamedPackage
 from parsegate_local.estimates.rtf import estimate_rtf
 from parsegate_local.estimates.text import estimate_delimited, estimate_text
 from parsegate_local.estimates.upper_bounds import SPREADSHEET_SUFFIXES, estimate_unreadable
-from parsegate_local.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
+from parsegate_local.file_types.archives import ARCHIVE_ERRORS
+from parsegate_local.file_types.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
 from parsegate_local.pdf.document import count_pdf_pages
 
 MAX_FRAMES: Final = 20_000

@@ -13,7 +13,7 @@ from typing import Final
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import EXTRA_HEADROOM, MAX_PAGE_CHARACTERS, Layout
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
-from parsegate_local.file_kind import detect_bomless_utf16
+from parsegate_local.file_types.file_kind import detect_bomless_utf16
 
 _BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8-sig"),

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import BinaryIO, Final
 
 from domain.job.documents import PageCount
-from parsegate_local.file_kind import FileKind, file_kind, file_size, file_suffix, reject_media
+from parsegate_local.file_types.file_kind import FileKind, file_kind, file_size, file_suffix, reject_media
 
 UNKNOWN_PAGE_BYTES: Final = 2_000
 UNKNOWN_MAX_PAGES: Final = 1_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 import posixpath
 from urllib.parse import unquote
 
-from parsegate_local.encoding import declared_encoding, decode_text
 from parsegate_local.office.package import Package, descendants
+from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.web.soup import parse_html
 from parsegate_local.web.visibility import apply_styles
 

@@ -11,8 +11,8 @@ from typing import Final
 from xml.parsers.expat import ExpatError
 
 from domain.errors import DocumentRefused
+from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 from parsegate_local.office.package import Package, check_element_count
-from parsegate_local.xml_stream import Attributes, XmlReader, read_xml
 
 MAX_EMPTY_CELLS: Final = 2_000_000
 """Those that spans cover, and repeated ones before the last value of a row."""

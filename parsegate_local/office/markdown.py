@@ -15,10 +15,10 @@ from typing import Final
 from anydoc import Block, Inline, List, Note, Table
 
 from domain.job.documents import ParsedPage
-from parsegate_local import markdown_writer
-from parsegate_local.clean_text import clean, plain_table
-from parsegate_local.inline_marks import Marks, marks_to_plain
 from parsegate_local.office.numerals import replace_numerals, write_numeral
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.clean_text import clean, plain_table
+from parsegate_local.writing.inline_marks import Marks, marks_to_plain
 
 TAB: Final = "\ufdd0"
 """A noncharacter that stands in for a tab, which anydoc would turn into a space."""

@@ -10,7 +10,7 @@ from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.symbol_fonts import tick
+from parsegate_local.writing.symbol_fonts import tick
 
 MAX_NUMBER: Final = 9999
 """Larger numbers need further units, and no list has as many items."""

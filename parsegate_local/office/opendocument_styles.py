@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from parsegate_local.inline_marks import Marks, Script
 from parsegate_local.office.package import attribute, child, descendants, local_name
+from parsegate_local.writing.inline_marks import Marks, Script
 
 _FAMILIES: Final = {"p": "paragraph", "h": "paragraph", "span": "text", "table-cell": "table-cell", "table": "table"}
 _TEXT_ELEMENTS: Final = frozenset({"p", "h", "span", "a"})

@@ -13,7 +13,7 @@ from xml.etree.ElementTree import Element, TreeBuilder, tostring
 from xml.parsers import expat
 
 from domain.errors import DocumentRefused
-from parsegate_local.archives import Archive, too_deep_error, xml_parser
+from parsegate_local.file_types.archives import Archive, too_deep_error, xml_parser
 
 MAX_DEPTH: Final = 256
 MAX_ELEMENTS: Final = 2_000_000

@@ -23,14 +23,14 @@ from anydoc import (
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
-from parsegate_local.archives import (
+from parsegate_local.file_types.archives import (
     ARCHIVE_ERRORS,
     MAX_UNPACKED_BYTES,
     Archive,
     broken_archive_error,
     too_deep_error,
 )
-from parsegate_local.file_kind import FileKind, file_size
+from parsegate_local.file_types.file_kind import FileKind, file_size
 from parsegate_local.office.binary_dates import repair_xls_dates, repair_xlsb_dates
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion

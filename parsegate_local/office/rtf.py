@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from parsegate_local.inline_marks import Marks, Script
 from parsegate_local.office.word_runs import MIN_SHIFT_HALF_POINTS
+from parsegate_local.writing.inline_marks import Marks, Script
 
 _FORMATTING: Final = re.compile(rb"\\(?:super|sub|up|dn|v|deleted)(?![a-z])")
 _TOKEN: Final = re.compile(

@@ -14,7 +14,6 @@ from xml.parsers.expat import ExpatError
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
-from parsegate_local.inline_marks import Marks
 from parsegate_local.office.drawing import theme_colours
 from parsegate_local.office.markdown import plain_text, render_page
 from parsegate_local.office.package import (
@@ -28,7 +27,8 @@ from parsegate_local.office.package import (
 )
 from parsegate_local.office.slide_layout import Slide, has_text, kind_of
 from parsegate_local.office.slide_visibility import remove_invisible_text
-from parsegate_local.symbol_fonts import tick
+from parsegate_local.writing.inline_marks import Marks
+from parsegate_local.writing.symbol_fonts import tick
 
 SEPARATOR: Final = "end-of-slide-5f0c1e7a9b3d"
 _SEPARATOR_PART: Final = f"{SEPARATOR}.xml"

@@ -27,7 +27,7 @@ from parsegate_local.office.word_headers import shown_margins
 from parsegate_local.office.word_notes import label_notes
 from parsegate_local.office.word_ruby import restore_ruby_fields
 from parsegate_local.office.word_runs import RunFormatter
-from parsegate_local.symbol_fonts import symbol
+from parsegate_local.writing.symbol_fonts import symbol
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(

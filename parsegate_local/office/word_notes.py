@@ -8,9 +8,9 @@ from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.inline_marks import marked_runs
 from parsegate_local.office.markdown import write_number
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.writing.inline_marks import marked_runs
 
 _REFERENCE: Final = re.compile(rb"noteReference[\s/>]")
 _KINDS: Final = {"footnote": ("fn", "decimal"), "endnote": ("en", "lowerRoman")}

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
-from parsegate_local.inline_marks import Marks, Script
 from parsegate_local.office.markdown import NO_TEXT
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.writing.inline_marks import Marks, Script
 
 MIN_SHIFT_HALF_POINTS: Final = 5
 """Text that is moved by less is only aligned with its neighbours."""

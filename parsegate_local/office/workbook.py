@@ -16,15 +16,15 @@ from anydoc import Document
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
-from parsegate_local import markdown_writer
-from parsegate_local.archives import xml_parser
-from parsegate_local.clean_text import clean, plain_table
-from parsegate_local.inline_marks import Marks, Script, marks_to_plain
+from parsegate_local.file_types.archives import xml_parser
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.sheet_tables import split_sheet
 from parsegate_local.office.sheet_visibility import SheetVisibility, column_number
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.clean_text import clean, plain_table
+from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
+from parsegate_local.writing.sheet_tables import split_sheet
 
 MAX_CELLS: Final = 2_000_000
 """Per workbook. Empty cells count too, up to the last value of each row."""

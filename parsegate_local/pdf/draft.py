@@ -9,7 +9,6 @@ from itertools import groupby
 from typing import Final
 
 from domain.job.documents import ParsedPage
-from parsegate_local.clean_text import clean
 from parsegate_local.pdf.bookmarks import Bookmark
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box, around
@@ -31,6 +30,7 @@ from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.page import write_page
 from parsegate_local.pdf.writing_systems import KANA, RIGHT_TO_LEFT
+from parsegate_local.writing.clean_text import clean
 
 _RIGHT_TO_LEFT: Final = re.compile(f"[{RIGHT_TO_LEFT}]")
 _MAX_RIGHT_TO_LEFT_SHARE: Final = 0.02

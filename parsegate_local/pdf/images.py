@@ -10,13 +10,13 @@ from PIL import Image
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
-from parsegate_local.page_image import IMAGE_ERRORS, IMAGE_NAMES, in_8_bits, on_white, open_image, upright
 from parsegate_local.pdf.document import check_page_count
 from parsegate_local.pdf.engine import OCR_DPI, POINTS_PER_INCH
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ocr.picture import fitting_scale, scaled
 from parsegate_local.pdf.reader import PageReader, damaged_page
-from parsegate_local.steps import Steps
+from parsegate_local.previews.page_image import IMAGE_ERRORS, IMAGE_NAMES, in_8_bits, on_white, open_image, upright
+from parsegate_local.process.steps import Steps
 
 _MAX_SMALL_EDGE_PX: Final = 2048
 """An image has no size in points. One up to this size is taken to have half of `OCR_DPI`."""

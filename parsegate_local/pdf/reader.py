@@ -31,13 +31,13 @@ from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
-from parsegate_local.pdf.layout.heading_levels import Outline
+from parsegate_local.pdf.layout.headings.levels import Outline
 from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable, with_pages
 from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.placeholders import find_placeholder
 from parsegate_local.pdf.second_opinion import found_tables, found_words, undrawn_field_values
-from parsegate_local.steps import Steps
+from parsegate_local.process.steps import Steps
 
 _MAX_WRONG_SHARE: Final = 0.3
 """With more wrong characters, a page's text layer is of no use."""

@@ -10,7 +10,6 @@ from typing import Final
 
 from liteparse.types import AnnotationRect, LayoutBlock
 
-from parsegate_local.clean_text import clean
 from parsegate_local.pdf.engine import Layout
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.blocks import Table
@@ -18,6 +17,7 @@ from parsegate_local.pdf.layout.grids import cell_lines, divide_rows
 from parsegate_local.pdf.layout.markers import may_stand_apart
 from parsegate_local.pdf.layout.rough_words import words_from_boxes
 from parsegate_local.pdf.layout.words import Word
+from parsegate_local.writing.clean_text import clean
 
 _MAX_LABEL_WORDS: Final = 6
 """More words beside a row are a line of prose."""

@@ -6,8 +6,8 @@ import re
 from html import unescape
 from typing import Final
 
-from parsegate_local.clean_text import clean, text_blocks
 from parsegate_local.web.soup import BLOCK_TAGS
+from parsegate_local.writing.clean_text import clean, text_blocks
 
 _ATTRIBUTES: Final = r"""(?:[^<>=]++|=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|=)*+"""
 _INLINE_FILE: Final = re.compile(r"data:(?<=[\"'(=]data:)[\w/+.=;-]{0,200};base64,[\w+/=%\r\n]*+", re.A)

@@ -15,11 +15,11 @@ from bs4 import BeautifulSoup
 from bs4.element import PageElement, Tag
 from markdownify import MarkdownConverter
 
-from parsegate_local import markdown_writer
-from parsegate_local.clean_text import clean
-from parsegate_local.inline_marks import Marks
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS
 from parsegate_local.web.tables import Table, read_table
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.clean_text import clean
+from parsegate_local.writing.inline_marks import Marks
 
 _START: Final = "\ufdeb"
 _END: Final = "\ufdec"

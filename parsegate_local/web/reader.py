@@ -10,15 +10,15 @@ from bs4 import BeautifulSoup
 from bs4.element import PageElement, PreformattedString, Tag
 
 from domain.job.documents import ParsedPage
-from parsegate_local import markdown_writer
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.clean_text import clean, text_blocks
-from parsegate_local.inline_marks import marks_to_plain
 from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
 from parsegate_local.web.markdown import to_markdown
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
 from parsegate_local.web.tables import check_table_sizes, read_table
 from parsegate_local.web.visibility import apply_styles
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.clean_text import clean, text_blocks
+from parsegate_local.writing.inline_marks import marks_to_plain
 
 SMALL_PAGE_CHARACTERS: Final = 4 * 1024 * 1024
 """Such a page is parsed into a tree as it is, which takes about fifty times its size in memory."""

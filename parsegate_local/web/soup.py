@@ -11,7 +11,7 @@ from bs4.element import Tag
 from bs4.exceptions import ParserRejectedMarkup
 
 from domain.errors import DocumentRefused
-from parsegate_local.archives import too_deep_error
+from parsegate_local.file_types.archives import too_deep_error
 
 MAX_DEPTH: Final = 80
 """The maximum tag nesting, because markdownify is recursive. Deeper pages get plain text instead of Markdown."""

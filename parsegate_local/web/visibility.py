@@ -15,11 +15,11 @@ from bs4 import BeautifulSoup
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 from PIL import ImageColor
 
-from parsegate_local.inline_marks import Marks, Script
-from parsegate_local.symbol_fonts import decode_symbols, is_symbol_font
 from parsegate_local.web.css import Stylesheet, length_em
 from parsegate_local.web.gaps import Gaps
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, READING_TAGS
+from parsegate_local.writing.inline_marks import Marks, Script
+from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
 _ROOTS: Final = frozenset({"[document]", "html", "body"})
 """A page that hides these shows them with a script once it has loaded."""

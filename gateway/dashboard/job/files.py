@@ -22,7 +22,7 @@ from gateway.v1.results.artifact_stream import send_attachment
 from models.admin.tokens import Bearer, TokenScope
 from models.storage.store import CHUNK_BYTES
 from models.tables import Document
-from parsegate_local.file_kind import HEAD_BYTES, preview_kind
+from parsegate_local.file_types.file_kind import HEAD_BYTES, preview_kind
 
 
 class JobOriginal(Page):

@@ -26,7 +26,7 @@ from gateway.http.urls import url
 from gateway.v1.results.parts import ResultParts, is_missing_on_fast_tier, open_parts
 from models.storage.store import Store
 from models.tables import Job
-from parsegate_local.file_kind import HEAD_BYTES, preview_kind
+from parsegate_local.file_types.file_kind import HEAD_BYTES, preview_kind
 from parsegate_local.pool import ParserInternalError
 
 PAGES_PER_VIEW: Final = 10

@@ -25,8 +25,7 @@ from llamaparse.simulator.formats.pages import (
     sheet_page,
     table_blocks,
 )
-from parsegate_local.file_kind import file_kind
-from parsegate_local.inline_marks import marks_to_plain
+from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.office.markdown import plain_text, render_page, table_rows
 from parsegate_local.office.opendocument import convert_odp, convert_odt
 from parsegate_local.office.package import Package
@@ -34,6 +33,7 @@ from parsegate_local.office.reader import detect_format, load_package, translate
 from parsegate_local.office.slides import convert_slides, split_slides, visible_slides
 from parsegate_local.office.word import convert_word
 from parsegate_local.office.workbook import read_rows, sheets_in, visible_sheets
+from parsegate_local.writing.inline_marks import marks_to_plain
 
 
 def read_package(path: Path, name: str, options: InputOptions) -> Content:

@@ -30,7 +30,7 @@ from parsegate.cli.parse.selection import (
     is_excluded_argument,
 )
 from parsegate.runtime.data_folder import is_internal
-from parsegate_local.file_kind import file_kind, file_suffix
+from parsegate_local.file_types.file_kind import file_kind, file_suffix
 from parsegate_local.pool import ParserPool
 
 STDIN: Final = "-"

@@ -14,7 +14,7 @@ from typing import BinaryIO, Final
 from domain.errors import RequestRejected
 from llamaparse.file_names import has_document_extension
 from parsegate.cli.formatting import pluralize
-from parsegate_local.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
+from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
 from parsegate_local.pool import ParserInternalError, ParserPool
 
 _CLUTTER_NAMES: Final = (

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate_local.office.package import Package
-from parsegate_local.symbol_fonts import is_symbol_font
+from parsegate_local.writing.symbol_fonts import is_symbol_font
 
 MAX_LOGO_SHARE: Final = 0.03
 """Of a page's area, as in a PDF. A larger picture may be a letterhead or a figure."""

@@ -8,7 +8,7 @@ from typing import BinaryIO, Final
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import NeedsProvider
-from parsegate_local.text import read_csv, read_markdown, read_text
+from parsegate_local.text.reader import read_csv, read_markdown, read_text
 
 _EMBEDDED_PICTURE: Final = re.compile(r"data:image/|<svg\b", re.I)
 _CHANGE_OF_ENCODING: Final = re.compile(rb"\x1b\$(?:[@AB]|[()][A-H])")

@@ -15,11 +15,11 @@ from parsegate_local.classifier.files.web import read_checked_html
 from parsegate_local.classifier.files.word import read_checked_word
 from parsegate_local.classifier.files.workbook import read_checked_workbook
 from parsegate_local.estimates.layout import parse_number
-from parsegate_local.file_kind import FileKind, file_kind, file_suffix
+from parsegate_local.file_types.file_kind import FileKind, file_kind, file_suffix
+from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.package import child
 from parsegate_local.office.reader import load_package, translated_errors
-from parsegate_local.text_kind import text_kind
 
 MAX_WORD_PAGE_CHARACTERS: Final = 12_000
 """Twice what a page of small print holds. A longer one stands for several pages whose breaks were not recorded."""

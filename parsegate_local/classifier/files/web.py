@@ -10,8 +10,8 @@ from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_nothing_lost, names
-from parsegate_local.encoding import declared_encoding, decode_text
-from parsegate_local.text import read_html
+from parsegate_local.text.encoding import declared_encoding, decode_text
+from parsegate_local.text.reader import read_html
 from parsegate_local.web.css import Stylesheet
 from parsegate_local.web.gaps import JOINT
 from parsegate_local.web.reader import unstructured_page

@@ -17,11 +17,11 @@ from parsegate_local.classifier.files.checks import (
     check_links,
     names,
 )
+from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 from parsegate_local.office.package import Package, child, descendants
 from parsegate_local.office.sheet_visibility import style_entries
 from parsegate_local.office.workbook import read_sheets, visible_sheets
-from parsegate_local.symbol_fonts import is_symbol_font
-from parsegate_local.xml_stream import Attributes, XmlReader, read_xml
+from parsegate_local.writing.symbol_fonts import is_symbol_font
 
 _WORKBOOK_LINKS: Final = names(
     "worksheet styles theme sharedStrings calcChain customXml person sheetMetadata workbookmetadata xmlMaps "

@@ -13,11 +13,11 @@ from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.columns import Column, reading_order
 from parsegate_local.pdf.layout.contents import contents_blocks, contents_titles, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
-from parsegate_local.pdf.layout.heading_bookmarks import tag_bookmarked
-from parsegate_local.pdf.layout.heading_looks import find_main_text
-from parsegate_local.pdf.layout.heading_margins import possible_titles, unmark_stationery
-from parsegate_local.pdf.layout.heading_runs import settle_heading_runs
-from parsegate_local.pdf.layout.headings import with_headings
+from parsegate_local.pdf.layout.headings.bookmarks import tag_bookmarked
+from parsegate_local.pdf.layout.headings.looks import find_main_text
+from parsegate_local.pdf.layout.headings.margins import possible_titles, unmark_stationery
+from parsegate_local.pdf.layout.headings.rules import with_headings
+from parsegate_local.pdf.layout.headings.runs import settle_heading_runs
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
 from parsegate_local.pdf.layout.list_depths import mark_list_depths
 from parsegate_local.pdf.layout.margin_columns import margin_columns

@@ -10,10 +10,10 @@ import unicodedata
 from itertools import pairwise
 from typing import Final
 
-from parsegate_local.clean_text import clean
 from parsegate_local.pdf.ink.glyphs import Glyph
 from parsegate_local.pdf.layout.spaces import MIN_SPACE_EM
 from parsegate_local.pdf.writing_systems import RIGHT_TO_LEFT
+from parsegate_local.writing.clean_text import clean
 
 _MAX_LINE_SHIFT_EM: Final = 0.6
 """A glyph whose baseline is further off begins another line."""

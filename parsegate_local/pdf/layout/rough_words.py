@@ -7,10 +7,10 @@ from dataclasses import replace
 from statistics import median
 from typing import Final
 
-from parsegate_local.clean_text import clean
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.words import ASCENT_EM, DESCENT_EM, Word
 from parsegate_local.pdf.style import Font, Style
+from parsegate_local.writing.clean_text import clean
 
 _DESCENDERS: Final = frozenset("gjpqy(),;")
 _SHORT: Final = frozenset("acemnorsuvwxzgpqy.,-:")

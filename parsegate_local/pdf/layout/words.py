@@ -11,12 +11,12 @@ from math import isclose
 from statistics import median
 from typing import Final
 
-from parsegate_local.clean_text import clean
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
 from parsegate_local.pdf.layout.spaces import find_spaces, omits_space_characters
 from parsegate_local.pdf.style import Colour, Font, HeadingTag, Style
 from parsegate_local.pdf.writing_systems import is_east_asian, is_unspaced, without_radicals
+from parsegate_local.writing.clean_text import clean
 
 ASCENT_EM: Final = 0.7
 DESCENT_EM: Final = 0.15

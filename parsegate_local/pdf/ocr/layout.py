@@ -8,7 +8,6 @@ from itertools import accumulate, groupby
 from statistics import median
 from typing import Final
 
-from parsegate_local.clean_text import clean
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.engine import open_engine
 from parsegate_local.pdf.geometry import Box
@@ -23,6 +22,7 @@ from parsegate_local.pdf.ocr.view import scaled_box
 from parsegate_local.pdf.second_opinion import found_tables
 from parsegate_local.pdf.style import Font, Style
 from parsegate_local.pdf.writing_systems import is_unspaced
+from parsegate_local.writing.clean_text import clean
 
 _MAX_SIZE_NOISE: Final = 0.2
 """The estimate of a line's size varies by this share with the letters that the line happens to have."""

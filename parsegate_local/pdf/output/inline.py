@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
-from parsegate_local.inline_marks import Marks, Script, marks_to_plain
 from parsegate_local.pdf.addresses import must_continue
 from parsegate_local.pdf.layout.lines import Line, is_spaced
 from parsegate_local.pdf.layout.words import Word
 from parsegate_local.pdf.output.line_ends import Joiner, Joint, LineEnd
+from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
 
 _WRAP: Final = "\r"
 """A line end that only wraps: a space in running text."""

@@ -11,8 +11,6 @@ from typing import Any, Final
 
 from domain.job.documents import ParsedPage
 from domain.result.items import encode_page_items, table_item
-from parsegate_local import markdown_writer
-from parsegate_local.inline_marks import Marks, marks_to_plain
 from parsegate_local.pdf.geometry import Box, around
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.cells import cell_breaks
@@ -22,6 +20,8 @@ from parsegate_local.pdf.layout.paragraphs import list_marker
 from parsegate_local.pdf.output.inline import RunningText
 from parsegate_local.pdf.output.line_ends import Joiner
 from parsegate_local.pdf.output.lists import Entry, Lists
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.inline_marks import Marks, marks_to_plain
 
 _MARKDOWN_NUMBER: Final = re.compile(r"[0-9]{1,3}[.)]")
 _NUMBER_AT_START: Final = re.compile(r"[0-9]{1,9}[.)](?= )")

@@ -80,7 +80,7 @@ def test_up(start_program, documents, tmp_path):
 
 
 def test_the_child_keeps_to_its_memory_limit(monkeypatch):
-    monkeypatch.setattr("parsegate_local.child_handle.group_usage", lambda leader: [])
+    monkeypatch.setattr("parsegate_local.process.child_handle.group_usage", lambda leader: [])
     with closing(ParserPool(memory_bytes=MEMORY_BYTES)) as pool:
         assert not pool.count(io.BytesIO(packed_catalog(10)), "a.pdf").guessed
         assert pool.count(io.BytesIO(packed_catalog(600)), "a.pdf").guessed

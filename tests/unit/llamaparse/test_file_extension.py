@@ -8,7 +8,7 @@ from llamaparse.file_names import has_document_extension, with_extension
 from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.formats.documents import DocumentReader
 from llamaparse.simulator.formats.pages import UnreadableDocument
-from parsegate_local.file_extension import detect_extension
+from parsegate_local.file_types.file_extension import detect_extension
 from tests.support.samples import office
 
 OPENDOCUMENT = "application/vnd.oasis.opendocument"

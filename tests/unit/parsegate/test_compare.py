@@ -11,7 +11,7 @@ from parsegate.cli.compare.words import read_words
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.savings.files import count_files
 from parsegate.cli.savings.readers import Readers
-from parsegate_local.safe_html import render_markdown
+from parsegate_local.previews.safe_html import render_markdown
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 

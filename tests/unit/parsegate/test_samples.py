@@ -17,7 +17,7 @@ from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument
 from parsegate.demo.documents import SAMPLES, Sample, sample_path
 from parsegate_local.estimates.page_count import count_pages
-from parsegate_local.file_kind import file_kind
+from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.parser import parse_locally
 from parsegate_local.pdfium import PDFIUM_LOCK
 

@@ -8,10 +8,10 @@ from math import cos, radians, sin
 import pytest
 from PIL import Image, ImageDraw, ImageFont
 
-from parsegate_local import steps
 from parsegate_local.classifier.pages import classify_pdf
 from parsegate_local.pdf.ocr.reading import Reading
 from parsegate_local.pdf.ocr.scanner import Scanner
+from parsegate_local.process import steps
 from tests.support.samples import expensive_pdfs
 from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, paragraph, pdf, reasons, text
 from tests.support.samples.local_parsing import parse

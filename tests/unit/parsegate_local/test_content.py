@@ -13,7 +13,7 @@ import pptx
 import pytest
 
 from domain.errors import DocumentRefused
-from parsegate_local import archives
+from parsegate_local.file_types import archives
 from parsegate_local.office import number_formats
 from tests.support.samples.bombs import office, part_of, with_parts
 from tests.support.samples.local_parsing import one_page, parse, refused, saved

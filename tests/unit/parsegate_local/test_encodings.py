@@ -3,7 +3,7 @@
 import pytest
 
 from parsegate_local.caveats import Caveat, collect_caveats
-from parsegate_local.encoding import decode_text
+from parsegate_local.text.encoding import decode_text
 from tests.support.samples.local_parsing import parse
 
 RUSSIAN = "Код;Товар;Цена\n1;Молоко;89\n2;Хлеб ржаной;45\n3;Сахар;70"

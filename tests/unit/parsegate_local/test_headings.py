@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from parsegate_local import steps
 from parsegate_local.classifier.pages import classify_pdf
+from parsegate_local.process import steps
 from tests.support.samples.drawn_pages import LEASE, RENT, lines, paragraph, pdf, text
 from tests.support.samples.local_parsing import parse
 

@@ -11,8 +11,8 @@ from markdown_it import MarkdownIt
 
 from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import page_fields
-from parsegate_local import markdown_writer as writer
-from parsegate_local.inline_marks import Marks
+from parsegate_local.writing import markdown_writer as writer
+from parsegate_local.writing.inline_marks import Marks
 from tests.support.samples.local_parsing import one_page, saved
 from tests.support.samples.routed_files import workbook
 

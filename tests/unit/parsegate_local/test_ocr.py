@@ -16,7 +16,6 @@ from PIL import Image, ImageDraw, ImageFilter, ImageFont, ImageOps
 
 from bench.scan_pages import TEXTS, noise, shadow
 from domain.errors import DocumentRefused
-from parsegate_local.page_image import draw_page
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ocr.layout import draft_scan
 from parsegate_local.pdf.ocr.leaders import restore_leaders
@@ -26,6 +25,7 @@ from parsegate_local.pdf.ocr.scanner import Scan
 from parsegate_local.pdf.ocr.view import View
 from parsegate_local.pdf.tessdata import installed_languages
 from parsegate_local.pool import ParserPool
+from parsegate_local.previews.page_image import draw_page
 from tests.support.samples.local_parsing import SENTENCE, one_page, parse, refused, scan
 from tests.support.samples.scans import HEIC, encoded, photo, scanned_pdf
 from tests.support.waiting import until

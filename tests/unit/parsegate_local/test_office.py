@@ -24,7 +24,7 @@ from hypothesis import strategies as st
 from PIL import Image
 
 from domain.errors import DocumentRefused
-from parsegate_local import archives
+from parsegate_local.file_types import archives
 from parsegate_local.office import workbook as sheets
 from tests.support.samples.documents import make_documents
 from tests.support.samples.local_parsing import one_page, parse, refused, saved

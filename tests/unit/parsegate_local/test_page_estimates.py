@@ -13,8 +13,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from domain.errors import RequestRejected
-from parsegate_local import archives
 from parsegate_local.estimates.page_count import count_pages
+from parsegate_local.file_types import archives
 from tests.support.samples import office as samples
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.office import PARAGRAPH, PHOTO, WORD_BREAK, archive, docx, opendocument, word_text

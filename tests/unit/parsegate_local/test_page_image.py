@@ -10,7 +10,7 @@ import pytest
 from PIL import Image
 
 from domain.errors import DocumentRefused
-from parsegate_local.page_image import draw_page
+from parsegate_local.previews.page_image import draw_page
 from tests.support.samples.local_parsing import refused
 from tests.support.samples.scans import HEIC, encoded
 from tests.support.system.processes import run_in
@@ -20,7 +20,7 @@ import io, json, sys
 sys.modules[sys.argv[1]] = None
 
 from domain.errors import DocumentRefused
-from parsegate_local.page_image import draw_page
+from parsegate_local.previews.page_image import draw_page
 from parsegate_local.parser import parse_locally
 
 def outcome(function, *arguments):

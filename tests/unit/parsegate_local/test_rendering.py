@@ -9,8 +9,8 @@ from fpdf import FPDF
 from PIL import Image
 
 from domain.errors import DocumentRefused
-from parsegate_local.page_image import MAX_HEIGHT_PX, MAX_WIDTH_PX, draw_page
-from parsegate_local.safe_html import MAX_CHARACTERS, render_markdown
+from parsegate_local.previews.page_image import MAX_HEIGHT_PX, MAX_WIDTH_PX, draw_page
+from parsegate_local.previews.safe_html import MAX_CHARACTERS, render_markdown
 from tests.support.samples.hostile_markdown import hostile_markdown
 from tests.support.samples.provider_markdown import FORMULAS, TABLE
 

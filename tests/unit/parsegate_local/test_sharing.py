@@ -11,8 +11,8 @@ from domain.errors import Waiting
 from parsegate_local.classifier.pages import classify_pdf
 from parsegate_local.parser import parse_locally
 from parsegate_local.pool import ParserPool
-from parsegate_local.sharing import Cores, SharedDocument
-from parsegate_local.steps import Steps
+from parsegate_local.process.sharing import Cores, SharedDocument
+from parsegate_local.process.steps import Steps
 from tests.support.samples.local_parsing import pdf_of
 from tests.support.waiting import until
 

@@ -5,9 +5,10 @@ import tarfile
 
 import pytest
 
-from parsegate_local import clean_text, delimited
-from parsegate_local.file_kind import MAX_TEXT_BYTES
+from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES
+from parsegate_local.text import delimited
 from parsegate_local.web import reader
+from parsegate_local.writing import clean_text
 from tests.support.samples.local_parsing import one_page, parse, refused
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from gateway.ocr import open_webui
 from models.tables import Job
-from parsegate_local import child_handle
+from parsegate_local.process import child_handle
 from tests.support.ocr import error_of, inline, pages_of
 
 

@@ -11,7 +11,7 @@ import pypdfium2
 from PIL import Image, ImageOps, JpegImagePlugin
 
 from domain.errors import DocumentRefused
-from parsegate_local.file_kind import HEAD_BYTES, JPEG_MAGIC, preview_kind
+from parsegate_local.file_types.file_kind import HEAD_BYTES, JPEG_MAGIC, preview_kind
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 MAX_WIDTH_PX: Final = 1200

@@ -14,10 +14,10 @@ from itertools import chain, islice
 from typing import Final
 
 from domain.job.documents import ParsedPage
-from parsegate_local import markdown_writer
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.clean_text import plain_table
-from parsegate_local.office.sheet_tables import Row, split_sheet
+from parsegate_local.writing import markdown_writer
+from parsegate_local.writing.clean_text import plain_table
+from parsegate_local.writing.sheet_tables import Row, split_sheet
 
 MAX_LINES: Final = 4_000_000
 """A row takes a few microseconds however short it is, so more would exceed the parser's time limit."""

@@ -4,7 +4,7 @@ Over a Unix socket, the parent sends the document's file descriptor and a JSON t
 Each message has a four-byte length prefix. Before its reply, a parsing child announces each step with the numbers of
 its pages, and sends each parsed page and page error. Its standard input is a pipe that closes however the parent ends.
 The child then exits, with any program that it has started.
-A child that shares a long PDF also asks questions, each of which the parent answers; see `parsegate_local.sharing`.
+A child that shares a long PDF also asks questions, each of which the parent answers; see `sharing`.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from typing import Any, Final, NamedTuple
 
 from domain.errors import DocumentRefused, StoreUnavailable
 from domain.system import group_usage
-from parsegate_local.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
-from parsegate_local.steps import log_page_error
+from parsegate_local.file_types.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
+from parsegate_local.process.steps import log_page_error
 
 LENGTH_PREFIX: Final = struct.Struct(">I")
 START_TIMEOUT_S: Final = 60.0

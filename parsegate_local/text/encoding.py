@@ -12,8 +12,8 @@ from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.encoding_guess import MAX_DAMAGE_IN_LEGACY, count_non_ascii, guess_encoding
-from parsegate_local.file_kind import detect_bomless_utf16, has_few_controls
+from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls
+from parsegate_local.text.encoding_guess import MAX_DAMAGE_IN_LEGACY, count_non_ascii, guess_encoding
 
 MIN_UTF8_CHARACTERS: Final = 5
 """With fewer distinct non-ASCII characters, legacy text can be valid UTF-8 by chance, as 茅台 is in GBK."""

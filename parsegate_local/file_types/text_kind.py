@@ -6,7 +6,7 @@ import re
 from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused
-from parsegate_local.file_kind import FileKind, detect_bomless_utf16, file_suffix, is_source_name
+from parsegate_local.file_types.file_kind import FileKind, detect_bomless_utf16, file_suffix, is_source_name
 
 TextKind = FileKind | Literal["mail", "xml_workbook"]
 

@@ -15,7 +15,7 @@ import nh3
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-from parsegate_local.markup_repair import protect_text, repair_tags, restore_text
+from parsegate_local.previews.markup_repair import protect_text, repair_tags, restore_text
 
 MAX_CHARACTERS: Final = 200_000
 """How much of one page is rendered, not counting inline images."""

@@ -11,8 +11,8 @@ from typing import Final
 
 from parsegate_local.pdf.layout.blocks import Block
 from parsegate_local.pdf.layout.contents import page_number
-from parsegate_local.pdf.layout.heading_looks import Look, MainText, tag_of
-from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted, numbering_of
+from parsegate_local.pdf.layout.headings.looks import Look, MainText, tag_of
+from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted, numbering_of
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import (

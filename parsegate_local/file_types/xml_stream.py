@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import IO, Final
 
-from parsegate_local.archives import too_deep_error, xml_parser
+from parsegate_local.file_types.archives import too_deep_error, xml_parser
 
 CHUNK_BYTES: Final = 1024 * 1024
 MAX_DEPTH: Final = 10_000

@@ -8,7 +8,7 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Kind
-from parsegate_local.pdf.layout.heading_looks import tag_of
+from parsegate_local.pdf.layout.headings.looks import tag_of
 from parsegate_local.pdf.layout.lines import Line, rows_of
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker

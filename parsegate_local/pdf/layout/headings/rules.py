@@ -12,10 +12,10 @@ from itertools import groupby, pairwise
 from typing import Final
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
-from parsegate_local.pdf.layout.heading_levels import MAX_LEVEL
-from parsegate_local.pdf.layout.heading_looks import Look, MainText
-from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted
-from parsegate_local.pdf.layout.heading_pieces import MAX_NAMED_LINES, MAX_SENTENCE_WORDS, Piece, cut_block
+from parsegate_local.pdf.layout.headings.levels import MAX_LEVEL
+from parsegate_local.pdf.layout.headings.looks import Look, MainText
+from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted
+from parsegate_local.pdf.layout.headings.pieces import MAX_NAMED_LINES, MAX_SENTENCE_WORDS, Piece, cut_block
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import (
     ends_clause,

@@ -14,7 +14,7 @@ from html.entities import html5
 from itertools import groupby
 from typing import Final
 
-from parsegate_local.inline_marks import Marks, join_marks, marked_runs, marks_to_markdown, marks_to_plain
+from parsegate_local.writing.inline_marks import Marks, join_marks, marked_runs, marks_to_markdown, marks_to_plain
 
 _MARKUP_START: Final = "\ufded"
 _MARKUP_END: Final = "\ufdee"

@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import Final, TypeGuard
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
-from parsegate_local.pdf.layout.heading_looks import tag_of
+from parsegate_local.pdf.layout.headings.looks import tag_of
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import have_one_size, list_marker

@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused, RequestRejected
-from parsegate_local.archives import Archive
+from parsegate_local.file_types.archives import Archive
 
 FileKind = Literal[
     "empty", "pdf", "image", "tiff", "html", "markdown", "csv", "text", "docx", "xlsx", "pptx", "old_office", "unknown"

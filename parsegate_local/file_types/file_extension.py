@@ -9,8 +9,8 @@ from typing import BinaryIO, Final
 import olefile
 
 from domain.errors import DocumentRefused
-from parsegate_local.archives import ARCHIVE_ERRORS, Archive
-from parsegate_local.file_kind import HEAD_BYTES, file_kind
+from parsegate_local.file_types.archives import ARCHIVE_ERRORS, Archive
+from parsegate_local.file_types.file_kind import HEAD_BYTES, file_kind
 
 _BY_KIND: Final[Mapping[str, str]] = {
     "pdf": "pdf",

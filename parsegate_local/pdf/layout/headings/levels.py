@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
-from parsegate_local.pdf.layout.heading_looks import is_in_capitals, tag_of
-from parsegate_local.pdf.layout.heading_numbers import Numbering, is_dotted, numbering_of
+from parsegate_local.pdf.layout.headings.looks import is_in_capitals, tag_of
+from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted, numbering_of
 from parsegate_local.pdf.layout.lines import Line
 
 MAX_LEVEL: Final = 6

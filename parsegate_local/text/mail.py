@@ -12,10 +12,10 @@ from typing import BinaryIO, Final
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
-from parsegate_local.clean_text import clean, text_page
-from parsegate_local.encoding import declared_encoding, decode_text
-from parsegate_local.text import read_all
+from parsegate_local.text.encoding import declared_encoding, decode_text
+from parsegate_local.text.reader import read_all
 from parsegate_local.web.reader import html_page
+from parsegate_local.writing.clean_text import clean, text_page
 
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})

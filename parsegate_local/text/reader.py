@@ -11,11 +11,11 @@ from typing import BinaryIO, Final
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
-from parsegate_local.clean_text import clean, text_page
-from parsegate_local.delimited import table_page
-from parsegate_local.encoding import declared_encoding, decode_text, source_encoding
-from parsegate_local.file_kind import MAX_TEXT_BYTES, file_size, file_suffix, text_too_large_error
+from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_size, file_suffix, text_too_large_error
+from parsegate_local.text.delimited import table_page
+from parsegate_local.text.encoding import declared_encoding, decode_text, source_encoding
 from parsegate_local.web.reader import html_page
+from parsegate_local.writing.clean_text import clean, text_page
 
 MAX_TEXT_PAGES: Final = 20_000
 

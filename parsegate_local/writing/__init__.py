@@ -1,0 +1,1 @@
+"""Writes what any reader found as Markdown and as plain text."""
