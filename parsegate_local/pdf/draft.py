@@ -93,7 +93,7 @@ class Draft:
         self.parts = self.arrangement.parts
         self.doubts |= self.arrangement.doubts
 
-    def confine(self, body: Box) -> None:
+    def set_body(self, body: Box) -> None:
         """Take what lies above and below `body` for a running header and footer, which raise no doubt."""
         self.body = body
         verified = {grid.table for grid in self.grids if grid.is_verified}
@@ -154,11 +154,11 @@ def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:
     return draft
 
 
-def confine_drafts(drafts: Mapping[int, Draft]) -> None:
+def set_running_lines_apart(drafts: Mapping[int, Draft]) -> None:
     """Set the running headers and footers of some pages apart from their text. The keys are the pages' numbers."""
     pages = {number: (draft.page, draft.arrangement.lines) for number, draft in drafts.items()}
     for number, body in find_bodies(pages).items():
-        drafts[number].confine(body)
+        drafts[number].set_body(body)
 
 
 def _has_ruby(words: list[Word]) -> bool:

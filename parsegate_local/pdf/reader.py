@@ -24,7 +24,7 @@ from parsegate_local.pdf.document import (
     share_of_ink,
 )
 from parsegate_local.pdf.doubts import Doubt
-from parsegate_local.pdf.draft import Draft, confine_drafts, draft_page
+from parsegate_local.pdf.draft import Draft, draft_page, set_running_lines_apart
 from parsegate_local.pdf.engine import Engine, Layout, open_engine
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
@@ -228,7 +228,7 @@ class _Batches:
                     self._failed.append(damaged_page(number))
         # OCR does not give the same places and sizes twice, so its pages are not compared with each other.
         typeset = {number: draft for number, draft in self._drafts.items() if draft.is_typeset}
-        confine_drafts(typeset)
+        set_running_lines_apart(typeset)
         outline = Outline()
         for draft in typeset.values():
             outline.learn(draft.parts)

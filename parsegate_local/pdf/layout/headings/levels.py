@@ -88,12 +88,12 @@ class Outline:
         suggested: defaultdict[_Style, Counter[int]] = defaultdict(Counter)
         for (style, level), count in self._uses.items():
             suggested[completed[style]][level] += count
-        named = {whole for style, whole in completed.items() if style.tag_level or style.numbering != Numbering.NONE}
+        outlined = {completed[style] for style in completed if style.tag_level or style.numbering != Numbering.NONE}
         numbered = {style for style in completed if style.numbering == Numbering.ARABIC}
         ordered = {style: suggested[style] for style in sorted(suggested, key=lambda style: _rank(style, numbered))}
-        levels = _levels_in_order(ordered, named, heeds_sizes=True)
+        levels = _levels_in_order(ordered, outlined, heeds_sizes=True)
         if max(levels.values(), default=0) > MAX_LEVEL:
-            levels = _levels_in_order(ordered, named, heeds_sizes=False)
+            levels = _levels_in_order(ordered, outlined, heeds_sizes=False)
         return {style: levels[whole] for style, whole in completed.items()}
 
 
@@ -124,18 +124,19 @@ def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style]:
 
 
 def _levels_in_order(
-    suggested: Mapping[_Style, Counter[int]], named: set[_Style], *, heeds_sizes: bool
+    suggested: Mapping[_Style, Counter[int]], outlined: set[_Style], *, heeds_sizes: bool
 ) -> dict[_Style, int]:
     """Return each style's level. With `heeds_sizes`, levels are left free for larger headings on other pages.
 
     Args:
-        named: the styles of numbered or tagged headings, which are a rank of the outline however rare they are.
+        outlined: the styles of numbered or tagged headings, which are a rank of the outline however rare they are.
     """
     levels: dict[_Style, int] = {}
     highest_free = 1
     for style, counts in suggested.items():
         level = max(counts.most_common(1)[0][0], highest_free) if heeds_sizes else highest_free
-        if not levels or style in named or counts.total() > 1 or len(suggested) <= _MAX_TRUSTED_STYLES:
+        is_stray = counts.total() <= 1 and style not in outlined and len(suggested) > _MAX_TRUSTED_STYLES
+        if not levels or not is_stray:
             highest_free = level + 1
         levels[style] = level
     return levels

@@ -52,7 +52,8 @@ def _is_unlike_header(line: Line, text_baseline: float, page: Box, size: float) 
     is_larger = line.size > _MIN_MARGIN_TITLE_RATIO * size
     is_low = line.top > _MAX_HEADER_TOP_SHARE * page.height
     is_bold_above_text = line.is_bold and text_baseline - line.baseline < _MAX_TITLE_PITCH_EM * line.size
-    return is_larger or is_low or is_bold_above_text or is_number(list_marker(line)) or tag_of(line) is not None
+    is_tagged_or_numbered = tag_of(line) is not None or is_number(list_marker(line))
+    return is_larger or is_low or is_bold_above_text or is_tagged_or_numbered
 
 
 def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:
@@ -66,7 +67,8 @@ def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:
         is_letterhead = block is blocks[0] and following is not None and _is_letterhead(following, page)
         is_page_number = _PAGE_NUMBER.fullmatch(line.text) is not None
         is_signature = index > 0 and _is_signature(blocks[index - 1], blocks[index + 1 :])
-        if is_footer or is_letterhead or is_signature or is_page_number or not body.holds(line):
+        is_running = is_footer or is_page_number or not body.holds(line)
+        if is_running or is_letterhead or is_signature:
             block.kind = Kind.LIST_ITEM if list_marker(block.lines[0]) else Kind.PARAGRAPH
             block.level = 0
 

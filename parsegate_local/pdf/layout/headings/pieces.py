@@ -15,11 +15,7 @@ from parsegate_local.pdf.layout.headings.looks import Look, MainText, tag_of
 from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted, numbering_of
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_number
-from parsegate_local.pdf.layout.paragraphs import (
-    ends_sentence,
-    list_marker,
-    would_have_fitted,
-)
+from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker, would_have_fitted
 
 MAX_NAMED_LINES: Final = 5
 """In a narrow column, for a title that has a tag or a number such as "2.1"."""
@@ -54,9 +50,17 @@ class Piece:
         return self.numbering != Numbering.NONE
 
     @property
+    def is_tagged(self) -> bool:
+        return self.tag_level is not None
+
+    @property
+    def is_tagged_or_numbered(self) -> bool:
+        return self.is_tagged or self.is_numbered
+
+    @property
     def is_named(self) -> bool:
         """Whether a tag or a number such as "2.1" suggests a heading."""
-        return self.tag_level is not None or (is_dotted(self.numbering) and self.has_capital)
+        return self.is_tagged or (is_dotted(self.numbering) and self.has_capital)
 
     @property
     def title(self) -> str:
@@ -123,15 +127,17 @@ def _may_part(upper: Line, lower: Line, right: float, main: MainText) -> bool:
     if lower.text[0].islower():
         return False
     is_ended = would_have_fitted(upper, lower, right)
-    if tag_of(upper) is not tag_of(lower) and (is_ended or not (tag_of(upper) and tag_of(lower))):
+    are_both_tagged = tag_of(upper) and tag_of(lower)
+    if tag_of(upper) is not tag_of(lower) and (is_ended or not are_both_tagged):
         return True
     if not is_ended and not ends_sentence(upper):
         return False
     upper_look = main.look_of(upper)
     lower_look = main.look_of(lower)
     if upper_look & lower_look & (Look.BOLD | Look.LARGER):
-        return Look.CAPITALS in upper_look and Look.CAPITALS not in lower_look and not _is_centred(upper, lower)
-    return upper_look != lower_look or (is_ended and numbering_of(upper.text) != Numbering.NONE)
+        return Look.CAPITALS in upper_look & ~lower_look and not _is_centred(upper, lower)
+    is_numbered_title = is_ended and numbering_of(upper.text) != Numbering.NONE
+    return upper_look != lower_look or is_numbered_title
 
 
 def _is_centred(upper: Line, lower: Line) -> bool:

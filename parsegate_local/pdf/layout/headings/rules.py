@@ -17,12 +17,7 @@ from parsegate_local.pdf.layout.headings.looks import Look, MainText
 from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted
 from parsegate_local.pdf.layout.headings.pieces import MAX_NAMED_LINES, MAX_SENTENCE_WORDS, Piece, cut_block
 from parsegate_local.pdf.layout.markers import is_number
-from parsegate_local.pdf.layout.paragraphs import (
-    ends_clause,
-    ends_sentence,
-    have_one_size,
-    list_marker,
-)
+from parsegate_local.pdf.layout.paragraphs import ends_clause, ends_sentence, have_one_size, list_marker
 
 _MIN_SIZE_RATIO: Final = 1.15
 """To the main text. Type this much larger is a heading even if it is not bold: 14 points on 12."""
@@ -47,16 +42,16 @@ _MAX_GAP_EM: Final = 3.0
 _STOPS: Final = (".", "!", "。", "！")
 _CLEAR_LOOKS: Final = Look.BOLD | Look.UNDERLINED | Look.COLOURED
 _LINK_LOOK: Final = Look.UNDERLINED | Look.COLOURED
-_CAPTION: Final = re.compile(
-    r"(?:fig(?:ure|\.)?|table|chart|diagram|graph|abb\.|tabelle) ?(?-i:[A-Z]*[.-]?)[\d:]|source:", re.I
+_NO_TITLE: Final = re.compile(
+    r"^(?:(?:fig(?:ure|\.)?|table|chart|diagram|graph|abb\.|tabelle) ?(?-i:[A-Z]*[.-]?)[\d:]|source:)"
+    r"|___|^\([^()]*\)$|[,;]\Z",
+    re.I,
 )
-_NO_TITLE: Final = re.compile(r"___|^\([^()]*\)$")
-"""A blank to fill in, or a remark in brackets."""
+"""A caption, a blank to fill in, a remark in brackets, or a part of a sentence."""
 _PLAIN_TITLE: Final = re.compile(r"(?!Dear )[^\d.:]+")
 """No salutation, date, sentence or label."""
 _ADDRESS_OR_VALUE: Final = re.compile(r"://|www\.|\w@\w|^[^:]+: .*\d")
 """A web or email address, or a label with its figure."""
-
 
 _Neighbour = Piece | Block | Table | None
 
@@ -105,16 +100,21 @@ def _blocks(part: Block | Table, pieces: list[Piece], main: MainText) -> list[Bl
 def _may_be_title(piece: Piece) -> bool:
     text = piece.text
     max_lines = MAX_NAMED_LINES if piece.is_named else _MAX_LINES
-    if len(piece.lines) > max_lines or len(text) > _MAX_CHARACTERS or sum(map(str.isalpha, text)) < 2:
+    is_too_long = len(piece.lines) > max_lines or len(text) > _MAX_CHARACTERS
+    if is_too_long or sum(map(str.isalpha, text)) < 2:
         return False
-    has_bullet = list_marker(piece.lines[0]) and not is_number(list_marker(piece.lines[0]))
-    if has_bullet or _CAPTION.match(text) or _NO_TITLE.search(text) or text[-1] in ",;":
+    marker = list_marker(piece.lines[0])
+    has_bullet = marker and not is_number(marker)
+    if has_bullet or _NO_TITLE.search(text) or _is_stressed_sentence(piece):
         return False
-    is_cut = len(piece.lines) < len(piece.block.lines)
-    if is_cut and piece.tag_level is None and text.endswith(_STOPS) and not piece.is_numbered:
-        return False  # a stressed sentence of its paragraph
-    is_tagged_name = piece.tag_level is not None and bool(piece.look) and not ends_clause(piece.lines[-1])
+    is_tagged_name = piece.is_tagged and bool(piece.look) and not ends_clause(piece.lines[-1])
     return is_tagged_name or not (text[0].islower() and piece.title.split()[0].islower())
+
+
+def _is_stressed_sentence(piece: Piece) -> bool:
+    """Whether it is a sentence of a longer paragraph, which only its type sets apart."""
+    is_cut = len(piece.lines) < len(piece.block.lines)
+    return is_cut and piece.text.endswith(_STOPS) and not piece.is_tagged_or_numbered
 
 
 def _stands_out(piece: Piece, main: MainText) -> bool:
@@ -122,64 +122,66 @@ def _stands_out(piece: Piece, main: MainText) -> bool:
     first = piece.lines[0]
     text = piece.text.rstrip('"”’')
     is_short = len(text) <= _MAX_SAME_SIZE_CHARACTERS
+    has_few_words = len(text.split()) <= MAX_SENTENCE_WORDS
+    is_bold = Look.BOLD in piece.look
     if first.size >= _MIN_SIZE_RATIO * main.size:
         # Where notes or a table fill the page, its own sentences are larger than the main text.
-        is_display = Look.BOLD in piece.look or first.size >= _MIN_TITLE_RATIO * main.size
-        is_sentence = text.endswith((".", ":")) and len(text.split()) > MAX_SENTENCE_WORDS
-        return not is_sentence or (is_short and is_display) or piece.is_in_title_case
+        is_display = is_short and (is_bold or first.size >= _MIN_TITLE_RATIO * main.size)
+        is_sentence = text.endswith((".", ":")) and not has_few_words
+        return not is_sentence or is_display or piece.is_in_title_case
     if len(first.parts) > 2 or piece.is_contents_entry or piece.runs_in:
         return False
-    if Look.BOLD in piece.look and first.size >= _MIN_BOLD_RATIO * main.size:
+    if is_bold and first.size >= _MIN_BOLD_RATIO * main.size:
         if text.endswith(":"):
             return is_short and not piece.leads_in
         if text.endswith("."):
-            return is_short and (len(text.split()) <= MAX_SENTENCE_WORDS or piece.is_in_title_case)
-        return is_short or piece.tag_level is not None or text.endswith("?") or piece.is_in_title_case
-    if not piece.is_named or ends_clause(piece.lines[-1]):
-        return False
-    return Look.BOLD in piece.look or (is_short and bool(piece.look & ~Look.OTHER_FONT))
+            return is_short and (has_few_words or piece.is_in_title_case)
+        is_worded_as_title = text.endswith("?") or piece.is_in_title_case
+        return is_short or piece.is_tagged or is_worded_as_title
+    is_set_apart = is_bold or (is_short and bool(piece.look & ~Look.OTHER_FONT))
+    return piece.is_named and is_set_apart and not ends_clause(piece.lines[-1])
 
 
 def _heads(piece: Piece, before: _Neighbour, after: _Neighbour, main: MainText, *, is_in_text: bool) -> bool:
     """Whether a title that does not stand out is a heading, because it differs from the text that it introduces."""
-    first = piece.lines[0]
-    if first.size < _MIN_SMALL_RATIO * main.size and piece.tag_level is None:
-        return False
-    if _are_alike(piece, before) or _are_alike(piece, after) or not _introduces(piece, after):
-        return False
-    if piece.runs_in and piece.tag_level is None:
+    is_unlike_neighbours = not _are_alike(piece, before) and not _are_alike(piece, after)
+    if not is_unlike_neighbours or not _introduces(piece, after):
         return False
     if len(piece.text) > _MAX_SAME_SIZE_CHARACTERS or piece.is_contents_entry or _is_clause(piece):
         return False
-    return piece.tag_level is not None or _looks_like_heading(piece, before, after, is_in_text=is_in_text)
+    if piece.is_tagged:
+        return True
+    is_note = piece.lines[0].size < _MIN_SMALL_RATIO * main.size
+    return not is_note and not piece.runs_in and _looks_like_heading(piece, before, after, is_in_text=is_in_text)
 
 
 def _looks_like_heading(piece: Piece, before: _Neighbour, after: _Neighbour, *, is_in_text: bool) -> bool:
     """Whether the look or the number of an untagged title is that of a heading. A fainter one takes more signs."""
     first = piece.lines[0]
-    if _ADDRESS_OR_VALUE.search(piece.text) or len(first.parts) > 1 + piece.is_numbered:
-        return False
-    if _LINK_LOOK in piece.look and not (piece.is_named or list_marker(first)):
+    is_row = len(first.parts) > 1 + piece.is_numbered
+    is_link = _LINK_LOOK in piece.look and not (piece.is_named or list_marker(first))
+    if is_row or is_link or _ADDRESS_OR_VALUE.search(piece.text):
         return False
     if piece.look & _CLEAR_LOOKS:
         return is_in_text or Look.UNDERLINED in piece.look or piece.is_numbered
     if len(piece.lines) > 1 or len(piece.text) > _MAX_FAINT_CHARACTERS:
         return False
+    has_faint_sign = bool(piece.look) or _is_plain_title(piece, after)
     if piece.is_numbered:
-        return piece.has_capital and (bool(piece.look) or is_dotted(piece.numbering) or _is_plain_title(piece, after))
+        return piece.has_capital and (has_faint_sign or is_dotted(piece.numbering))
     # Under a title, such a line is its subtitle, author or date.
-    is_after_text = not isinstance(before, Piece) or ends_sentence(before.lines[-1])
-    if not (is_in_text and is_after_text and piece.text[0].isupper()):
-        return False
-    return bool(piece.look) or _is_plain_title(piece, after)
+    is_after_text = is_in_text and (not isinstance(before, Piece) or ends_sentence(before.lines[-1]))
+    return has_faint_sign and is_after_text and piece.text[0].isupper()
 
 
 def _is_thesis(piece: Piece, after: _Neighbour) -> bool:
     """Whether a bold sentence heads the paragraph that explains it, as in a court's opinion or a list of risks."""
-    if Look.BOLD not in piece.look or Look.CAPITALS in piece.look or ":" in piece.text or ". " in piece.title:
+    if Look.BOLD not in piece.look or Look.CAPITALS in piece.look:
         return False
-    is_sentence = piece.text.endswith(".") and len(piece.lines) == len(piece.block.lines)
-    return is_sentence and _may_be_title(piece) and _is_prose(after) and _introduces(piece, after)
+    has_inner_stop = ":" in piece.text or ". " in piece.title
+    is_one_sentence = piece.text.endswith(".") and not has_inner_stop and len(piece.lines) == len(piece.block.lines)
+    heads_prose = _is_prose(after) and _introduces(piece, after)
+    return is_one_sentence and heads_prose and _may_be_title(piece)
 
 
 def _is_plain_title(piece: Piece, after: _Neighbour) -> bool:
@@ -204,18 +206,18 @@ def _is_clause(piece: Piece) -> bool:
     is_marked = bool(piece.look & _CLEAR_LOOKS)
     if piece.text.endswith("?"):
         is_item = piece.is_numbered and not is_marked
-        return piece.tag_level is None and (is_item or not piece.look)
+        return not piece.is_tagged and (is_item or not piece.look)
     if piece.text.endswith(":") and is_marked:
         return piece.leads_in
-    is_named = piece.tag_level is not None or (piece.is_numbered and (is_marked or is_dotted(piece.numbering)))
-    return not (is_named and piece.is_in_title_case)
+    has_section_number = piece.is_numbered and (is_marked or is_dotted(piece.numbering))
+    return not (piece.is_in_title_case and (piece.is_tagged or has_section_number))
 
 
 def _are_alike(piece: Piece, other: _Neighbour) -> bool:
     """Whether two neighbours are set alike, as the items of a list or a run of clauses are."""
     if not isinstance(other, Piece) or (piece.look, piece.tag_level) != (other.look, other.tag_level):
         return False
-    if not piece.look and piece.tag_level is None and not piece.is_numbered:
+    if not piece.look and not piece.is_tagged_or_numbered:
         return False  # any text is like it
     return piece.numbering == other.numbering and have_one_size(piece.lines[0], other.lines[0])
 
@@ -229,13 +231,13 @@ def _introduces(piece: Piece, after: _Neighbour) -> bool:
     if not 0 < following.baseline - last.baseline < (_MAX_GAP_EM + 1) * last.size:
         return False
     if not isinstance(after, Piece):
-        return piece.tag_level is not None or piece.is_numbered
+        return piece.is_tagged_or_numbered
     if after.is_heading:
-        is_named = piece.tag_level is not None or piece.is_numbered or Look.CAPITALS in piece.look
-        return is_named and (following.size <= last.size or piece.tag_level is not None)
+        may_rank_higher = following.size <= last.size and (piece.is_numbered or Look.CAPITALS in piece.look)
+        return piece.is_tagged or may_rank_higher
     if list_marker(following):
         return True
-    is_text = following.width > _MIN_TEXT_WIDTH_EM * following.size or piece.tag_level is not None
+    is_text = following.width > _MIN_TEXT_WIDTH_EM * following.size or piece.is_tagged
     return is_text and not following.text[0].islower()
 
 

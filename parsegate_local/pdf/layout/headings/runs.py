@@ -34,12 +34,14 @@ def settle_heading_runs(parts: list[Block | Table]) -> list[Block | Table]:
     for index, part in enumerate(parts):
         if _is_heading(part) and settled and _is_heading(last := settled[-1]):
             is_spaced = _is_spaced(last) and _is_spaced(part)
-            if _is_number(last) or (is_spaced and (_is_division_of(last, part) or _wraps_into(last, part))):
+            is_one_title = is_spaced and (_is_division_of(last, part) or _wraps_into(last, part))
+            if is_one_title or _is_number(last):
                 last.lines += part.lines
                 last.level = min(last.level, part.level)
                 continue
             heads_nothing = any(map(_is_heading, parts[index + 1 : index + 2]))
-            if is_spaced and (_is_dateline(last, part) or (heads_nothing and _is_value(last, part))):
+            is_detail = _is_dateline(last, part) or (heads_nothing and _is_value(last, part))
+            if is_spaced and is_detail:
                 part.kind = Kind.PARAGRAPH
                 part.level = 0
         settled.append(part)
@@ -58,9 +60,11 @@ def _unmark_labels(parts: list[Block | Table]) -> None:
 
 def _label_look(part: Block | Table) -> tuple[object, ...] | None:
     """Return a key that the labels of one stack share, or None if the part cannot be a label."""
-    if not _is_heading(part) or not _is_unnumbered(part) or tag_of(part.lines[0]) or part.lines[-1].text.endswith("?"):
+    if not _is_heading(part) or not _is_unnumbered(part):
         return None
     line = part.lines[0]
+    if tag_of(line) or part.lines[-1].text.endswith("?"):
+        return None
     word = line.words[0]
     return round(line.left), word.style, word.colour, word.is_underlined, line.text.isupper()
 
