@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import BinaryIO, Final
+from typing import BinaryIO
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
@@ -14,10 +14,6 @@ from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.xml_workbook import read_xml_workbook
 from parsegate_local.text.mail import read_mail
 from parsegate_local.text.reader import read_csv, read_html, read_markdown, read_text
-
-_REFUSALS: Final[dict[FileKind, tuple[str, str]]] = {
-    "empty": ("NO_DATA_FOUND_IN_FILE", "The file is empty."),
-}
 
 
 def read_other_format(
@@ -49,8 +45,7 @@ def _read(
         case "text":
             return _filter_pages(read_text(content, charset), select_pages)
         case _:
-            reason, message = _REFUSALS[kind]
-            raise DocumentRefused(message, reason=reason)
+            raise DocumentRefused("The file is empty.", reason="NO_DATA_FOUND_IN_FILE")
 
 
 def _filter_pages(pages: list[ParsedPage], select_pages: PageSelector) -> list[ParsedPage]:

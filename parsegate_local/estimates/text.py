@@ -13,15 +13,8 @@ from typing import Final
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import EXTRA_HEADROOM, MAX_PAGE_CHARACTERS, Layout
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
-from parsegate_local.file_types.file_kind import detect_bomless_utf16
+from parsegate_local.file_types.file_kind import detect_bomless_utf16, marked_encoding
 
-_BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 _INLINE_DATA: Final = re.compile(r"data:[\w/+.-]{0,100};base64,[A-Za-z0-9+/=%]*")
 _DECLARES_BASE64: Final = re.compile(r"content-transfer-encoding: *base64|<w:binData|<pkg:binaryData", re.IGNORECASE)
 _BASE64_LINES: Final = re.compile(r"[A-Za-z0-9+/]{60,}={0,2}\s*")
@@ -35,8 +28,7 @@ def decode(raw: bytes) -> str:
 
     Legacy code pages need no detection: they use one byte for a narrow character and two for a wide one.
     """
-    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if raw.startswith(mark)), None)
-    if encoding := encoding or detect_bomless_utf16(raw):
+    if encoding := marked_encoding(raw) or detect_bomless_utf16(raw):
         return raw.decode(encoding, errors="replace")
     try:
         return codecs.getincrementaldecoder("utf-8")().decode(raw)  # a sample may end within a character

@@ -38,7 +38,11 @@ _PREVIEWED_IMAGE: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|GIF8[79]a|RIFF....W
 _TIFF_MAGIC: Final = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")
 _BITMAP_HEADER_BYTES: Final = {b"\x0c\0\0\0", b"\x28\0\0\0", b"\x6c\0\0\0", b"\x7c\0\0\0"}
 _OLE_MAGIC: Final = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"
-_BYTE_ORDER_MARKS: Final = (b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff")
+_BYTE_ORDER_MARKS: Final = {
+    codecs.BOM_UTF8: "utf-8-sig",
+    **dict.fromkeys((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
+    **dict.fromkeys((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE), "utf-16"),
+}
 _PROLOG: Final = rb"(?>\s*)(?><\?xml[^>]*>)?(?>(?>\s*<!--.*?-->)*)(?>\s*)"
 """Matches the text before the first tag. Atomic groups keep nested comments from causing exponential backtracking."""
 _HTML: Final = re.compile(_PROLOG + rb"<(?:!doctype\s+html|html)\b", re.I | re.S)
@@ -161,6 +165,11 @@ def preview_kind(head: bytes) -> Literal["pdf", "image"] | None:
     return "pdf" if is_pdf else None
 
 
+def marked_encoding(raw: bytes) -> str | None:
+    """Return the encoding that a byte order mark states, if there is one."""
+    return next((name for mark, name in _BYTE_ORDER_MARKS.items() if raw.startswith(mark)), None)
+
+
 def detect_bomless_utf16(raw: bytes) -> str | None:
     """Return the encoding of UTF-16 text without a byte order mark, otherwise None.
 
@@ -267,4 +276,4 @@ def _is_bitmap(head: bytes) -> bool:
 
 
 def _is_binary(head: bytes) -> bool:
-    return not head.startswith(_BYTE_ORDER_MARKS) and _BINARY.search(head) is not None
+    return not marked_encoding(head) and _BINARY.search(head) is not None

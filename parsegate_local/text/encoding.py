@@ -12,7 +12,7 @@ from bs4.dammit import EncodingDetector
 
 from domain.errors import DocumentRefused
 from parsegate_local.caveats import Caveat, note_caveat
-from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls
+from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls, marked_encoding
 from parsegate_local.text.encoding_guess import MAX_DAMAGE_IN_LEGACY, count_non_ascii, guess_encoding
 
 MIN_UTF8_CHARACTERS: Final = 5
@@ -20,13 +20,6 @@ MIN_UTF8_CHARACTERS: Final = 5
 MAX_DAMAGE_IN_UTF8: Final = 0.25
 """The share of invalid characters among the non-ASCII ones. Legacy text that is read as UTF-8 has more."""
 
-_BYTE_ORDER_MARKS: Final = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 _DECLARATION_BYTES: Final = 16 * 1024
 _CODING_COMMENT: Final = re.compile(rb"(?:.*\n)?[ \t]*(?:#|//|/\*|--|;|%).*?\b(?:file|en)?coding[:=][ \t]*([-\w.]+)")
 """As in the first two lines of Python and Ruby files, and for Emacs and Vim."""
@@ -46,9 +39,8 @@ def decode_text(raw: bytes, *stated: str | None) -> str:
     Raises:
         DocumentRefused: the content is not text.
     """
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if raw.startswith(mark):
-            return raw.decode(encoding, errors="replace")
+    if marked := marked_encoding(raw):
+        return raw.decode(marked, errors="replace")
     encodings = [name for label in stated if (name := _codec_name(label))]
     if wide := _wide_encoding(raw, encodings):
         return raw.decode(wide, errors="replace")

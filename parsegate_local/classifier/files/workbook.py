@@ -10,13 +10,7 @@ from xml.etree.ElementTree import Element
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
-from parsegate_local.classifier.files.checks import (
-    Elements,
-    NeedsProvider,
-    check_addresses,
-    check_links,
-    names,
-)
+from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_addresses, check_links, names
 from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 from parsegate_local.office.package import Package, child, descendants
 from parsegate_local.office.sheet_visibility import style_entries
