@@ -64,7 +64,8 @@ def test_a_hyphen_before_a_conjunction_of_another_language(rest, reason):
 
 @pytest.mark.parametrize("text_left", [60, 260])
 def test_a_page_that_begins_in_mid_sentence_under_a_running_header_is_kept(text_left):
-    header = lines(60, 40, ["Handbook for members of the club", "Chapter 2 Joining and leaving"], size=9, pitch=12)
+    header = text(60, 40, "Handbook for members of the club", size=9)
+    header += text(60, 52, "Chapter 2 Joining and leaving", size=9, font="B")
     body = paragraph(text_left, 100, f"remains in force until the end of the month. {LEASE}", width=55)
     assert reasons(pdf(header + text(530, 40, "14", size=9) + body)) == ["plain_text"]
 
