@@ -70,12 +70,12 @@ def _table(rows: Iterator[Row]) -> tuple[str, str] | None:
         if width > len(first):
             has_cut_value |= any(cell.strip() for row in batch for cell in row[len(first) :])
         body = batch[1:] if header and not plain else batch
-        markdown.append("".join(f"\n{markdown_writer.table_row(row)}" for row in body))
+        markdown.append("\n".join(map(markdown_writer.table_row, body)))
         plain.append(plain_table(batch))
     if has_cut_value:
         note_caveat(Caveat.UNCERTAIN_COLUMNS, "A row has more cells than its header, so a value may have been split.")
     head = markdown_writer.table([header + [""] * (width - len(header))])
-    return "".join([head, *markdown]), "\n".join(plain)
+    return "\n".join(filter(None, [head, *markdown])), "\n".join(plain)
 
 
 def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:

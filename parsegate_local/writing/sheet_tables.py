@@ -113,6 +113,9 @@ def _begins_table(group: Rows, table: Rows) -> bool:
         return False
     if first == header:
         return True
+    kinds = list(map(_kind, first))
+    if "number" in kinds and kinds == list(map(_kind, table[-1])):
+        return False  # the usual case, which is cheap to see
     signs = Counter(_sign(first, column, table, below) for column in _columns([first]))
     names = signs["name"]
     if signs["number"] >= max(names, 1):
