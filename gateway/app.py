@@ -38,7 +38,7 @@ from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.metrics import Metrics
 from gateway.v1.admin.operations import Healthz, ModeResource, Readyz
 from gateway.v1.admin.tokens import TokenItem, Tokens
-from gateway.v1.documents.actions import JobCancel, JobRetry
+from gateway.v1.documents.actions import JobCancel, JobCancelUnsent, JobRetry
 from gateway.v1.documents.batches import BatchCancel, Batches, BatchItem
 from gateway.v1.documents.erasure import JobErasure
 from gateway.v1.documents.local_only import LocalOnly, LocalOnlySearch
@@ -162,6 +162,7 @@ def routes(dependencies: Dependencies) -> dict[str, Resource]:
         "/v1/documents/{job_id:uuid}/artifacts/{name}": ArtifactContent(dependencies),
         "/v1/documents/{job_id:uuid}/events": JobEvents(dependencies),
         "/v1/documents/{job_id:uuid}/cancel": JobCancel(dependencies),
+        "/v1/documents/{job_id:uuid}/cancel-unsent": JobCancelUnsent(dependencies),
         "/v1/documents/{job_id:uuid}/retry": JobRetry(dependencies),
         "/v1/batches": Batches(dependencies),
         "/v1/batches/{batch_id:uuid}": BatchItem(dependencies),

@@ -111,6 +111,10 @@ def cancel(connection: Connection, job_id: JobId) -> Operation[Job]:
     return connection.json("POST", f"{job_path(job_id)}/cancel", Job.from_json)
 
 
+def cancel_unsent(connection: Connection, job_id: JobId) -> Operation[Job]:
+    return connection.json("POST", f"{job_path(job_id)}/cancel-unsent", Job.from_json, repeatable=True)
+
+
 def list_page(
     connection: Connection, filters: Mapping[str, Any]
 ) -> Operation[tuple[list[Job], Mapping[str, Any] | None]]:

@@ -163,6 +163,10 @@ class Client:
         """Cancel a job. Raises `Conflict` if it has already ended."""
         return self._run(_jobs.cancel(self._connection, job_id))
 
+    def cancel_unsent(self, job_id: JobId) -> Job:
+        """Cancel a job only if that is free. Raises `Conflict` if the provider has it, or it has ended."""
+        return self._run(_jobs.cancel_unsent(self._connection, job_id))
+
     def retry(self, job_id: JobId, *, tier: str | None = None) -> Job:
         """Create a new job (billable) for a document whose job ended without a result, optionally on another tier."""
         return self._run(_jobs.retry(self._connection, job_id, tier))

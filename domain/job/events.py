@@ -444,6 +444,13 @@ class Cancelled(Event):
     """A user cancelled the job or deleted its document."""
 
     initiator: str
+    only_if_unsent: bool = False
+
+
+class Joined(Event):
+    """Another caller repeated the job's submission, and so waits for it too."""
+
+    correlation_id: UUID
 
 
 class Failed(Event):

@@ -34,6 +34,8 @@ class JobState(StrEnum):
 FINAL = frozenset({JobState.COMPLETED, JobState.FAILED, JobState.REJECTED, JobState.CANCELLED})
 WAITING = frozenset({JobState.RECEIVED, JobState.DEFERRED})
 """States in which a job may be in the admission queue."""
+UNSENT = WAITING | {JobState.RESERVED}
+"""States in which the provider is not working on a job, so that cancelling it is free."""
 
 _S = JobState
 _ENDS = frozenset({_S.FAILED, _S.CANCELLED})

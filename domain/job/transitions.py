@@ -23,7 +23,7 @@ from domain.job.local_only import has_local_only_tag, with_local_only_tag
 from domain.job.offers import offer_of_pages
 from domain.job.page_sets import PageSet
 from domain.job.rows import AttemptRow
-from domain.job.states import ATTEMPT_FINAL, FINAL, WAITING, AttemptState, JobState, Provenance
+from domain.job.states import ATTEMPT_FINAL, FINAL, UNSENT, WAITING, AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO, Millicredits, format_credits_with_unit
 from domain.money.settlement import DriftKind
 from domain.result.missing_files import awaits_files, has_missing_files
@@ -33,6 +33,8 @@ RECHECK_AFTER: Final = timedelta(seconds=60)
 """When the scheduler takes over if the message for a job's next step is lost."""
 CRASH: Final = "unexpected"
 """The `initiator` of the history entries that count a job's crashes."""
+JOINED: Final = "another caller"
+"""The `initiator` of the history entries which show that a job's first caller is not the only one to wait for it."""
 _SOON: Final = timedelta(seconds=1)
 
 
@@ -525,12 +527,20 @@ def _surplus_found(event: events.SurplusFound, change: Change) -> None:
 
 @_rule.register
 def _cancelled(event: events.Cancelled, change: Change) -> None:
+    _require(change.state in UNSENT or not event.only_if_unsent)
     why = f"cancelled by {event.initiator}"
     _stop(change, why)
     change.move_job(JobState.CANCELLED, event.initiator, why, None)
     change.job |= {"reason": "cancelled", "message": why}
     change.publishes = EventType.FAILED
     change.wakes_queue = True  # The job had a reservation, or was ahead of others.
+
+
+@_rule.register
+def _joined(event: events.Joined, change: Change) -> None:
+    _require(change.state not in FINAL)
+    why = f"submitted again, with the correlation id {event.correlation_id}"
+    change.history.append(HistoryEntry(None, change.state, change.state, JOINED, why))
 
 
 @_rule.register

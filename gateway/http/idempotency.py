@@ -45,7 +45,12 @@ def derived_id(req: falcon.asgi.Request) -> UUID | None:
         raise Problem(
             400, "bad_idempotency_key", f"Send one Idempotency-Key of 1 to {MAX_KEY_LENGTH} printable characters."
         )
-    return uuid5(bearer_of(req).token_id, key)
+    return id_for_key(bearer_of(req).token_id, key)
+
+
+def id_for_key(token_id: UUID, key: str) -> UUID:
+    """The id of what a token's request with an idempotency key creates, unless the request names one."""
+    return uuid5(token_id, key)
 
 
 @contextmanager

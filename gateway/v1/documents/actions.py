@@ -1,4 +1,4 @@
-"""``POST /v1/documents/{job_id}/cancel`` and ``.../retry``."""
+"""``POST /v1/documents/{job_id}/cancel``, ``.../cancel-unsent`` and ``.../retry``."""
 
 from __future__ import annotations
 
@@ -70,13 +70,37 @@ class JobCancel(Resource):
         job = await run_in(self._pool, self.cancel, job_id, bearer_of(req))
         resp.media = await run_in(self._pool, job_response, job, self._settings, bearer_of(req).reach)
 
-    def cancel(self, job_id: UUID, bearer: Bearer) -> Job:
+    def cancel(self, job_id: UUID, bearer: Bearer, *, only_if_unsent: bool = False) -> Job:
         """Cancel a job. Blocks on the database."""
         changeable_job(job_id, bearer)
         now = self._clock()
         return cancel_job(
-            job_id, initiator=bearer.name, now=now, instance=instance_id(now), exchange=self._has_exchange
+            job_id,
+            initiator=bearer.name,
+            now=now,
+            instance=instance_id(now),
+            exchange=self._has_exchange,
+            only_if_unsent=only_if_unsent,
         )
+
+
+class JobCancelUnsent(JobCancel):
+    """``POST /v1/documents/{job_id}/cancel-unsent``. An older server would ignore a parameter, and cancel any job."""
+
+    @requires(TokenScope.SUBMIT)
+    @operation("cancelUnsentJob", {200: json_response(JobResponse)}, errors=(404, 409, 410))
+    async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response, job_id: UUID) -> None:
+        """Cancel a job only if that is free.
+
+        The job must be `received`, `deferred` or `reserved`. A split job keeps the pages that it has paid for.
+
+        Raises:
+            NotFound: the token cannot see such a job.
+            RequestConflict: 409, the job has started or ended.
+        """
+        bearer = bearer_of(req)
+        job = await run_in(self._pool, lambda: self.cancel(job_id, bearer, only_if_unsent=True))
+        resp.media = await run_in(self._pool, job_response, job, self._settings, bearer.reach)
 
 
 class JobRetry(Resource):

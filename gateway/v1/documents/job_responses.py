@@ -70,6 +70,10 @@ class JobResponse(ResponseModel):
     user_email: str | None = Field(description="The user's e-mail address, if an app sent one. It is not verified.")
     tenant: Tenant
     filename: Filename
+    raw_sha256: str | None = Field(
+        description="The SHA-256 of the file. Null if it is not fetched yet, or was replaced."
+    )
+    raw_bytes: int | None = Field(description="The size of the file. Null if `raw_sha256` is.")
     state: JobState = Field(description="The job's state. `completed`, `failed`, `rejected` and `cancelled` are final.")
     status_003: str = Field(description='The state under its name in the "003" pipeline.')
     tier: Tier
@@ -140,6 +144,8 @@ class JobResponse(ResponseModel):
             user_email=job.document.user_email,
             tenant=job.tenant,
             filename=job.replaced_filename or job.document.filename,
+            raw_sha256=None if job.replaced_by else job.document.raw_sha256,
+            raw_bytes=None if job.replaced_by else job.document.raw_bytes,
             state=job.state,
             status_003=STATUS_003[job.state],
             tier=job.tier,

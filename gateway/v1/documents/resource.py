@@ -12,6 +12,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.config.storage_quotas import StorageQuotas
+from domain.job.events import Joined
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
 from domain.wire.messages import ActorName
@@ -20,6 +21,7 @@ from gateway.http.auth import bearer_of
 from gateway.http.authorization import visible_job
 from gateway.http.bodies import media_type, read_body
 from gateway.http.idempotency import IDEMPOTENCY_KEY, InFlightKeys, derived_id, idempotent_transaction
+from gateway.http.middleware import correlation_id
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload, UploadReceiver
@@ -58,6 +60,7 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path, with_known_id
+from models.lifecycle import Environment, apply
 from models.storage.store import Store
 from models.tables import Job
 
@@ -188,6 +191,10 @@ class Documents(Resource):
                     submission, upload, self._store, quotas, initiator=initiator, now=now, corrects=corrects
                 )
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
+            # The request's own id is only the default, and differs between one caller's retries.
+            known_ids = {str(accepted.job.correlation_id), correlation_id(req)}
+            if submission.correlation_id is not None and str(submission.correlation_id) not in known_ids:
+                apply(accepted.job.job_id, Joined(correlation_id=submission.correlation_id), Environment(now))
         return accepted, SubmissionResponse(job_id=job_id, document_id=submission.document_id, state=state)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
@@ -12,11 +13,13 @@ import pytest
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S, recover_after_restart, search_in_doubt
 from actors.scheduler.loop import sweep
 from actors.steps.send import start_parse, upload_file
+from domain.errors import RequestConflict
 from domain.job.states import AttemptState, JobState
 from domain.wire.events import EventType
 from domain.wire.messages import EventMessage
 from models.admin.runtime_settings import Cached, read_flags
 from models.jobs import attempts, records
+from models.jobs.cancel import cancel_job
 from models.jobs.snapshot import get_snapshot
 from models.tables import Attempt, Delivery, Drift, History, Job
 from tests.support.database import make_submission
@@ -176,6 +179,21 @@ def test_a_document_that_is_cancelled_while_its_upload_is_refused_stays_cancelle
     ended = records.get_job(job.job_id)
     assert (ended.state, ended.reason, states(job)) == (JobState.CANCELLED, "cancelled", [AttemptState.NEVER_MADE])
     assert Delivery.select().where(Delivery.job == job.job_id).count() == 1, "one event tells of its end"
+
+
+@pytest.mark.both_databases
+@pytest.mark.parametrize(("path", "state", "created"), [(FILES, JobState.CANCELLED, 0), (PARSE, JobState.COMPLETED, 1)])
+def test_cancelling_only_if_unsent_succeeds_during_the_upload_and_fails_during_the_create_call(
+    world: World, hooks: ProxyHooks, path: str, state: JobState, created: int
+) -> None:
+    job = world.submit_sample()
+
+    def cancel() -> None:
+        with suppress(RequestConflict):
+            cancel_job(job.job_id, initiator="me", now=world.now(), instance="test", exchange=True, only_if_unsent=True)
+
+    hooks.on_request = once("POST", path, cancel)
+    assert (world.run_until(job).state, world.stats()["jobs_created"]) == (state, created)
 
 
 def test_exhausted_account_seen_by_two_workers_is_reported_once(world: World, hooks: ProxyHooks) -> None:

@@ -72,6 +72,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
     "storage_quota_exceeded": "Delete documents, or raise the quota.",
     "product_not_served": "See [LlamaCloud's clients](../compatibility.md).",
     "foreign_form": "Reload the page.",
+    "job_was_sent": "Wait for it, or cancel it at the provider too.",
     "job_has_not_ended": "Cancel it, or wait.",
     "endpoint_disabled": "See [Callbacks](../callbacks.md#retries-and-disabled-endpoints).",
     "budget_exhausted": BY_STATUS["402"],

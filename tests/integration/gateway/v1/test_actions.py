@@ -10,11 +10,14 @@ from uuid import UUID, uuid4
 import pytest
 
 from domain.errors import RequestRejected
+from domain.job.states import JobState
+from domain.job.transitions import JOINED
 from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope
 from models.db.database import transaction
 from models.jobs import records
 from models.jobs.records import StoredFile
+from models.tables import Job
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
@@ -60,6 +63,33 @@ def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> Non
     refused = gateway.client(TokenScope.ADMIN).post(f"/v1/documents/{done}/cancel")
     assert (refused.status_code, refused.json()["type"]) == (409, "/problems/job_has_ended")
     assert gateway.client(TokenScope.ADMIN).post(f"/v1/documents/{uuid4()}/cancel").status_code == 404
+
+
+def test_cancel_unsent_is_idempotent_and_leaves_a_job_that_has_started(gateway: Gateway) -> None:
+    path = f"/v1/documents/{submit_job()}/cancel-unsent"
+    assert gateway.client(TokenScope.READ).post(path).status_code == 403
+    assert gateway.client(TokenScope.SUBMIT, "other").post(path).status_code == 404
+    http = gateway.client(TokenScope.SUBMIT)
+    assert [http.post(path).raise_for_status().json()["state"] for _ in range(2)] == ["cancelled"] * 2
+
+    sent = submit_job()
+    Job.update(state=JobState.PARSING).where(Job.job_id == sent).execute()
+    refused = http.post(f"/v1/documents/{sent}/cancel-unsent")
+    assert (refused.status_code, refused.json()["type"]) == (409, "/problems/job_was_sent")
+    assert records.get_job(UUID(sent)).state == JobState.PARSING
+
+
+def test_only_a_repeat_with_another_correlation_id_shows_in_the_history(gateway: Gateway) -> None:
+    http = gateway.client(TokenScope.SUBMIT)
+
+    def joined_after(**fields: str) -> int:
+        response = http.post("/v1/documents", files={"file": ("a.txt", b"Text")}, data={"document_id": "a", **fields})
+        history = http.get(response.headers["Location"]).json()["history"]
+        return sum(step["who"] == JOINED for step in history)
+
+    first = str(uuid4())
+    assert joined_after(correlation_id=first) == joined_after(correlation_id=first) == joined_after() == 0
+    assert joined_after(correlation_id=str(uuid4())) == 1
 
 
 @pytest.mark.parametrize(("content", "actor"), [(None, "fetch_source"), (StoredFile("a" * 64, 1), "check_budget")])

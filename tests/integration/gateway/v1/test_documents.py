@@ -540,6 +540,8 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "user_email": None,
         "tenant": "default",
         "filename": "a.pdf",
+        "raw_sha256": None,
+        "raw_bytes": None,
         "state": "received",
         "status_003": "uploaded",
         "tier": "cost_effective",

@@ -270,6 +270,11 @@ TABLE = [
         dict.fromkeys(WITH_ATTEMPT, ":cancelled $reserve"),
     ),
     (e.Cancelled(initiator="ann"), stopped("cancelled")),
+    (
+        e.Cancelled(initiator="ann", only_if_unsent=True),
+        {name: stopped("cancelled")[name] for name in ("new", "queued", "deferred", "reserved")},
+    ),
+    (e.Joined(correlation_id=OTHER), {name: SITUATIONS[name].job.state for name in UNFINISHED}),
     (e.Failed(error=ERROR, initiator="who"), stopped("failed")),
     (e.Crashed(kind="KeyError"), {name: SITUATIONS[name].job.state for name in UNFINISHED}),
 ]
