@@ -56,6 +56,7 @@ def running_up(
     provider: ProviderOverride | None = None,
     *,
     is_idle: bool = False,
+    is_shared: bool = True,
     keeps_mode: bool = False,
     before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
@@ -64,7 +65,8 @@ def running_up(
     It uses the trial's data if its provider is the simulator, and otherwise the live data.
 
     Args:
-        is_idle: an embedded stack answers requests but runs no job, and does not offer itself to other commands.
+        is_idle: an embedded stack answers requests but runs no job until its `start_work` is called.
+        is_shared: an embedded stack offers itself to other commands.
         keeps_mode: an embedded stack leaves the installation's mode as it is.
         before_work: called once the data is open, before any job runs.
 
@@ -102,7 +104,7 @@ def running_up(
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
         _ensure_admin_token(settings.data_dir, DatabaseClock()())
         write_private(settings.data_dir / URL_FILE, running.url)
-        if lock is not None and not is_idle:
+        if lock is not None and is_shared:
             print(running.url, file=lock, flush=True)
         yield running
 
@@ -137,26 +139,26 @@ def _embedded(
         for middleware in build_middleware(lambda: context):
             broker.add_middleware(middleware)
         declare_actors(broker, lambda: context)
-        if is_idle:
-            pool = stack.enter_context(thread_pool())
-            yield stack.enter_context(
-                serving(settings, EmbeddedPublisher(broker.send, pool, context.clock), pool, listener)
-            )
-            return
-        check_parsers(context.parsers)
-        recover_after_restart(context)
-        if is_simulated:
-            resend_simulated(context)
         worker = dramatiq.Worker(broker, worker_threads=WORKER_THREADS, worker_timeout=100)
-        worker.start()
-        stack.callback(worker.stop, STOP_MS)
-        scheduler = stack.enter_context(running_scheduler(context))
+        work = stack.enter_context(contextlib.ExitStack())
+
+        def start_work() -> tuple[Component, ...]:
+            check_parsers(context.parsers)
+            recover_after_restart(context)
+            if is_simulated:
+                resend_simulated(context)
+            worker.start()
+            work.callback(worker.stop, STOP_MS)
+            scheduler = work.enter_context(running_scheduler(context))
+            broker.consumer_status.wait_until_consuming(worker, settings.start_wait_seconds)
+            return scheduler
+
+        scheduler = () if is_idle else start_work()
         pool = stack.enter_context(thread_pool())
         publisher = EmbeddedPublisher(broker.send, pool, context.clock)
         idle_queues = partial(broker.consumer_status.idle_queues, worker)
         gateway = stack.enter_context(serving(settings, publisher, pool, listener, idle_queues))
-        broker.consumer_status.wait_until_consuming(worker, settings.start_wait_seconds)
-        yield RunningServer(gateway.url, (*scheduler, *gateway.components))
+        yield RunningServer(gateway.url, (*scheduler, *gateway.components), start_work, work.close)
 
 
 @contextlib.contextmanager

@@ -30,10 +30,12 @@ class Component:
 
 @dataclass(frozen=True)
 class RunningServer:
-    """A process that serves at `url`."""
+    """A process that serves at `url`. If it was started idle, it runs jobs between `start_work` and `stop_work`."""
 
     url: str
     components: tuple[Component, ...]
+    start_work: Callable[[], object] = lambda: None
+    stop_work: Callable[[], object] = lambda: None
 
 
 @contextlib.contextmanager

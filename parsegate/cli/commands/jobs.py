@@ -6,11 +6,13 @@ import json
 import math
 import sys
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 import click
 
 from domain.job.states import JobState
+from domain.settings import read_settings
 from parsegate.cli.commands.client import print_outcomes, print_warnings
 from parsegate.cli.commands.parameters import SECONDS, Choice, confirm
 from parsegate.cli.commands.retry import retry_jobs
@@ -119,20 +121,35 @@ def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) 
 
 
 @jobs.command("cancel")
-@click.argument("job_ids", nargs=-1, required=True, type=JOB_ID)
+@click.argument("job_ids", nargs=-1, type=JOB_ID)
+@click.option("--unsent", is_flag=True, help="Leave the jobs that the provider has. This needs no running server.")
+@click.option(
+    "--folder",
+    metavar="DIR",
+    type=click.Path(path_type=Path),
+    help="Cancel the jobs that this output folder of 'parse' waits for. Implies --unsent.",
+)
 @json_option
-def cancel_jobs(job_ids: Sequence[str], as_json: bool) -> None:
+@reads_data
+def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_json: bool) -> None:
     """Cancel jobs, at the provider too.
 
     The provider may still bill for work that it has started.
 
     Example: parsegate jobs cancel 0b9f6c1e
     """
+    from parsegate.cli.parse.cancelling import cancel_if_unsent, jobs_of_folder
+
+    if bool(job_ids) == (folder is not None):
+        raise click.UsageError("Give either job ids or --folder.")
+    unsent = unsent or folder is not None
+    cancel = cancel_if_unsent if unsent else Client.cancel
     cancelled: list[dict[str, Any]] = []
-    with connect() as client:
+    # Only a running server can stop a job at the provider. Without settings, `connect` may serve the stored data.
+    with connect(None if unsent else read_settings()) as client:
         try:
-            for job_id in resolve_job_ids(client, job_ids):
-                cancelled.append(client.cancel(job_id).raw)
+            for job_id in resolve_job_ids(client, job_ids) if folder is None else jobs_of_folder(client, folder):
+                cancelled.append(cancel(client, job_id).raw)
                 if not as_json:
                     click.echo(f"{job_id}  {cancelled[-1]['state']}")
         finally:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import signal
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -14,7 +15,9 @@ import click
 from domain.errors import RequestRejected
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.parse.cancelling import advising_on_interrupt
 from parsegate.cli.parse.decision import Action, Decision
+from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.local_only import LocalOnly
@@ -102,27 +105,35 @@ def parse(
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
-            inputs = Finder(manifest, settings.data_dir, report.failed, report.note, exclude).find(paths, stdin_name)
+            finder = Finder(manifest, settings.data_dir, report.failed, report.note, exclude)
+            inputs = finder.find(paths, stdin_name)
+            opened = partial(
+                open_server, settings, simulator=simulator, note=report.note, mode=chosen_mode, is_idle=True
+            )
+            find_earlier = partial(
+                EarlierJobs, manifest=manifest, report=report, excluded=finder.excluded, dry_run=dry_run
+            )
             if not inputs:
+                if finder.excluded and (manifest.requests() or manifest.waiting_entries()):
+                    with opened(dry_run=True) as server:
+                        find_earlier(server).cancel_unwanted({}, {})
                 raise RequestRejected("Found no documents to parse. Hidden files and earlier results are skipped.")
             if is_printed:
                 check_single(len(inputs), "documents")
             check_document_id(fields, len(inputs))
-            opened = partial(open_server, settings, simulator=simulator, note=report.note, mode=chosen_mode)
             with report.progress("Reading"):
                 versions = read_inputs(inputs, report)
             local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
-            if local_only.may_have_jobs_to_protect():
-                # A server that starts for a dry run continues no job, so it uploads none before that has the tag.
-                with opened(dry_run=True) as server:
-                    local_only.protect_earlier_jobs(server)
-                    local_only.ask_server(server)
-            with opened(dry_run=dry_run) as server:
+            with (
+                _server_with_tags(opened, local_only, chosen_mode, dry_run=dry_run) as server,
+                advising_on_interrupt(server, manifest, output),
+            ):
                 writer = Writer(manifest, server.client, formats, with_files=not is_printed)
                 _parse(
                     versions,
                     local_only,
+                    find_earlier,
                     server,
                     manifest,
                     writer,
@@ -133,15 +144,37 @@ def parse(
                 )
                 if is_printed:
                     print_result(inputs[0], formats[0], manifest, server.client, report)
-    except KeyboardInterrupt:
+    except KeyboardInterrupt as advice:
         report.note(
             "Interrupted. Submitted jobs stay queued. Run the same command to resume; nothing is submitted twice."
+            + str(advice)
         )
         raise click.exceptions.Exit(130) from None
     finally:
         signal.signal(signal.SIGTERM, previous)
     if not report.is_success:
         raise click.exceptions.Exit(1)
+
+
+@contextlib.contextmanager
+def _server_with_tags(
+    opened: Callable[..., contextlib.AbstractContextManager[Server]],
+    local_only: LocalOnly,
+    mode: Mode | None,
+    *,
+    dry_run: bool,
+) -> Iterator[Server]:
+    """Open the run's server, and tag the earlier jobs of local-only inputs before it continues any."""
+    needs_tags = local_only.may_have_jobs_to_protect()
+    if needs_tags and mode is Mode.MOCK:
+        # The data folder's jobs need the tag even if a local run then keeps its own jobs elsewhere.
+        with opened(dry_run=True) as server:
+            local_only.protect_earlier_jobs(server)
+            local_only.ask_server(server)
+    with opened(dry_run=dry_run) as server:
+        if needs_tags and mode is not Mode.MOCK:
+            local_only.protect_earlier_jobs(server)
+        yield server
 
 
 def _forget_simulated_jobs(inputs: Iterable[Input], manifest: Manifest) -> None:
@@ -156,6 +189,7 @@ def _forget_simulated_jobs(inputs: Iterable[Input], manifest: Manifest) -> None:
 def _parse(
     versions: Mapping[Input, Version],
     local_only: LocalOnly,
+    find_earlier: Callable[[Server], EarlierJobs],
     server: Server,
     manifest: Manifest,
     writer: Writer,
@@ -165,7 +199,7 @@ def _parse(
     retry_all: bool,
     dry_run: bool,
 ) -> None:
-    """Decide for all inputs and show the quote. Only then act."""
+    """Decide for all inputs and earlier jobs, and show the quote. Only then act."""
     sample = check_fields(server.client, fields)
     is_routed = "local_pages" in sample
     local_only.ask_server(server)
@@ -175,24 +209,31 @@ def _parse(
     planner = Planner(manifest, writer, fields, server.origin, report, is_routed=is_routed)
     with report.progress("Pricing"):
         decisions = {task: jobs.preview(task) for task in planner.tasks(versions, local_only.inputs)}
-    lines = list(quote_lines(server, decisions, fields, sample, report, dry_run=dry_run))
+        earlier = find_earlier(server)
+        earlier.resume(decisions, jobs)
+        earlier.cancel_unwanted(versions, decisions)
+        keys = [jobs.key(task) for task, decision in decisions.items() if decision.action is Action.SUBMIT]
+        continued = earlier.prices(keys)
+    lines = list(quote_lines(server, decisions, continued, fields, sample, report, dry_run=dry_run))
     for line in lines or (["There is nothing new to submit."] if dry_run else []):
         report.say(line)
     if not dry_run:
-        _carry_out(decisions, jobs, server, manifest, report)
-        report.summary(read_rate(sample).usd_per_credit, is_server_temporary=server.is_temporary)
+        if server.own is not None:
+            server.own.start_work(is_quoted=True)
+        runner = Runner(server.client, jobs, report)
+        _carry_out(decisions, runner, manifest, report)
+        billed = earlier.finish(runner, decisions)
+        report.summary(read_rate(sample).usd_per_credit, is_server_temporary=server.is_temporary, billed=billed)
     if not dry_run or not local_only.has_tag:
         local_only.summarize(server)
 
 
-def _carry_out(
-    decisions: Mapping[Task, Decision], jobs: Jobs, server: Server, manifest: Manifest, report: Report
-) -> None:
+def _carry_out(decisions: Mapping[Task, Decision], runner: Runner, manifest: Manifest, report: Report) -> None:
     for task, decision in decisions.items():
         recorded = manifest.by_name(task.entry.name)
         may_replace = decision.action in {Action.SUBMIT, Action.COPY}
         if recorded is not None and (may_replace or recorded.job_id != task.entry.job_id):
             set_aside(manifest, recorded)
     with report.progress("Parsing", len(decisions)):
-        Runner(server.client, jobs, report).run(deque(decisions))
+        runner.run(deque(decisions))
     discard_replaced(manifest, unserved={task.fingerprints.content for task in decisions if not task.entry.outputs})

@@ -11,7 +11,7 @@ from enum import Enum, auto
 from typing import Final
 
 from domain.job.documents import UNVERIFIED_WARNING
-from domain.job.states import WAITING, JobState
+from domain.job.states import UNSENT, WAITING, JobState
 from domain.settings import Mode
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
@@ -298,7 +298,7 @@ def _has_other_routing(job: Job, run: Run) -> bool:
     if job.is_completed:
         return job.local_pages > 0
     # A job that the provider is working on is paid for in any case, and its pages serve a routed request.
-    return job.is_routed or job.state in WAITING or job.has_ended
+    return job.is_routed or job.state in UNSENT or job.has_ended
 
 
 def _is_unprotected(job: Job, run: Run) -> bool:
@@ -306,7 +306,8 @@ def _is_unprotected(job: Job, run: Run) -> bool:
 
 
 def _is_stopped_by_budget(job: Job) -> bool:
-    return job.state in {JobState.DEFERRED, JobState.REJECTED} and not job.parsed_pages
+    """Cancelled counts too, because a run cancels the deferred job that it replaces before it submits the new one."""
+    return job.state in {JobState.DEFERRED, JobState.REJECTED, JobState.CANCELLED} and not job.parsed_pages
 
 
 def _is_retryable(job: Job, run: Run) -> bool:

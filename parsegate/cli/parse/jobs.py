@@ -7,7 +7,6 @@ was never recorded therefore returns the same job when it is repeated.
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import json
 from collections.abc import Mapping
@@ -15,7 +14,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from domain.job.local_only import with_local_only_tag
-from domain.job.states import FROM_LOCAL_PARSER, WAITING, Provenance
+from domain.job.states import FROM_LOCAL_PARSER, Provenance
 from parsegate.cli.parse.decision import (
     Action,
     Decision,
@@ -90,6 +89,19 @@ class Jobs:
         """Return what `start` would do, apart from a free renewal. This changes nothing."""
         return decide(task.entry, self._run_for(task), self._facts(task))
 
+    def resume(self, task: Task, job: Job, request: Entry) -> bool:
+        """Give the task a job that its entry lacks, if that is for the same request. Return whether it is."""
+        entry = task.entry
+        wanted = (entry.name, task.fingerprints.request, self._run_for(task).origin)
+        if job.job_id == entry.job_id or (request.name, request.fingerprint, request.origin) != wanted:
+            return False
+        task.entry = replace(request, source=entry.source, label=entry.label)
+        task.entry.forget_job()
+        task.entry.job_id = job.job_id
+        task.entry.document_id = job.document_id
+        task.entry.selection = task.fingerprints.selection
+        return True
+
     def start(self, task: Task) -> Job:
         """Find or create the task's job, and write its result if it has completed."""
         entry = task.entry
@@ -103,8 +115,6 @@ class Jobs:
             )
         if facts.jobs and is_redo(facts.jobs[0], entry):
             entry.origin = self._server.origin
-        if decision.action is not Action.REFUSE:
-            self._cancel_if_waiting(task.replaces)
         return self._carry_out(task, decision)
 
     def check(self, task: Task) -> Job:
@@ -155,7 +165,7 @@ class Jobs:
                 assert decision.job is not None
                 return self._collect(task, decision.job.job_id, keeps_result=decision.result is not None)
             case Action.COPY:
-                self._copy(task, decision)
+                self._copy(task)
                 raise Copied
             case Action.KEEP:
                 if decision.reason is Reason.RENEWAL_NOT_FREE:
@@ -170,18 +180,20 @@ class Jobs:
             entry.generation += 1  # The request is the same as before, so its key would bring back the same job.
         entry.forget_job()
         self._writer.check(entry)
-        self._cancel_if_waiting(None if decision.job is None else decision.job.job_id)
         job = self._send_with_usable_key(task)
         if job.correlation_id == task.correlation_id:
             task.is_new = True
             return self._record(task, job)
         facts = Facts(jobs=self._server.jobs_of(job.document_id))
+        if facts.jobs and not job.is_completed:
+            job = facts.jobs[0]  # The key brings back the first job, which may have been retried since.
         return self._carry_out(task, decide_for_earlier_job(job, entry, self._run_for(task), facts))
 
     def _retry(self, task: Task, decision: Decision) -> Job:
         assert decision.job is not None
         keeps_result = decision.result is not None
         self._writer.check(task.entry)
+        self._manifest.add_request(decision.job.job_id, task.entry)
         try:
             retry = self._server.client.retry(decision.job.job_id)
         except Conflict as error:
@@ -202,11 +214,10 @@ class Jobs:
             task.is_new = True
         return self._record(task, job)
 
-    def _copy(self, task: Task, decision: Decision) -> None:
+    def _copy(self, task: Task) -> None:
         source = self._find_copy(task)
         if source is None:
             raise FileFailed("The result that it needs changed during this run. Run the command again.")
-        self._cancel_if_waiting(None if decision.job is None else decision.job.job_id)
         if source.job_id != task.entry.job_id:
             task.entry = task.entry.with_job_of(source)
         self._writer.copy(source, task.entry)
@@ -234,6 +245,8 @@ class Jobs:
         if job.has_ended and (job.provenance == Provenance.MOCK or job.fallback_pages):
             entry.origin = Origin.LOCAL_PARSER
         self._manifest.save(entry)
+        if job.has_ended:
+            self._manifest.remove_request(job.request_id)
 
     def _write_result(self, task: Task, job: Job) -> None:
         entry = task.entry
@@ -260,13 +273,6 @@ class Jobs:
             "PARSEGATE_DATA_DIR to that one, or use another output folder to pay for it again."
         )
 
-    def _cancel_if_waiting(self, job_id: str | None) -> None:
-        """Cancel a replaced job that has not started, since its result would be paid for and never collected."""
-        job = None if job_id is None else self._server.find_job(job_id)
-        if job is not None and job.state in WAITING:
-            with contextlib.suppress(APIError):
-                self._server.client.cancel(job.job_id)
-
     def _send_with_usable_key(self, task: Task) -> Job:
         entry = task.entry
         run = self._run_for(task)
@@ -275,6 +281,7 @@ class Jobs:
         entry.fingerprint = task.fingerprints.request
         entry.selection = task.fingerprints.selection
         for _ in range(MAX_USED_KEYS):
+            self._manifest.add_request(task.correlation_id, entry)
             try:
                 job = self._send(task)
             except APIError as error:
@@ -290,7 +297,7 @@ class Jobs:
 
     def _send(self, task: Task) -> Job:
         item = task.input
-        fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self._key(task)}
+        fields = {**self._fields, "correlation_id": task.correlation_id, "idempotency_key": self.key(task)}
         if task.is_local_only:
             fields["tags"] = with_local_only_tag(fields.get("tags", ()))
         if item.is_url:
@@ -304,12 +311,14 @@ class Jobs:
             raise FileFailed(f"Cannot read it: {error.strerror}.") from None
         return Job.from_json(submitted.raw)
 
-    def _key(self, task: Task) -> str:
+    def key(self, task: Task) -> str:
+        """Return the idempotency key for the task's submission."""
         entry = task.entry
         # A URL's content may change, so a new output folder gets a new result. So does a request for no caching.
         is_fresh = task.input.is_url or self._fields.get("options", {}).get("disable_cache")
         scope = self._manifest.folder_id if is_fresh else None
-        parts = [entry.name, entry.fingerprint, entry.origin, entry.generation, scope, self._fields.get("document_id")]
+        request, origin = task.fingerprints.request, self._run_for(task).origin
+        parts = [entry.name, request, origin, entry.generation, scope, self._fields.get("document_id")]
         return f"parse-{hashlib.sha256(json.dumps(parts).encode()).hexdigest()}"
 
 

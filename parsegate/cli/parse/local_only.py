@@ -12,18 +12,17 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from domain.job.local_only import has_local_only_tag
-from domain.job.states import FINAL, WAITING, JobState
+from domain.job.states import WAITING
 from parsegate.cli.parse.inputs import URL_SOURCE, Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Version, read_input
 from parsegate.cli.parse.report import Report, count
-from parsegate.cli.parse.server import Server
+from parsegate.cli.parse.server import UNFINISHED_STATES, Server
 from parsegate_client import APIError
 
 UPLOADED: Final = "It was uploaded to LlamaParse before, and the tag does not undo that."
 MAYBE_UPLOADED: Final = "An earlier run submitted it for LlamaParse, so assume that it was uploaded before."
-UNFINISHED_STATES: Final = ",".join(state.value for state in JobState if state not in FINAL)
 MAX_NAMED_JOBS: Final = 10
 """More ids would make the advice too long to read."""
 

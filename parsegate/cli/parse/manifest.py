@@ -40,6 +40,7 @@ _SCHEMA: Final = """
     CREATE INDEX IF NOT EXISTS entries_by_fingerprint ON entries (fingerprint);
     CREATE TABLE IF NOT EXISTS files (path TEXT, sha256 TEXT, name TEXT, PRIMARY KEY (path, sha256));
     CREATE INDEX IF NOT EXISTS files_by_name ON files (name);
+    CREATE TABLE IF NOT EXISTS requests (id TEXT PRIMARY KEY, entry TEXT);
     CREATE TABLE IF NOT EXISTS local_only (source BLOB, label BLOB, content TEXT, PRIMARY KEY (source, content));
     CREATE INDEX IF NOT EXISTS local_only_by_content ON local_only (content);
 """
@@ -213,6 +214,23 @@ class Manifest:
 
     def kept_from(self, name: str) -> Iterator[Entry]:
         return self._entries("source = ?", os.fsencode(KEPT_SOURCE + name))
+
+    def waiting_entries(self) -> list[Entry]:
+        """Find the inputs' entries that have a job which no run has seen end."""
+        may_wait = "json_extract(entry, '$.state') != 'completed' OR json_extract(entry, '$.rest_job_id') IS NOT NULL"
+        entries = (entry for entry in self._entries(may_wait) if not entry.is_kept)
+        return [entry for entry in entries if entry.is_unfinished or entry.rest_job_id]
+
+    def add_request(self, request_id: str, entry: Entry) -> None:
+        """Record a request for a job before it is sent, so that no crash loses the job. See `Job.request_id`."""
+        self._run("INSERT OR REPLACE INTO requests VALUES (?, ?)", request_id, json.dumps(asdict(entry)))
+
+    def remove_request(self, request_id: str) -> None:
+        self._run("DELETE FROM requests WHERE id = ?", request_id)
+
+    def requests(self) -> dict[str, Entry]:
+        """Return the requests whose jobs may be unfinished, each with its input's entry at that time."""
+        return {request_id: Entry(**json.loads(text)) for request_id, text in self._run("SELECT * FROM requests")}
 
     def add_local_only(self, source: str, label: str, content: str) -> None:
         """Record for good that an input must not be uploaded."""

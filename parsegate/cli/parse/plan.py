@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from uuid import uuid4
 
-from domain.job.states import FINAL, JobState
+from domain.job.states import JobState
 from parsegate.cli.parse.decision import is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
@@ -38,7 +38,6 @@ class Task:
 
     Args:
         signature: the file's size and modification time when it was hashed.
-        replaces: an unfinished job for an earlier version of the input.
         is_local_only: the input must not be uploaded.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
@@ -48,7 +47,6 @@ class Task:
     entry: Entry
     signature: tuple[int, int] | None
     fingerprints: Fingerprints
-    replaces: str | None = None
     is_local_only: bool = False
     correlation_id: str = field(default_factory=lambda: str(uuid4()))
     is_new: bool = False
@@ -118,7 +116,6 @@ class Planner:
     def _start_over(self, task: Task, origin: Origin) -> None:
         """Give up the task's job. A renamed or copied file takes the original's instead."""
         entry = task.entry
-        task.replaces = entry.rest_job_id if entry.state in FINAL else entry.job_id
         task.entry = Entry(entry.name, entry.source, task.input.label, task.fingerprints.request)
         for other in self._manifest.by_content(task.fingerprints.content):
             if other.origin >= origin and task.fingerprints.is_served_by(other, origin):

@@ -8,12 +8,13 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
+from decimal import Decimal
 from typing import Any, Final
 
 from domain.job.page_sets import PageSet
 from domain.job.routing import provider_option
 from domain.job.states import Provenance
-from domain.money.amounts import format_usd, from_credits
+from domain.money.amounts import format_usd, from_credits, to_usd
 from domain.money.prices import Prices
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Routing, Settings, read_settings
@@ -29,7 +30,7 @@ from parsegate.cli.parse.price import (
     price_without_routing,
     without_duplicates,
 )
-from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.records import Job, JobPrice
 from parsegate.cli.parse.report import Report, count, format_time
 from parsegate.cli.parse.server import Server
 from parsegate.cli.quote_notes import rate_note, read_rate
@@ -63,16 +64,54 @@ def check_fields(client: Client, fields: Mapping[str, Any]) -> Any:
 def quote_lines(
     server: Server,
     decisions: Mapping[Task, Decision],
+    continued: Sequence[JobPrice | None],
     fields: Mapping[str, Any],
     sample: Mapping[str, Any],
     report: Report,
     *,
     dry_run: bool,
 ) -> Iterator[str]:
-    """Say what the run is about to pay for. `sample` is from `check_fields`. Only a dry run classifies pages."""
+    """Say what the run is about to pay for. Only a dry run classifies pages.
+
+    Args:
+        continued: the price of each earlier job that goes on.
+        sample: from `check_fields`.
+    """
     parsed = [task for task, decision in decisions.items() if decision.is_new_parse]
     billable = [task for task in parsed if not task.is_local_only]
     local_only = count(len(parsed) - len(billable), "local-only document")
+    yield from _reason_lines(decisions)
+    is_free = sample["mode"] == "mock"
+    with report.progress("Pricing"):
+        quotes = {} if is_free else _quote_without_routing(server.client, billable, fields)
+    earlier = [price for price in continued if price is not None]
+    unpriced = continued.count(None) + (0 if is_free else len(billable) - len(quotes))
+    if quotes:
+        files = without_duplicates(quotes, fields.get("options", {}))
+        price = _price(server.client, files, fields, sample, dry_run=dry_run)
+        unpriced += len(price.left_out)
+        files = {item: file for item, file in files.items() if item not in price.left_out}
+        yield _describe_price(price, len(quotes) - len(price.left_out), list(files.values()), earlier, sample)
+        yield from _saving_lines(price, files, fields, sample)
+        yield from _budget_forecast(server.client, price, files, fields, sample)
+    elif earlier:
+        bound = "at most" if all(price.is_upper_bound for price in earlier) else "about"
+        yield f"Quote: {_count_earlier(earlier)}, {bound} {format_usd(_earlier_usd(earlier, sample))}."
+    if unpriced:
+        yield (
+            f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
+            "are priced when they are submitted. The budget applies to them too."
+        )
+    if billable and is_free:
+        yield f"Quote: {count(len(billable), 'document')}, at no cost."
+        yield f"Documents are parsed by {server.parser}."
+    elif billable or earlier:
+        yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
+    if len(billable) < len(parsed):
+        yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
+
+
+def _reason_lines(decisions: Mapping[Task, Decision]) -> Iterator[str]:
     reasons = Counter(decision.reason for decision in decisions.values())
     if lost := reasons[Reason.LOST]:
         yield f"The server no longer has {count(lost, 'document')}, which must be parsed again."
@@ -81,29 +120,6 @@ def quote_lines(
             f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
             "Only those pages are billed, and the budget applies."
         )
-    if billable and sample["mode"] == "mock":
-        yield f"Quote: {count(len(billable), 'document')}, at no cost."
-        yield f"Documents are parsed by {server.parser}."
-    elif billable:
-        with report.progress("Pricing"):
-            quotes = _quote_without_routing(server.client, billable, fields)
-        unpriced = len(billable) - len(quotes)
-        if quotes:
-            files = without_duplicates(quotes, fields.get("options", {}))
-            price = _price(server.client, files, fields, sample, dry_run=dry_run)
-            unpriced += len(price.left_out)
-            files = {item: file for item, file in files.items() if item not in price.left_out}
-            yield _describe_price(price, len(billable) - unpriced, list(files.values()), sample)
-            yield from _saving_lines(price, files, fields, sample)
-            yield from _budget_forecast(server.client, price, files, fields, sample)
-        if unpriced:
-            yield (
-                f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
-                "are priced when they are submitted. The budget applies to them too."
-            )
-        yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
-    if len(billable) < len(parsed):
-        yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
 
 
 def _is_routed(sample: Mapping[str, Any]) -> bool:
@@ -121,14 +137,28 @@ def _price(
     return price_without_routing(files.values(), read_rate(sample))
 
 
-def _describe_price(price: Price, documents: int, files: Sequence[FileQuote], sample: Mapping[str, Any]) -> str:
+def _count_earlier(earlier: Sequence[JobPrice]) -> str:
+    return f"{count(len(earlier), 'unfinished job')} of earlier runs"
+
+
+def _earlier_usd(earlier: Sequence[JobPrice], sample: Mapping[str, Any]) -> Decimal:
+    return to_usd(sum(price.amount for price in earlier), read_rate(sample).usd_per_credit)
+
+
+def _describe_price(
+    price: Price, documents: int, files: Sequence[FileQuote], earlier: Sequence[JobPrice], sample: Mapping[str, Any]
+) -> str:
     has_guessed_pages = any(file["pages_guessed"] for file in files)
     is_upper_bound = all(file["is_upper_bound"] for file in files) and not has_guessed_pages and not price.is_estimate
+    is_upper_bound &= all(job.is_upper_bound for job in earlier)
+    earlier_usd = _earlier_usd(earlier, sample)
     pages = f"{'about' if has_guessed_pages else 'up to'} {count(price.pages, 'page')}"
-    amount = f"{'at most' if is_upper_bound else 'about'} {format_usd(price.usd)}"
+    amount = f"{'at most' if is_upper_bound else 'about'} {format_usd(price.usd + earlier_usd)}"
     if _is_routed(sample) and price.local_pages is None:
         amount += " without routing"
     line = f"Quote: {count(documents, 'document')}, {pages} on {sample['tier']}, {amount}."
+    if earlier:
+        line += f" That includes {format_usd(earlier_usd)} for {_count_earlier(earlier)}."
     notes = {file.get("price_note") for file in files}
     if causes := [cause for note, cause in _COST_CAUSES.items() if note in notes]:
         return f"{line} It can be more for {' and '.join(causes)}."

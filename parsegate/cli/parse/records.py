@@ -4,13 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
+from domain.money.amounts import from_credits
 from domain.settings import Mode, Routing
+
+
+class JobPrice(NamedTuple):
+    """The millicredits that an unfinished job is expected to cost from now on."""
+
+    amount: int
+    is_upper_bound: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,9 +29,15 @@ class Job:
     document_id: str
     state: JobState
     correlation_id: str = ""
+    redoes: str | None = None
+    filename: str = ""
+    raw_sha256: str | None = None
+    raw_bytes: int | None = None
     is_local_only: bool = False
     reason: str | None = None
     message: str | None = None
+    estimate_credits: float | None = None
+    credits: float = 0
     usd: float = 0
     saved_credits: float = 0
     due_at: str | None = None
@@ -53,6 +67,18 @@ class Job:
         values["is_local_only"] = has_local_only_tag(body["tags"])
         values["is_routed"] = body.get("routing") == Routing.AUTO
         return cls(**values)
+
+    @property
+    def request_id(self) -> str:
+        """What its sender knew of it before the response: the job that it retries, or else its correlation id."""
+        return self.redoes or self.correlation_id
+
+    @property
+    def price(self) -> JobPrice | None:
+        """The server's estimate, if it has one yet. For a split job, that covers only the next range."""
+        if self.estimate_credits is None:
+            return None
+        return JobPrice(from_credits(str(self.estimate_credits)), is_upper_bound=not (self.split or self.pages_guessed))
 
     @property
     def has_ended(self) -> bool:

@@ -58,7 +58,8 @@ class Report:
         self._stand_ins: Counter[str] = Counter()
         self._wait_messages: set[str] = set()
         self._local_only: set[str] = set()
-        self._usd = self._deferred_usd = Decimal(0)
+        self._usd_by_job: dict[str, Decimal] = {}
+        self._deferred_usd = Decimal(0)
         self._saved_credits = Decimal(0)
         self._bar: Progress | None = None
 
@@ -95,7 +96,7 @@ class Report:
     def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
         """Report a job in a final state. Its cost and its saving count if `is_new`."""
         if is_new:
-            self._usd += Decimal(str(job.usd))
+            self.add_cost(job)
             self._saved_credits += Decimal(str(job.saved_credits))
         if job.state != JobState.COMPLETED:
             message = sentence(job.message or f"The job was {job.state}")
@@ -149,13 +150,21 @@ class Report:
             self._wait_messages.add(kind)
             self.note(f"waiting   {name}: {message}")
 
-    def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool) -> None:
+    def add_cost(self, job: Job) -> None:
+        """Count what a job has cost, once however many inputs it serves."""
+        self._usd_by_job[job.job_id] = Decimal(str(job.usd))
+
+    def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool, billed: int | None = None) -> None:
+        """Count the outcomes. `billed` is the millicredits that were spent during the run, if the server can tell."""
+        usd = sum(self._usd_by_job.values(), Decimal(0)) if billed is None else to_usd(billed, usd_per_credit)
         order = ("parsed", "fetched", "copied", "unchanged", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
-        partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents" if self._deferred_usd else ""
+        partial = ""
+        if self._deferred_usd and billed is None:
+            partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents"
         place = "" if self._folder is None else f" Results are in {self._folder}."
         saved = format_usd(to_usd(from_credits(str(self._saved_credits)), usd_per_credit))
-        self.say(f"{counts}. Cost: {format_usd(self._usd)}{partial}. Saved: {saved}.{place}")
+        self.say(f"{counts}. Cost: {format_usd(usd)}{partial}. Saved: {saved}.{place}")
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")

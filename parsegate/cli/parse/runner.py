@@ -7,7 +7,7 @@ import queue
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -89,6 +89,20 @@ class Runner:
                 self._report.deferred(task.input.shown, starts_at, message, usd)
             else:
                 self._report.unchanged(task.input.shown, task.entry, why=describe_wait(starts_at, message))
+
+    def wait_for(self, job_ids: Set[str]) -> Set[str]:
+        """Wait until jobs have ended or are deferred. Return those that made no progress for long."""
+        running, changed_at = job_ids, time.monotonic()
+        while True:
+            listed = job_ids & {job.job_id for job in self._client.jobs(state=_RUNNING, limit=1000)}
+            now = time.monotonic()
+            if listed != running:
+                running, changed_at = listed, now
+            if now >= changed_at + (MAX_OUTAGE_S if running else DEFERRED_GRACE_S):
+                return running
+            if running:
+                self._check_provider(now)
+            time.sleep(MIN_POLL_S + POLL_S_PER_JOB * len(running))
 
     def _work(self) -> None:
         while (work := self._steps.get()) is not None and not self._is_stopped:

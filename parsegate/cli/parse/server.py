@@ -12,12 +12,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
 from domain.config.sources import LOCK_FILE, redact_url
 from domain.errors import BadSetting, StoreUnavailable
 from domain.ids import NO_USER
+from domain.job.states import FINAL, JobState
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
@@ -27,6 +28,10 @@ from parsegate.cli.parse.records import Job
 from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
 from parsegate_client import APIError, Client, NotFound
 
+if TYPE_CHECKING:
+    from parsegate.cli.parse.own_server import OwnServer
+
+UNFINISHED_STATES: Final = ",".join(state.value for state in JobState if state not in FINAL)
 START_POLL_S: Final = 0.1
 MAX_RETRIES: Final = 6
 """Enough for a long run to outlast a restart of the server."""
@@ -35,7 +40,7 @@ MAX_LOOKUP_VALUES: Final = 1000
 _GONE: Final = (404, 410)
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
-Stack = contextlib.AbstractContextManager[object]
+Stack = contextlib.AbstractContextManager["OwnServer"]
 
 
 @dataclass(frozen=True)
@@ -44,23 +49,30 @@ class Server:
 
     Args:
         name: its configured URL, or its data folder. The trial's data has another name than the live data.
-        is_temporary: it stops when this command ends.
         parser: what parses its documents, in words.
         is_trial: it uses the trial's data.
         is_scratch: its data is deleted when this command ends.
         verifies_pages: its local parser is known to verify pages.
         enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
+        mode: for the jobs that have none of their own.
+        own: set if this command runs it.
     """
 
     client: Client
     name: str
-    is_temporary: bool
     origin: Origin
     parser: str
     is_trial: bool = False
     is_scratch: bool = False
     verifies_pages: bool = False
     enforces_local_only: bool = False
+    mode: Mode = Mode.REAL
+    own: OwnServer | None = None
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether it stops when this command ends."""
+        return self.own is not None
 
     def job(self, job_id: str | None) -> Job:
         return Job.from_json(self.client.request("GET", f"/v1/documents/{job_id}").json())
@@ -121,7 +133,7 @@ class _ProviderWorkWaits(Exception):
 
 @contextlib.contextmanager
 def open_server(
-    settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None = None
+    settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None = None, is_idle: bool = False
 ) -> Iterator[Server]:
     """Use the configured server, or the one that runs on the data folder, or else start one there.
 
@@ -129,6 +141,7 @@ def open_server(
 
     Args:
         mode: the mode that the caller gives its jobs. For the local parser, a started server calls no provider.
+        is_idle: a started server runs no job until the caller starts its work. In a dry run, it never does.
 
     Raises:
         BadSetting: a setting is missing, or `simulator` was asked for and the server does not use it.
@@ -136,19 +149,20 @@ def open_server(
     """
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
-        is_temporary = is_scratch = False
+        own = None
+        is_scratch = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
             start = partial(_embedded_stack, simulator=simulator, dry_run=dry_run, note=note, mode=mode)
             try:
-                is_temporary = stack.enter_context(_local_server(settings, start, dry_run, note))
+                own = stack.enter_context(_local_server(settings, start, dry_run, note))
             except _ProviderWorkWaits:
                 note(f"{settings.data_dir} has unfinished work for LlamaParse, so this run keeps no jobs there.")
                 settings = stack.enter_context(_scratch_settings(settings))
                 name = str(settings.data_dir)
                 is_scratch = True
-                is_temporary = stack.enter_context(_local_server(settings, start, dry_run, note))
+                own = stack.enter_context(_local_server(settings, start, dry_run, note))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = client.request("GET", "/v1/mode").json()
         origin, parser = _describe_parser(status, mode)
@@ -157,18 +171,21 @@ def open_server(
                 f"--simulator was given, but the server for {name} sends documents to {parser}. "
                 "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
             )
+        if own is not None and not is_idle and not dry_run:
+            own.start_work(is_quoted=False)
         is_trial = bool(status.get("simulator"))
         name = trial_name(name) if is_trial else name
         yield Server(
             client,
             name,
-            is_temporary=is_temporary,
             origin=origin,
             parser=parser,
             is_trial=is_trial,
             is_scratch=is_scratch,
-            verifies_pages=is_temporary and settings.verify_pages,
+            verifies_pages=own is not None and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),
+            mode=Mode(status["mode"]),
+            own=own,
         )
 
 
@@ -197,8 +214,10 @@ def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Orig
 
 
 @contextlib.contextmanager
-def _local_server(settings: Settings, start: Callable[[Settings], Stack], dry_run: bool, note: Note) -> Iterator[bool]:
-    """Make sure that a server runs on the data folder. Yield whether this process runs it."""
+def _local_server(
+    settings: Settings, start: Callable[[Settings], Stack], dry_run: bool, note: Note
+) -> Iterator[OwnServer | None]:
+    """Make sure that a server runs on the data folder. Yield it if this process runs it."""
     folder = settings.data_dir
     with contextlib.ExitStack() as stack:
         try:
@@ -207,35 +226,38 @@ def _local_server(settings: Settings, start: Callable[[Settings], Stack], dry_ru
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
         fcntl.flock(users, fcntl.LOCK_SH)
-        is_own = _start_unless_running(stack, settings, partial(start, settings))
-        yield is_own
-        if is_own and not dry_run:
+        own = _start_unless_running(stack, settings, partial(start, settings))
+        yield own
+        if own is not None and not dry_run:
             wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
 
 
-def _start_unless_running(stack: contextlib.ExitStack, settings: Settings, start: Callable[[], Stack]) -> bool:
+def _start_unless_running(
+    stack: contextlib.ExitStack, settings: Settings, start: Callable[[], Stack]
+) -> OwnServer | None:
     folder, deadline = settings.data_dir, time.monotonic() + settings.start_wait_seconds
     while True:
         if not is_locked(folder):
             try:
-                stack.enter_context(start())
-                return True
+                return stack.enter_context(start())
             except StoreUnavailable:
                 if not is_locked(folder):  # otherwise another process started first
                     raise
         # The lock file gets the URL once the server is ready. The URL file may be left from an earlier one.
         if read_line(folder / LOCK_FILE):
-            return False
+            return None
         if time.monotonic() > deadline:
             raise StoreUnavailable(f"Another Parsegate process is using {folder}, but it is not ready. See its log.")
         time.sleep(START_POLL_S)
 
 
-def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None) -> Stack:
+@contextlib.contextmanager
+def _embedded_stack(
+    settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None
+) -> Iterator[OwnServer]:
     with loading_modules():
         from models.db.startup import check_startup_settings
-        from parsegate.cli.parse.earlier_jobs import has_work_for_provider, note_earlier_jobs
-        from parsegate.runtime.local_work import describe_leaving_work
+        from parsegate.cli.parse.own_server import OwnServer, has_work_for_provider
         from parsegate.runtime.stack import running_up
 
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
@@ -250,16 +272,20 @@ def _embedded_stack(settings: Settings, *, simulator: bool, dry_run: bool, note:
     def before_work() -> None:
         if is_offline and not dry_run and has_work_for_provider():
             raise _ProviderWorkWaits
-        if not dry_run and not is_offline:
-            note_earlier_jobs(settings.data_dir, note)
-            if (warning := describe_leaving_work(settings)) is not None:
-                note(warning)
 
     provider = None
     if simulator:
         from parsegate.runtime.simulator import running_simulator
 
         provider = running_simulator
-    return running_up(
-        settings, "127.0.0.1", 0, provider, is_idle=dry_run, keeps_mode=is_offline, before_work=before_work
-    )
+    with running_up(
+        settings,
+        "127.0.0.1",
+        0,
+        provider,
+        is_idle=True,
+        is_shared=not dry_run,
+        keeps_mode=is_offline,
+        before_work=before_work,
+    ) as running:
+        yield OwnServer(settings, running, note)

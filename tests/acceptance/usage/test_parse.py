@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import sqlite3
@@ -467,6 +468,53 @@ def test_unfinished_jobs_of_another_output_folder_stay_with_their_provider(simul
     parse("many", "-o", "other", "--dry-run", environment=real(simulator) | zone)
     assert job_states() == states, "a dry run must not start waiting jobs"
     assert "1 unfinished job" in parse("many", "-o", "other", environment=real(simulator) | zone)
+
+
+def billed(simulator):
+    return httpx.get(f"{simulator.base_url}/_sim/stats").json()["credits_billed"]
+
+
+def test_a_run_after_the_budget_stopped_one_pays_only_for_its_own_plan(simulator):
+    """The first budget has room for one document on agentic."""
+    pdf("in/a.pdf"), pdf("in/hr/b.pdf"), pdf("in/hr/c.pdf")
+    parse("in/a.pdf", "-o", "out", "--tier", "agentic", environment=real(simulator, "0.015") | at_noon())
+    pdf("in/d.pdf")
+    parse("in", "-o", "out", "--tier", "agentic", environment=real(simulator, "0.015") | at_noon(), status=1)
+    assert (job_states(), billed(simulator)) == (["completed"] + ["deferred"] * 3, 10)
+
+    output = parse("in", "-o", "out", "--exclude", "hr", environment=real(simulator) | at_noon())
+
+    assert re.search(r"Quote:[^$]*\$0.009\b.*Cost: \$0.009\.", output, re.DOTALL), output
+    assert (job_states(), billed(simulator)) == (["cancelled"] * 3 + ["completed"] * 3, 16)
+
+
+def test_the_cost_includes_a_bill_that_the_provider_reports_late():
+    pdf("a.pdf")
+    with serve_other_provider(usage_delay_s=1.5) as simulator:
+        assert "Cost: $0.0045." in parse("a.pdf", "-o", "out", environment=real(simulator))
+
+
+@pytest.mark.parametrize("is_trial", [False, True])
+def test_the_command_after_ctrl_c_cancels_the_waiting_jobs_without_a_server(is_trial, simulator, start_program):
+    """The budget has room for one document. The URL's job keeps trying, so the run does not end by itself."""
+    for number in range(4):
+        pdf(f"in/{number}.pdf")
+    environment = real(simulator, "0.005") | at_noon()
+    flags = ["--simulator"] if is_trial else []
+    url = f"http://127.0.0.1:{free_port()}/a.pdf"
+    run = start_program("parse", "in", url, "-o", "my out", *flags, environment=environment)
+    states = ["completed", *["deferred"] * 3, "received"]
+    run.wait_for("^parsed")
+    until(lambda: job_states() == states, 60)
+    os.killpg(run.process.pid, signal.SIGINT)
+    assert run.wait() == 130
+    assert job_states() == states
+    assert "4 jobs" in run.output
+
+    arguments = shlex.split(re.search(r"parsegate (jobs cancel .*)", run.output)[1])
+    subprocess.run([PARSEGATE, *arguments], env=environment_without_settings(), check=True, timeout=60)
+
+    assert job_states() == ["cancelled"] * 4 + ["completed"]
 
 
 def test_simulator_results_are_replaced_and_nothing_is_spent_without_a_budget(simulator):

@@ -3,17 +3,21 @@
 1. After a successful run, each input's outputs are of its current bytes and the options in effect.
 2. No run destroys a user's edit, or a paid result unless its own input gets one that the user asked for.
 3. No page is billed while the server or the output folder has it.
-4. Bytes that the output folder or the server knows as local-only are never uploaded.
-5. Every file that is billed was in the quote.
+4. Bytes that the output folder or the server knows as local-only are never uploaded. No run lets an unsent job of
+   its output folder upload a file that it excludes.
+5. A run that has its server to itself prints, as its cost, everything that the provider billed during it. That is at
+   most the price that it showed first, and includes no unsent job that it replaced.
 """
 
 import hashlib
 import json
 import shutil
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
+from domain.errors import RequestRejected
+from domain.job.states import FINAL
 from domain.settings import Routing
 from models.jobs.records import get_job
 from models.tables import Attempt
@@ -28,6 +32,7 @@ OPTIONS = {
     "rule": {"processing_options": {"auto_mode_configuration": [RULE]}},
 }
 """Routing is off with all but the first."""
+UNSENT = {"received", "deferred", "reserved"}
 
 
 class Broken(AssertionError):
@@ -53,6 +58,7 @@ class Request:
     routing: str | None = None
     setting: str = "provider"
     has_tag: bool = False
+    exclude: str | None = None
 
     @property
     def arguments(self):
@@ -62,6 +68,8 @@ class Request:
             arguments += ["--routing", self.routing]
         if self.has_tag:
             arguments += ["--tag", "local-only"]
+        if self.exclude is not None:
+            arguments += ["--exclude", self.exclude]
         return arguments
 
     def stamp(self, filename):
@@ -81,7 +89,9 @@ class Run:
     inputs: dict[Path, str]
     held: list[dict]
     forbidden: set[str]
-    quoted: set[str] = field(default_factory=set)
+    excluded: set[Path]
+    price: int = 0
+    billed: int = 0
 
     def holds(self, document, filename):
         """Whether one name had every wanted format of a result that serves the request."""
@@ -101,9 +111,9 @@ class Run:
 class History:
     """Takes steps in the current directory. Each document has an easy page and a hard one."""
 
-    def __init__(self, site):
+    def __init__(self, site, *, is_own_server=False):
         self.site = site
-        self.log = []
+        self.log = [f"is_own_server={is_own_server}"]
         self._prefix = f"doc{uuid4().hex[:8]}"
         self._documents = {}
         self._runs = {}
@@ -112,6 +122,9 @@ class History:
         self._tagged = set()
         self._sealed = set()
         self._interrupted = None
+        self._folders = {}
+        self._was_stopped = False
+        site.is_own_server = is_own_server
         site.set_key(True)
         site.delete(site.jobs())
         site.finish_jobs()
@@ -171,26 +184,44 @@ class History:
         self.site.finish_jobs()
         self._check_bills()
 
+    def advance_jobs(self, steps):
+        """Let the jobs of a killed run get as far as they might have before it ended."""
+        self.log.append(f"advance_jobs({steps})")
+        self.site.advance_jobs(steps)
+        self._check_bills()
+
     def redo(self):
         self.log.append("redo()")
         self.site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status()
         self._runs |= {job["job_id"]: None for job in self.site.jobs() if job["job_id"] not in self._runs}
         self.finish_jobs()
 
-    def parse(self, request=Request(), kill_at=None):
-        self.log.append(f"parse({request}, kill_at={kill_at})")
+    def parse(self, request=Request(), kill_at=None, budget=None):
+        """Run the command. `budget` is the credits that are left for it."""
+        self.log.append(f"parse({request}, kill_at={kill_at}, budget={budget})")
         before = read_outputs(request.output)
         run = self._start(request, before)
-        outcome = self.site.run("parse", *request.arguments, routing=Routing(request.setting), kill_at=kill_at)
+        waiting = [job for job in self.site.jobs() if job["state"] not in FINAL]
+        billed_before = self.site.billed() - self._unsettled(waiting)
+        expected = () if run.inputs else (RequestRejected,)
+        with self.site.budget(budget):
+            outcome = self.site.run(
+                "parse", *request.arguments, routing=Routing(request.setting), kill_at=kill_at, expected=expected
+            )
         self.log += [f"    # {line}" for line in outcome.output.splitlines()]
-        if "Quote" in outcome.output:
-            run.quoted = {self._document_in(Path(path)) for path in outcome.quoted}
+        run.price = outcome.price
         jobs = self.site.jobs()
         self._runs |= {job["job_id"]: run for job in jobs if job["job_id"] not in self._runs}
         self._interrupted = run if outcome.status is None else None
         if outcome.status is not None:
             self._remember_tags(run, jobs)
+            self._check_plan(run, waiting)
         self._check_bills()
+        if outcome.status is not None and (self.site.is_own_server or not self._was_stopped):
+            billed = self.site.billed() - billed_before - self._unsettled(waiting)
+            require(5, outcome.cost == billed, f"the cost is {outcome.cost} credits, and {billed} were billed")
+            require(5, billed <= outcome.price, f"the price is {outcome.price} credits, and {billed} were billed")
+        self._was_stopped |= outcome.status is None or budget is not None
         after = read_outputs(request.output)
         self._check_nothing_is_destroyed(run, before, after)
         if outcome.status == 0:
@@ -198,21 +229,50 @@ class History:
         elif outcome.status is not None:
             has_edit = any(output.is_edited for output in before.values())
             is_local = any(self._is_local(request, path) for path in run.inputs)
-            require(1, has_edit or is_local, "the run failed without a cause")
+            is_stopped = budget is not None or not run.inputs
+            require(1, has_edit or is_local or is_stopped, "the run failed without a cause")
         return outcome
 
     def _document_in(self, file):
         return self._documents[hashlib.sha256(file.read_bytes()).hexdigest()]
 
     def _start(self, request, outputs):
-        inputs = self.inputs(request.path)
+        found = self.inputs(request.path)
+        inputs = {path: document for path, document in found.items() if path.name != request.exclude}
+        for document in inputs.values():
+            self._folders.setdefault(document, set()).add(request.output)
         held = [outputs]
         if self._interrupted is not None and (self._interrupted.request, self._interrupted.inputs) == (request, inputs):
             held += self._interrupted.held
         tagged = {tagged for folder, tagged in self._tagged if folder == request.output}
         forbidden = {document for path, document in inputs.items() if request.has_tag or {path, document} & tagged}
         forbidden |= {self._document_of(job) for job in self.site.jobs() if "local-only" in job["tags"]}
-        return Run(request, inputs, held, forbidden)
+        return Run(request, inputs, held, forbidden, excluded=found.keys() - inputs.keys())
+
+    def _unsettled(self, jobs):
+        """The credits for those of the jobs that the provider has, and whose bill no run has seen yet."""
+        attempts = Attempt.select().where(
+            Attempt.job.in_([job["job_id"] for job in jobs]), Attempt.settled_at.is_null()
+        )
+        open_ids = {attempt.provider_job_id for attempt in attempts}
+        return sum(int(job.billed) for job in self.site.provider_jobs() if job.id in open_ids)
+
+    def _check_plan(self, run, waiting):
+        """Check that the run has stopped the unsent jobs of its output folder that it excludes or replaces."""
+        for job in waiting:
+            earlier = self._runs[job["job_id"]]
+            document = self._document_of(job)
+            if job["state"] not in UNSENT or self._folders[document] != {run.request.output}:
+                continue
+            now = get_job(job["job_id"])
+            if now.state in FINAL and not now.cost:
+                continue
+            name = job["filename"]
+            for path in (path for path in earlier.inputs if path.name == name):
+                require(4, path not in run.excluded, f"{name} is excluded, and its job went on")
+                wanted = (run.inputs.get(path), run.request.stamp(name))
+                is_replaced = path in run.inputs and wanted != (document, earlier.request.stamp(name))
+                require(5, not is_replaced, f"the job of {name} was replaced, and went on")
 
     def _document_of(self, job):
         return self._documents[get_job(job["job_id"]).document.raw_sha256]
@@ -245,7 +305,8 @@ class History:
                 continue
             require(4, document not in run.forbidden, f"{what} was uploaded")
             require(3, not run.holds(document, job["filename"]), f"{what} was billed, and the folder had it")
-            require(5, document in run.quoted, f"{what} was billed without a quote")
+            run.billed += provider_job.result.bill.credits
+            require(5, run.billed <= run.price, f"{what} was billed beyond the price of {run.price} credits")
             for page in provider_job.result.document.pages:
                 key = (document, run.request.stamp(job["filename"]), page.number)
                 require(3, key not in self._paid_pages, f"{what} was billed, and the server had it")

@@ -1,22 +1,27 @@
 """A real gateway and real actors in this process, for running ``parse`` many times a second.
 
-Jobs move only while ``parse`` polls or a test asks for it, so a history can be replayed.
+Jobs move only while ``parse`` polls or a test asks for it, so a history can be replayed. The site can also stand in for
+the command's own server, whose workers send every waiting job as soon as they start.
 """
 
 import logging
 import os
+import re
 import threading
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import timedelta
+from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import structlog
 from click.testing import CliRunner
 
 from actors.scheduler.loop import sweep
-from domain.job.states import FINAL
+from domain.config.sources import TOKEN_FILE, URL_FILE
+from domain.job.states import FINAL, JobState
 from domain.settings import Mode, Routing
 from llamaparse.simulator import SimulatorSettings, serve
 from llamaparse.simulator.provider import jobs as provider_jobs
@@ -24,14 +29,16 @@ from llamaparse.simulator.provider.auto_mode import page_tier
 from models.admin.tokens import TokenScope
 from models.tables import Job
 from parsegate.cli import cli
-from parsegate.cli.parse import runner
+from parsegate.cli.parse import runner, server
 from parsegate.cli.parse.manifest import Manifest
+from parsegate.runtime import stack as runtime
 from parsegate_client import Client
 from tests.support.database import state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway
-from tests.support.world import world_of
+from tests.support.world import KEY, world_of
 
 MAX_ROUNDS = 200
+USD_PER_CREDIT = Decimal("0.00125")
 
 
 class Killed(Exception):
@@ -45,9 +52,20 @@ class Outcome:
     status: int | None = None
     output: str = ""
     writes: int = 0
-    quoted: list[str] = field(default_factory=list)
-    """The paths of the files that were priced before anything was submitted."""
-    has_submitted: bool = False
+
+    @property
+    def price(self):
+        """The first amount after ``Quote:``, in credits."""
+        return self._credits_after("Quote:")
+
+    @property
+    def cost(self):
+        """The first amount after ``Cost:``, in credits."""
+        return self._credits_after("Cost:")
+
+    def _credits_after(self, label):
+        found = re.search(rf"{label}[^$\n]*\$([\d.]*\d)", self.output)
+        return Decimal(found[1]) / USD_PER_CREDIT if found else 0
 
 
 def stamp_text(tier, options, used_tier):
@@ -75,6 +93,8 @@ class Site:
         self.world = world
         self.gateway = gateway
         self.token = gateway.token(TokenScope.ADMIN)
+        self.is_own_server = False
+        self._has_limit = False
         self.http = gateway.http
         self.http.headers["Authorization"] = f"Bearer {self.token}"
 
@@ -90,7 +110,32 @@ class Site:
     def connect(self, routing):
         """Set PARSEGATE_ROUTING as a restart would, and return the settings that lead a command here."""
         object.__setattr__(self.gateway.dependencies.settings, "routing", routing)
-        return {"PARSEGATE_URL": self.gateway.url, "PARSEGATE_TOKEN": self.token}
+        if not self.is_own_server:
+            return {"PARSEGATE_URL": self.gateway.url, "PARSEGATE_TOKEN": self.token}
+        (self.world.folder / URL_FILE).write_text(self.gateway.url)
+        (self.world.folder / TOKEN_FILE).write_text(self.token)
+        return {"PARSEGATE_DATA_DIR": str(self.world.folder), "LLAMA_CLOUD_API_KEY": KEY}
+
+    @contextmanager
+    def budget(self, credits):
+        """Leave only so many credits for a while. None sets no limit."""
+        if credits is None:
+            yield
+            return
+        [today] = self.http.get("/v1/budget").json()["budgets"]
+        limit = today["spent_credits"] + today["reserved_credits"] + credits
+        self.http.put("/v1/budget", json={"limit_credits": limit}).raise_for_status()
+        self._has_limit = True
+        try:
+            yield
+        finally:
+            self._has_limit = False
+            self.http.put("/v1/budget", json={"limit_credits": "unlimited"}).raise_for_status()
+
+    def billed(self):
+        """The credits that the provider has billed."""
+        self.world.settle_simulator()
+        return sum(Decimal(job.billed) for job in self.provider_jobs())
 
     def provider_jobs(self):
         return list(self.world.simulator.simulator.jobs)
@@ -102,21 +147,34 @@ class Site:
         for job in {job["document_id"]: job for job in jobs}.values():
             self.http.delete(f"/v1/documents/{job['job_id']}").raise_for_status()
 
+    def advance_jobs(self, steps):
+        """Handle some messages, which leaves jobs reserved, uploaded or at the provider."""
+        for _ in range(steps):
+            if self.world.queue:
+                self.world.handle(self.world.queue.popleft())
+        self.world.settle_simulator()
+
     def finish_jobs(self):
+        at_rest = [*FINAL, JobState.DEFERRED] if self._has_limit else list(FINAL)
         for _ in range(MAX_ROUNDS):
             self.world.drain()
-            if not Job.select().where(Job.state.not_in(list(FINAL))).exists():
+            if not Job.select().where(Job.state.not_in(at_rest)).exists():
                 return
             self.world.settle_simulator()
             self.world.ahead += timedelta(seconds=3)
             sweep(self.world.services)
         raise AssertionError("A job does not end.")
 
-    def run(self, *arguments, routing=Routing.PROVIDER, kill_at=None):
-        """Run a command. With `kill_at`, only that many of its writes to the folder or the server happen."""
+    def run(self, *arguments, routing=Routing.PROVIDER, kill_at=None, expected=()):
+        """Run a command. With `kill_at`, only that many of its writes to the folder or the server happen.
+
+        The `expected` errors become its exit status, as they do outside a test.
+        """
         outcome = Outcome()
         with pytest.MonkeyPatch.context() as patch:
             self._watch(patch, outcome, kill_at)
+            patch.setattr(runtime, "running_up", self._running_up)
+            patch.setattr(server, "configure_logs", lambda _: None)
             done = CliRunner().invoke(cli, arguments, env=self.connect(routing))
             for thread in threading.enumerate():
                 if thread.name == "parse":
@@ -124,10 +182,17 @@ class Site:
         outcome.output = done.output
         if kill_at is not None and outcome.writes > kill_at:
             return outcome
-        if done.exception is not None and not isinstance(done.exception, SystemExit):
+        if done.exception is not None and not isinstance(done.exception, (SystemExit, *expected)):
             raise done.exception
         outcome.status = done.exit_code
         return outcome
+
+    @contextmanager
+    def _running_up(self, *_, is_idle, before_work, **__):
+        before_work()
+        if not is_idle:
+            self.finish_jobs()
+        yield SimpleNamespace(start_work=self.finish_jobs, stop_work=lambda: None)
 
     def _watch(self, patch, outcome, kill_at):
         here = os.getcwd()
@@ -154,27 +219,32 @@ class Site:
             if not statement.startswith("SELECT"):
                 write()
 
-        def on_request(_, method, path, params=None, files=None, **named):
-            if path == "/v1/quote" and isinstance(files, list) and not outcome.has_submitted:
-                outcome.quoted += [file.name for _, (_, file) in files]
+        def on_request(_, method, path, params=None, **named):
             if path == "/v1/documents" and "document_id" not in params and "q" not in params:
                 self.finish_jobs()
             if path == "/v1/local-only":
                 write()
 
-        def on_submit(*_, **__):
-            write()
-            outcome.has_submitted = True
+        def on_list(_, state=None, **__):
+            if state == runner._RUNNING:
+                self.finish_jobs()
+
+        def on_step(running, _, tasks):
+            if tasks and tasks is running._deferred:
+                self.finish_jobs()
 
         for name in ("replace", "unlink", "link"):
             before(os, name, on_file)
         before(Manifest, "_run", on_statement)
         before(Client, "request", on_request)
-        for name in ("submit", "retry", "cancel"):
-            before(Client, name, on_submit)
+        before(Client, "jobs", on_list)
+        before(runner.Runner, "_begin", on_step)
+        for name in ("submit", "retry", "cancel", "cancel_unsent"):
+            before(Client, name, lambda *_, **__: write())
         patch.setattr(runner, "THREADS", 1)
         patch.setattr(runner, "MIN_POLL_S", 0.002)
         patch.setattr(runner, "POLL_S_PER_JOB", 0)
+        patch.setattr(runner, "DEFERRED_GRACE_S", 0)
 
 
 @contextmanager

@@ -3,6 +3,7 @@
 import random
 from contextlib import chdir
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -12,6 +13,10 @@ from tests.integration.folders.outputs import read_outputs
 PATHS = [Path(folder, f"{name}.pdf") for folder in ("in", "in", "in2") for name in "abc"]
 MAX_WRITES = 30
 """About as many as a run makes that replaces two results."""
+MAX_STEPS = 8
+"""About as many messages as bring two jobs to the provider."""
+BUDGETS = [1, 10, 25]
+"""In credits: enough for no document, or for one on either tier."""
 FLAGS = {
     "path": ["in", "in", "in2"],
     "output": ["out", "out", "out", "out2"],
@@ -20,6 +25,7 @@ FLAGS = {
     "formats": [("markdown",), ("json",), ("markdown", "json")],
     "routing": [None, "auto", "provider"],
     "setting": ["auto", "provider"],
+    "exclude": [None, "a.pdf", "b.pdf"],
 }
 
 
@@ -52,13 +58,25 @@ class User:
         if not self.history.inputs(request.path):
             self.history.write(Path(request.path, "a.pdf"))
         if self.lots.random() < (0.7 if request.has_tag else 0.1):
-            request = replace(request, path=str(self.an_input(request.path)))
-        if self.lots.random() < 0.3:
-            self.history.parse(request, kill_at=self.lots.randrange(MAX_WRITES))
-            self.lots.choice([self.history.finish_jobs, self.history.delete_at_server, lambda: None])()
-            if self.lots.random() < 0.4:
+            request = replace(request, path=str(self.an_input(request.path)), exclude=None)
+        if self.lots.random() < 0.4:
+            self.stop_a_run(request)
+            then = self.lots.choice(["pause", "same flags", "other flags"])
+            if then == "pause":
                 return
+            if then == "other flags":
+                name = self.lots.choice(["tier", "routing", "exclude", "output"])
+                others = [value for value in FLAGS[name] if value != getattr(request, name)]
+                request = replace(request, **{name: self.lots.choice(others)})
         self.history.parse(request)
+
+    def stop_a_run(self, request):
+        if self.lots.random() < 0.4:
+            self.history.parse(request, budget=self.lots.choice(BUDGETS))
+        else:
+            self.history.parse(request, kill_at=self.lots.randrange(MAX_WRITES))
+        advance = partial(self.history.advance_jobs, self.lots.randrange(MAX_STEPS))
+        self.lots.choice([self.history.finish_jobs, self.history.delete_at_server, advance, advance, lambda: None])()
 
     def an_input(self, folder=None):
         return self.lots.choice(list(self.history.inputs(folder))).relative_to(Path.cwd())
@@ -134,7 +152,7 @@ class User:
 def run_history(site, seed, runs):
     """Raise `Broken`, with the steps so far as a note, if an invariant does not hold."""
     with TemporaryDirectory(prefix="parsegate-history-") as folder, chdir(folder):
-        history = History(site)
+        history = History(site, is_own_server=seed % 2 == 1)
         try:
             User(history, seed).act(runs)
         except Exception as error:

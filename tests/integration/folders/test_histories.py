@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from parsegate.cli.parse import command, decision, fingerprints, jobs, local_only
+from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only
 from tests.integration.folders.history import Broken
 from tests.integration.folders.steps import run_history
 
@@ -50,14 +50,30 @@ def leave_lost_documents_out_of_the_quote(patch):
     patch.setattr(jobs.Jobs, "preview", wrong_preview)
 
 
+def overlook_what_is_excluded(patch):
+    init = earlier_jobs.EarlierJobs.__init__
+    patch.setattr(earlier_jobs.EarlierJobs, "__init__", lambda *a, excluded, **named: init(*a, excluded=(), **named))
+
+
+def leave_continued_jobs_out_of_the_price(patch):
+    patch.setattr(earlier_jobs.EarlierJobs, "prices", lambda *_: [])
+
+
+def leave_continued_jobs_out_of_the_cost(patch):
+    patch.setattr(earlier_jobs.EarlierJobs, "finish", lambda *_: None)
+
+
 @pytest.mark.parametrize(
     ("plant", "invariant", "known_seed"),
     [
         (ignore_the_files_name, 1, 40),
-        (let_the_local_parser_replace_paid_results, 2, 72),
-        (set_nothing_aside, 3, 18),
+        (let_the_local_parser_replace_paid_results, 2, 326),
+        (set_nothing_aside, 3, 4),
         (overlook_the_copies_of_a_local_only_file, 4, 84),
-        (leave_lost_documents_out_of_the_quote, 5, 20),
+        (leave_lost_documents_out_of_the_quote, 5, 4),
+        (overlook_what_is_excluded, 4, 28),
+        (leave_continued_jobs_out_of_the_price, 5, 23),
+        (leave_continued_jobs_out_of_the_cost, 5, 19),
     ],
 )
 def test_a_planted_mistake_is_found(site, monkeypatch, plant, invariant, known_seed):

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from domain.settings import Routing
+from tests.integration.folders.history import Request
 from tests.integration.folders.outputs import read_outputs
 from tests.integration.folders.site import running_site
 from tests.support.database import KINDS
@@ -24,17 +25,17 @@ def site(request, tmp_path_factory):
         yield running
 
 
-@pytest.fixture(scope="module", params=["f4f12f4", "2750e616", "ec9e14f4"])
+@pytest.fixture(scope="module", params=["f4f12f4", "2750e616", "ec9e14f4", "c9a124ad"])
 def release(request, tmp_path_factory):
     return extract_release(request.param, tmp_path_factory.mktemp("release"))
 
 
-def parse_with_release(release, site, setting):
+def parse_with_release(release, site, setting, status=0):
     environment = environment_without_settings() | site.connect(setting)
     environment["PYTHONPATH"] = f"{release}{os.pathsep}{os.environ['PYTHONPATH']}"
     with subprocess.Popen([sys.executable, "-m", "parsegate", *ARGUMENTS], env=environment) as process:
         until(lambda: site.finish_jobs() or process.poll() is not None, 120)
-    assert process.returncode == 0
+    assert process.returncode == status
 
 
 @pytest.mark.slow
@@ -59,3 +60,21 @@ def test_pages_that_a_setting_kept_local_are_replaced_only_once_routing_is_off(r
     assert "1 parsed" in site.run(*ARGUMENTS).output
     assert read_outputs("out")[Path("out/a.md")].is_all_paid
     assert sum(job["credits"] for job in site.jobs()) == 6
+
+
+@pytest.mark.slow
+def test_the_waiting_jobs_of_an_earlier_release_are_continued_or_cancelled(release, history, site):
+    history.write("in/a.pdf")
+    history.parse(Request(output="first"))  # A budget that has paid for something defers a job instead of rejecting it.
+    for name in "abc":
+        history.write(f"in/{name}.pdf")
+    with site.budget(6):
+        parse_with_release(release, site, Routing.PROVIDER, status=1)
+    excluded = next(job["filename"] for job in site.jobs() if job["state"] == "deferred")
+    before = site.billed()
+    site.is_own_server = True
+
+    outcome = site.run(*ARGUMENTS, "--exclude", excluded)
+
+    assert "1 parsed, 1 unchanged" in outcome.output
+    assert outcome.price == outcome.cost == site.billed() - before == 6

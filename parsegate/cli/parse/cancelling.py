@@ -1,0 +1,89 @@
+"""Finds the unfinished jobs of an output folder, and cancels jobs while that is free."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections.abc import Iterable, Iterator
+from functools import partial
+from pathlib import Path
+
+import click
+
+from domain.errors import RequestRejected
+from domain.job.states import UNSENT, WAITING, JobState
+from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
+from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.report import count
+from parsegate.cli.parse.server import UNFINISHED_STATES, Server
+from parsegate_client import Client, Conflict, NotFound, ParsegateError
+from parsegate_client import Job as ClientJob
+
+
+def unfinished_jobs(client: Client) -> list[Job]:
+    """List the server's unfinished jobs, newest first.
+
+    That is the order to cancel them in, because a cancellation frees budget for the jobs behind it.
+    """
+    return [Job.from_json(job.raw) for job in client.jobs(state=UNFINISHED_STATES, limit=1000)]
+
+
+def entries_by_job(manifest: Manifest, jobs: Iterable[Job]) -> dict[Job, list[Entry]]:
+    """Return those of the jobs that an output folder asked for, each with the entries of the inputs that it is for."""
+    requests = manifest.requests()
+    recorded: dict[str | None, list[Entry]] = {}
+    for entry in manifest.waiting_entries():
+        recorded.setdefault(entry.rest_job_id or entry.job_id, []).append(entry)
+    found = {}
+    for job in jobs:
+        if job.job_id in recorded:
+            found[job] = recorded[job.job_id]
+        elif job.request_id in requests:
+            found[job] = [requests[job.request_id]]
+    return found
+
+
+def jobs_of_folder(client: Client, folder: Path) -> list[str]:
+    """Return the ids of an output folder's unfinished jobs. Raises `RequestRejected` for any other folder."""
+    if not (folder / STATE_FOLDER).is_dir():
+        raise RequestRejected(f"{folder} is not an output folder of 'parsegate parse'.")
+    with open_manifest(folder, partial(click.echo, err=True)) as manifest:
+        return [job.job_id for job in entries_by_job(manifest, unfinished_jobs(client))]
+
+
+def cancel_if_unsent(client: Client, job_id: str) -> ClientJob:
+    """Cancel a job unless it has started or ended, and return it. Raises the client's errors."""
+    with contextlib.suppress(Conflict):
+        try:
+            return client.cancel_unsent(job_id)
+        except NotFound:
+            # An older server needs two steps, and could send a reserved job between them.
+            if JobState(client.job(job_id).state) in WAITING:
+                return client.cancel(job_id)
+    return client.job(job_id)
+
+
+@contextlib.contextmanager
+def advising_on_interrupt(server: Server, manifest: Manifest, output: str | None) -> Iterator[None]:
+    """Give a `KeyboardInterrupt` a sentence that counts the output folder's unsent jobs and says how to cancel them."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        if server.own is not None:
+            server.own.running.stop_work()
+        advice = ""
+        with contextlib.suppress(ParsegateError):
+            advice = _describe_waiting(server, manifest, output)
+        raise KeyboardInterrupt(advice) from None
+
+
+def _describe_waiting(server: Server, manifest: Manifest, output: str | None) -> str:
+    jobs = () if server.is_scratch else entries_by_job(manifest, unfinished_jobs(server.client))
+    unsent = [job.job_id for job in jobs if job.state in UNSENT]
+    waiting = f" {count(len(unsent), 'job')} waiting to be sent, {len(jobs) - len(unsent):,} already started."
+    if not unsent:
+        return waiting
+    arguments = ["--unsent", *unsent] if output is None else ["--folder", output]
+    if server.is_trial:
+        arguments.append("--simulator")
+    return f"{waiting} To cancel the waiting ones, run: parsegate jobs cancel {shlex.join(arguments)}"
