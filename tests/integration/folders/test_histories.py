@@ -69,7 +69,7 @@ def leave_continued_jobs_out_of_the_cost(patch):
         (ignore_the_files_name, 1, 40),
         (let_the_local_parser_replace_paid_results, 2, 326),
         (set_nothing_aside, 3, 4),
-        (overlook_the_copies_of_a_local_only_file, 4, 84),
+        (overlook_the_copies_of_a_local_only_file, 4, 1094),
         (leave_lost_documents_out_of_the_quote, 5, 4),
         (overlook_what_is_excluded, 4, 28),
         (leave_continued_jobs_out_of_the_price, 5, 23),
