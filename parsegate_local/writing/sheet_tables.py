@@ -26,8 +26,12 @@ _NO_TABLE: Final = 0
 _NUMBER: Final = re.compile(r"[\W_]*+(?:[A-Z]{3} ?)?\d")
 """Also an amount, a date or a measure."""
 _YEAR: Final = re.compile(r"(?:19|20)\d\d")
+_YEAR_AND_WORD: Final = re.compile(rf"{_YEAR.pattern} [^\W\d]{{4,}}")
+"""A title such as "2026 Budget". A unit, as in "2000 kg", is shorter."""
 _NO_VALUE: Final = re.compile(
-    r"\W*|#.+[!?]|#?n[/.]?a\.?|tb[acd]|poa|none|null|nil|unknown|pending|free|included|sold out|on request", re.I
+    r"\W*|#.+[!?]|#?n[/.]?a\.?|tb[acd]|poa|none|null|nil|unknown|pending|free|included|sold out|discontinued"
+    r"|(?:price )?(?:up)?on request|(?:ask|call)(?: us| for \w+)?|out of stock|(?:un|not )available",
+    re.I,
 )
 """What stands in for a missing number, such as a dash or a spreadsheet's error."""
 _UNCLEAR_WARNING: Final = "It is unclear which rows are the headers of tables, so a table may have a wrong one."
@@ -90,7 +94,9 @@ def _count_titles(group: Rows) -> int:
 
 def _is_single_text(row: Row) -> bool:
     text = "".join(row)
-    return _count_cells(row) == 1 and (_kind(text) == "text" or len(text.split()) > _MAX_LABEL_WORDS)
+    if _count_cells(row) != 1:
+        return False
+    return _kind(text) == "text" or len(text.split()) > _MAX_LABEL_WORDS or _YEAR_AND_WORD.fullmatch(text) is not None
 
 
 def _names_column(row: Row, below: Row) -> bool:
@@ -124,7 +130,8 @@ def _begins_table(group: Rows, table: Rows) -> bool:
     if names > values:
         could_be_first_row = not above and _columns([first]) <= _columns([header])
         is_on_same_subject = _texts(above) & _texts(below) and not _texts([header]) & _texts([first])
-        is_unclear = bool(values or could_be_first_row or is_on_same_subject)
+        could_be_odd_value = names == 1 and signs[""] > 1 and _columns([first]) == _columns([header])
+        is_unclear = bool(values or could_be_first_row or is_on_same_subject or could_be_odd_value)
     else:
         is_unclear = names == values and bool(above)
     if is_unclear:

@@ -231,7 +231,7 @@ PRICES = [("Supplier", "Item", "Price"), ("North", "Lamp", 9), ("North", "Cable"
     "group",
     [
         [("South", "Lamp", "on request"), ("South", "Cable", 5)],
-        [("South", "Lamp", "Discontinued"), ("South", "Cable", 5)],
+        [("South", "Lamp", "Recalled"), ("South", "Cable", 5)],
         [("South", "Desk", "to follow"), ("South", "Hose", 5)],
         [("South", "Desk"), ("South", "Hose")],
         [("South", "Desk", 7, "New"), ("East", "Hose", 5)],
@@ -250,7 +250,7 @@ def test_a_row_that_repeats_a_value_from_above_is_no_header():
     assert "| Paint | open | soon |\n| Roof | open | later |" in kept(saved(workbook(*rows)), "a.xlsx")
 
 
-@pytest.mark.parametrize("placeholder", ["-", "N/A", "On request", "to follow"])
+@pytest.mark.parametrize("placeholder", ["-", "N/A", "On request", "to follow", "Discontinued", "Out of stock", "Ask"])
 def test_a_missing_value_does_not_make_its_row_a_header(placeholder):
     book = saved(workbook(*STOCK, (), ("Hose", placeholder), ("Rake", 1)))
     assert f"{STOCK_TABLE}\n| Hose | {placeholder} |" in parse(book, "a.xlsx").markdown
@@ -262,14 +262,20 @@ def test_a_missing_value_does_not_make_its_row_a_header(placeholder):
     [
         [("Name", "Role"), ("Ann", "Cook"), (), ("Site", "Town"), ("Mill", "Leeds")],
         [*PRICES, ("South", "Desk"), ("East", "Hose")],
-        [*PRICES, ("South", "Desk", "Discontinued"), ("South", "Hose", 5)],
-        [*PRICES, ("South", "Desk", "Discontinued"), ("East", "Lamp", 5)],
+        [*PRICES, ("South", "Desk", "Recalled"), ("South", "Hose", 5)],
+        [*PRICES, ("South", "Desk", "Recalled"), ("East", "Lamp", 5)],
+        [*PRICES, ("South", "Desk", "Recalled"), ("East", "Hose", 5)],
         [("Customer", "Mill"), (), *STOCK],
     ],
-    ids=["only text", "empty column", "signs of both", "same items", "one row above"],
+    ids=["only text", "empty column", "signs of both", "same items", "one word", "one row above"],
 )
 def test_rows_that_may_be_a_second_table_are_doubted(rows, name):
     assert rows[-1][0] in doubted(sheet(rows, name), name)
+
+
+@pytest.mark.parametrize("name", ["a.xlsx", "a.csv"])
+def test_a_title_may_begin_with_a_year(name):
+    assert kept(sheet([("2026 Budget",), *STOCK], name), name).endswith(f"2026 Budget\n\n{STOCK_TABLE}")
 
 
 def test_a_long_csv_file_keeps_every_row_of_each_table():
