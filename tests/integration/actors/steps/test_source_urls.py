@@ -79,8 +79,11 @@ EXPORT = "<html><table><tr><td>Lamp</td></tr></table></html>"
         ("a.pdf", "/login?next=a.pdf", SIGN_IN, "text/html; charset=utf-8"),
         ("a%2EDOCX?version=2", "/login", APPLICATION, None),
         ("short", "/a.pdf", "Access denied", "text/html"),
-        ("a.xls", "/login", SIGN_IN, "text/html"),
-        ("a.doc", "/login", APPLICATION, "text/html"),
+        ("a.xls", "/start", SIGN_IN, "text/html"),
+        ("a.doc", "/start", APPLICATION, "text/html"),
+        ("a.xls", "/Account/SignIn", '<html><a href="/sso">Continue</a></html>', None),
+        ("a.pdf", "/start", '<script>location = "/login"</script>', "application/pdf"),
+        ("a.pdf", "/start", SIGN_IN.encode("utf-16"), "text/html"),
     ],
 )
 def test_a_web_page_in_place_of_a_document_is_rejected(name, target, body, content_type):
