@@ -147,6 +147,8 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
         error = resource_limit_error()
         return {"refused": [type(error).__name__, str(error), error.reason]}
     except (DocumentRefused, RequestRejected) as error:
+        if isinstance(error.__cause__, LookupError | StopIteration | ValueError):  # damage, or a reader's bug
+            steps.report_error("the document", error.__cause__)
         return {"refused": [type(error).__name__, str(error), error.reason]}
     except StoreUnavailable as error:
         return {"failed": str(error)}

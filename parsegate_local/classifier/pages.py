@@ -112,7 +112,7 @@ class _Classifier:
             try:
                 graphics = judge_graphics(evidence, draft)
             except PAGE_ERRORS as error:
-                self._steps.page_failed(number, error)
+                self._steps.report_error(f"page {number}", error)
                 continue
             words.learn(draft.lines)
             if draft.is_typeset:
@@ -135,7 +135,7 @@ class _Classifier:
                     evidence = examine_page(document, number, fonts)
                     draft = draft_page(evidence, bookmarks[number])
                 except PAGE_ERRORS as error:
-                    self._steps.page_failed(number, error)
+                    self._steps.report_error(f"page {number}", error)
                     continue
                 del evidence.glyphs[1:]  # they take most of the memory, and now it only matters that there are some
                 yield number, (evidence, draft)

@@ -224,7 +224,7 @@ class _Batches:
                 except Unreadable as error:
                     self._failed.append(_failed(number, str(error)))
                 except PAGE_ERRORS as error:
-                    self._reader.steps.page_failed(number, error)
+                    self._reader.steps.report_error(f"page {number}", error)
                     self._failed.append(damaged_page(number))
         # OCR does not give the same places and sizes twice, so its pages are not compared with each other.
         typeset = {number: draft for number, draft in self._drafts.items() if draft.is_typeset}

@@ -24,7 +24,7 @@ _LOGGED_FRAMES: Final = 4
 
 
 def log_page_error(description: str) -> None:
-    """Log what `Steps.page_failed` reports."""
+    """Log what `Steps.report_error` reports."""
     logger.warning("The local parser could not read %.500s", description)
 
 
@@ -65,11 +65,11 @@ class Steps:
     is_helper: bool = False
     report: Callable[[str], None] = log_page_error
 
-    def page_failed(self, number: int, error: Exception) -> None:
-        """Report where an error was raised, since it may be a bug. Its message is left out: it may quote the page."""
+    def report_error(self, subject: str, error: BaseException) -> None:
+        """Report where an error was raised, since it may be a bug. Its message is left out: it may quote the text."""
         frames = list(traceback.walk_tb(error.__traceback__))[-_LOGGED_FRAMES:]
         places = " from ".join(f"{frame.f_globals.get('__name__')}:{line}" for frame, line in reversed(frames))
-        self.report(f"page {number}: {type(error).__name__} in {places}")
+        self.report(f"{subject}: {type(error).__name__} in {places}")
 
     def read(self, numbers: Sequence[int], reader: BatchReader) -> Iterator[Any]:
         """Yield the result of each batch, in any order. Together they have every page that is not skipped.

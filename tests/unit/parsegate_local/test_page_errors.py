@@ -1,13 +1,16 @@
 """An error on a page costs only that page, and the log says where it was raised, without the page's text."""
 
 import io
+import zipfile
 from contextlib import closing
 
 import pytest
+from openpyxl import Workbook
 
+from domain.errors import DocumentRefused
 from parsegate_local.pool import ParserPool
 from tests.support.samples.drawn_pages import LEASE, RENT, paragraph, pdf, reasons
-from tests.support.samples.local_parsing import parse
+from tests.support.samples.local_parsing import parse, saved
 
 TWO_PAGES = pdf(paragraph(60, 100, LEASE), paragraph(60, 100, RENT))
 
@@ -31,3 +34,14 @@ def test_a_child_reports_a_page_error_to_the_log_of_its_parent(caplog):
     with closing(ParserPool()) as pool:
         assert [page.reason for page in pool.classify(io.BytesIO(damaged)).classes] == ["plain_text", "unreadable"]
     assert "page 2: PdfiumError" in caplog.text
+
+
+@pytest.mark.slow
+def test_an_error_that_passes_for_a_damaged_office_file_is_logged(caplog):
+    content = io.BytesIO()
+    with zipfile.ZipFile(io.BytesIO(saved(Workbook()))) as whole, zipfile.ZipFile(content, "w") as damaged:
+        for name in set(whole.namelist()) - {"xl/worksheets/sheet1.xml"}:
+            damaged.writestr(name, whole.read(name))
+    with closing(ParserPool()) as pool, pytest.raises(DocumentRefused):
+        pool.parse(content, "a.xlsx")
+    assert "KeyError in parsegate_local.office." in caplog.text
