@@ -43,7 +43,7 @@ from parsegate.egress.transport import guarded_client
 from parsegate_local.pool import ParserPool
 
 FIRST_WORKER_PROCESS: Final = "Process-1"
-"""The name that `multiprocessing` gives to the first process of Dramatiq's CLI."""
+"""The name that `multiprocessing` gives to the first process of Dramatiq's CLI, with every start method."""
 
 
 def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> Context:
@@ -130,6 +130,21 @@ def check_parsers(parsers: ParserPool) -> None:
         )
 
 
+def warn_about_parsers(parsers: ParserPool) -> None:
+    """Like `check_parsers`, but only log it if no parser can start.
+
+    A separate gateway or worker must start anyway: webhooks, paid results and callbacks need no parser.
+    """
+    try:
+        check_parsers(parsers)
+    except StoreUnavailable as error:
+        log.error(
+            "this process cannot count pages or parse locally",
+            cause=str(error),
+            fix="Run 'parsegate doctor' here. Jobs that need a local parser wait until one can start.",
+        )
+
+
 def store_configured_mode(context: Context) -> None:
     """Store the worker's configured mode in the database, where every process reads it."""
     configure_mode(context.settings.effective_mode, now=context.clock())
@@ -208,7 +223,7 @@ class Startup(Middleware):
             self._until_shutdown.enter_context(open_shared_data(settings, is_worker=True))
             context = self.start(broker, settings)
             if multiprocessing.current_process().name == FIRST_WORKER_PROCESS:
-                check_parsers(context.parsers)
+                warn_about_parsers(context.parsers)
             store_configured_mode(context)
             self._mode = context.mode()
 

@@ -73,7 +73,7 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     Example: parsegate gateway --host 0.0.0.0 --port 8080
     """
     from actors.data_set import open_shared_data
-    from actors.startup import check_parsers
+    from actors.startup import warn_about_parsers
     from gateway.server.threaded import bind
     from parsegate.runtime.gateway import running_gateway
     from parsegate.runtime.supervisor import wait_for_signal
@@ -83,7 +83,7 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     listener = bind(host, port)
     settings = require_secret_key(_read_settings(proxy_headers))
     with closing(ParserPool(settings=settings)) as parsers:
-        check_parsers(parsers)
+        warn_about_parsers(parsers)
     with open_shared_data(settings, is_worker=False), running_gateway(settings, listener) as server:
         print_mode(settings)
         print_ready(server.url)

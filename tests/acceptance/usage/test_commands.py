@@ -411,6 +411,28 @@ def test_a_server_warns_once_of_an_incomplete_sandbox(
     assert server.output.count("no Landlock") == 1
 
 
+@pytest.mark.parametrize("command", ["gateway --port 0", "worker --queues notify"])
+def test_a_separate_process_starts_and_warns_if_no_parser_can(
+    start_program: Start, command: str, amqp_url: str, postgres_url: str, tmp_path: Path
+) -> None:
+    """Webhooks, paid results and callbacks need no parser."""
+    broken = tmp_path / "broken"
+    broken.mkdir()
+    (broken / "sitecustomize.py").write_text(
+        "import os, sys\nif 'parsegate_local.child' in sys.orig_argv:\n    os._exit(3)\n"
+    )
+    settings = {
+        "PARSEGATE_AMQP_URL": amqp_url,
+        "PARSEGATE_DATABASE_URL": postgres_url,
+        "PARSEGATE_SECRET_KEY": SECRET_KEY,
+        "PYTHONPATH": str(broken),
+    }
+    output_of(start_program("db", "migrate", environment=settings))
+    server = start_program(*command.split(), environment=settings)
+    server.wait_for("ready on|worker ready")
+    assert server.output.count("exited with status 3") == 1
+
+
 def test_up_prints_how_to_log_in_without_the_token(start_program: Start, tmp_path: Path) -> None:
     up = start_program("up", "--port", "0")
     url = up.wait_for(r"^ready on (\S+)$")[1]
