@@ -188,7 +188,8 @@ class LiveCheck:
         if not billed:
             raise UnexpectedBehaviour(
                 f"the provider has not reported the job's cost after {self._session.wait_s:g} s",
-                "such jobs are settled at their estimate, and stay in 'parsegate drifts list'",
+                "such jobs are settled at their estimate, and stay in 'parsegate drifts list'; "
+                f"try a longer --wait, and until the routed job passes, {live_routing.LEAVE_ROUTING_OFF}",
                 "timeout",
             )
         self._settle_s = min(self._session.wait_s, MIN_SETTLE_S + 3 * elapsed_s)

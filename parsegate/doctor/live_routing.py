@@ -22,7 +22,7 @@ HARD_PAGE_WORD: Final = "Apricots"
 _TABLE: Final = f"Fruit\tCrates\tPrice\n{HARD_PAGE_WORD}\t12\t30.50\nPears\t7\t18.25\nPlums\t20\t41.00\nFigs\t3\t9.75"
 _OPTIONS: Final = {"processing_control": {"job_failure_conditions": {"allowed_page_failure_ratio": 1.0}}}
 """What routing adds for one hard page of a long document. This one is too short for that."""
-_LEAVE_ROUTING_OFF: Final = "leave routing off (PARSEGATE_ROUTING=provider), and do not split jobs or select pages"
+LEAVE_ROUTING_OFF: Final = "leave routing off (PARSEGATE_ROUTING=provider), and do not split jobs or select pages"
 
 
 def max_cost(prices: Prices) -> int:
@@ -44,8 +44,8 @@ def check_routed_job(session: LiveRun) -> Observation:
         job = session.submit(routed_sample(session.check_id))
     except ProviderRejected as error:
         message = f"a job on {DEFAULT_TIER} with a page range and a sixth metadata entry is refused: {error}"
-        raise UnexpectedBehaviour(message, f"{_LEAVE_ROUTING_OFF}; {REPORT_ADVICE}", "refused") from None
-    require_completed(session, job.id, "a job with a page range", f"try again, or {_LEAVE_ROUTING_OFF}")
+        raise UnexpectedBehaviour(message, f"{LEAVE_ROUTING_OFF}; {REPORT_ADVICE}", "refused") from None
+    require_completed(session, job.id, "a job with a page range", f"try again, or {LEAVE_ROUTING_OFF}")
     billed = session.cost(job.id, session.wait_s)
     page = _check_page(session, job.id)
     _check_bill(session, billed)
@@ -61,7 +61,7 @@ def _check_page(session: LiveRun, job_id: str) -> Observation:
     except (InvalidResponse, ProviderRejected) as error:
         fix = f"do not go live: results would be paid for, but not read; {REPORT_ADVICE}"
         raise UnexpectedBehaviour(f"the result cannot be read: {error}", fix, "unreadable") from None
-    asked, fix = PageSet.of([HARD_PAGE]), f"{_LEAVE_ROUTING_OFF}; {REPORT_ADVICE}"
+    asked, fix = PageSet.of([HARD_PAGE]), f"{LEAVE_ROUTING_OFF}; {REPORT_ADVICE}"
     corrected = document_numbers(asked, pages)
     numbers = [corrected.get(page.page_number, page.page_number) for page in pages]
     if numbers != [HARD_PAGE]:
@@ -80,13 +80,13 @@ def _check_bill(session: LiveRun, billed: int | None) -> None:
     expected = session.terms(DEFAULT_TIER).page_price
     if not billed:
         message = f"the provider has not reported the job's cost after {session.wait_s:g} s"
-        raise UnexpectedBehaviour(message, f"try a longer --wait; until it passes, {_LEAVE_ROUTING_OFF}", "timeout")
+        raise UnexpectedBehaviour(message, f"try a longer --wait; until it passes, {LEAVE_ROUTING_OFF}", "timeout")
     message = (
         f"one page of {PAGES} on {DEFAULT_TIER} cost {format_credits_with_unit(billed)} "
         f"instead of the expected {format_credits(expected)}"
     )
     if billed > expected:
-        fix = f"{_LEAVE_ROUTING_OFF}; but if the provider has raised its price, set PARSEGATE_PRICES and try again"
+        fix = f"{LEAVE_ROUTING_OFF}; but if the provider has raised its price, set PARSEGATE_PRICES and try again"
         raise UnexpectedBehaviour(message, fix, "above_estimate")
     if billed < expected:
         raise UnexpectedBehaviour(message, "set PARSEGATE_PRICES to the provider's new prices", "below_estimate")

@@ -126,6 +126,13 @@ def test_no_further_job_is_created_once_a_page_costs_more_than_stated(run, provi
     assert provider.stats()["jobs_created"] == 1
 
 
+def test_an_unknown_price_says_to_leave_the_untested_routing_off(run, provider):
+    provider.faults(usage_zero=1, range_billed_as_whole=1)
+    found = report(run, "--wait", "3")
+    assert (differing(found), found["observed"]["routed job"]) == (["price"], "skipped")
+    assert any("PARSEGATE_ROUTING=provider" in check["mend"] for check in found["checks"])
+
+
 def routed_check(found):
     (check,) = (check for check in found["checks"] if check["name"] == "routed job")
     return check
