@@ -176,7 +176,8 @@ def test_only_changed_content_or_options_cost_a_job(site):
 def test_changing_the_routing_parses_again_and_naming_the_default_does_not(site):
     Path("a.pdf").write_bytes(mixed_pdf("pTp", uuid4().hex))
     before, arguments = len(site.jobs()), ("a.pdf", "-o", "out", "--format", "json")
-    assert "2 pages locally" in site.parse(*arguments, "--routing", "auto")
+    assert "2 pages locally" in site.parse(*arguments, "--routing", "auto", "--dry-run")
+    site.parse(*arguments, "--routing", "auto")
     assert json.loads(Path("out/a.json").read_text())["provenance"] == "mixed"
     site.parse(*arguments)
     site.parse(*arguments, "--routing", "provider")

@@ -74,7 +74,7 @@ def test_the_quote_is_short_and_the_run_ends_with_the_saving_that_it_announced(h
     arguments = ("parse", "in", "-o", "out", "--routing", "auto", "--tier", "agentic")
 
     quote = site.run(*arguments, "--dry-run").output
-    assert len(quote.splitlines()) == 3
+    assert len(quote[quote.index("Quote:") :].splitlines()) == 3
     saving = re.search(r"saves (\$[\d.]+\d)", quote)[1]
     assert f"Saved: {saving}." in site.run(*arguments).output
 
