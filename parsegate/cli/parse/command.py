@@ -18,6 +18,7 @@ from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.parse.cancelling import advising_on_interrupt
 from parsegate.cli.parse.decision import Action, Decision
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.local_only import LocalOnly
@@ -114,7 +115,7 @@ def parse(
                 EarlierJobs, manifest=manifest, report=report, excluded=finder.excluded, dry_run=dry_run
             )
             if not inputs:
-                if finder.excluded and (manifest.requests() or manifest.waiting_entries()):
+                if finder.excluded and manifest.may_have_unfinished_jobs():
                     with opened(dry_run=True) as server:
                         find_earlier(server).cancel_unwanted({}, {})
                 raise RequestRejected("Found no documents to parse. Hidden files and earlier results are skipped.")
@@ -125,6 +126,7 @@ def parse(
                 versions = read_inputs(inputs, report)
             local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
+            _cancel_before_local_run(opened, find_earlier, versions, manifest, fields, dry_run=dry_run)
             with (
                 _server_with_tags(opened, local_only, chosen_mode, dry_run=dry_run) as server,
                 advising_on_interrupt(server, manifest, output),
@@ -175,6 +177,32 @@ def _server_with_tags(
         if needs_tags and mode is not Mode.MOCK:
             local_only.protect_earlier_jobs(server)
         yield server
+
+
+def _cancel_before_local_run(
+    opened: Callable[..., contextlib.AbstractContextManager[Server]],
+    find_earlier: Callable[[Server], EarlierJobs],
+    versions: Mapping[Input, Version],
+    manifest: Manifest,
+    fields: Mapping[str, Any],
+    *,
+    dry_run: bool,
+) -> None:
+    """Cancel the unsent jobs that ``--mode local`` replaces or excludes, since its own server may not have them.
+
+    While the data folder has work for the provider, that server keeps its jobs elsewhere.
+    """
+    if dry_run or fields.get("mode") != Mode.MOCK or not manifest.may_have_unfinished_jobs():
+        return
+    replaced = {}
+    for item, version in versions.items():
+        entry = manifest.by_source(item.source)
+        fingerprints = Fingerprints(version.content, item.filename, fields, is_routed=False)
+        if entry is None or not fingerprints.is_same_work(entry):
+            replaced[item] = version
+    with opened(dry_run=True) as server:
+        if server.is_temporary:
+            find_earlier(server).cancel_unwanted(replaced, {})
 
 
 def _forget_simulated_jobs(inputs: Iterable[Input], manifest: Manifest) -> None:

@@ -114,6 +114,8 @@ class Reason(Enum):
     """Its local result is outdated or unverified, and this run parses locally too."""
     UNPROTECTED_JOB = auto()
     """It is local-only, but its job lacks the tag and would go to the provider."""
+    RETRY_NOT_FREE = auto()
+    """This run parses locally, and a retry of its failed or cancelled job would go to the provider."""
     HAS_JOB = auto()
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()
@@ -191,6 +193,8 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, None if latest.has_ended else latest)
     if run.split and not latest.split and _is_stopped_by_budget(latest):
         return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
+    if _is_retryable(latest, run) and _is_retry_avoidable(latest, entry, run):
+        return Decision(Action.SUBMIT, Reason.RETRY_NOT_FREE)
     if _is_retryable(latest, run):
         return Decision(Action.RETRY, Reason.FAILED, latest)
     if latest.is_completed and latest.warnings and not entry.is_unfinished:
@@ -308,6 +312,12 @@ def _is_unprotected(job: Job, run: Run) -> bool:
 def _is_stopped_by_budget(job: Job) -> bool:
     """Cancelled counts too, because a run cancels the deferred job that it replaces before it submits the new one."""
     return job.state in {JobState.DEFERRED, JobState.REJECTED, JobState.CANCELLED} and not job.parsed_pages
+
+
+def _is_retry_avoidable(job: Job, entry: Entry, run: Run) -> bool:
+    """Whether a retry would go to the provider, as the job did, although this run parses locally."""
+    is_for_provider = entry.origin > Origin.LOCAL_PARSER and not job.is_local_only
+    return is_for_provider and run.can_resubmit_for_free
 
 
 def _is_retryable(job: Job, run: Run) -> bool:

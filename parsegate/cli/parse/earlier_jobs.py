@@ -42,7 +42,7 @@ class EarlierJobs:
         self._excluded = {os.path.realpath(path) if os.path.isdir(path) else path for path in excluded}
         self._requests = manifest.requests()
         # A shared server may have very many jobs.
-        is_needed = server.is_temporary or excluded or self._requests or manifest.waiting_entries()
+        is_needed = server.is_temporary or excluded or manifest.may_have_unfinished_jobs()
         self._jobs = unfinished_jobs(server.client) if is_needed else []
         self._entries = entries_by_job(manifest, self._jobs)
         self._collected: set[str] = set()
@@ -88,7 +88,11 @@ class EarlierJobs:
                 continue
             if job in paths and not self._is_free(job):
                 self._warn_of_upload(job, paths[job])
-            if self._server.is_temporary or job in dropped or job.job_id in self._collected:
+            if self._server.is_temporary:
+                is_continued = self._server.has_key or self._is_free(job)
+            else:
+                is_continued = job in dropped or job.job_id in self._collected
+            if is_continued:
                 self._continued.append(job)
 
     def prices(self, keys: Collection[str]) -> Sequence[JobPrice | None]:
@@ -138,9 +142,8 @@ class EarlierJobs:
         """Return the path of an excluded file for each job that has its content."""
         by_content: dict[str, list[Job]] = {}
         for job in jobs:
-            by_content.setdefault(job.raw_sha256 or job.filename, []).append(
-                job
-            )  # An older server gives only the name.
+            # An older server gives only the name.
+            by_content.setdefault(job.raw_sha256 or job.filename, []).append(job)
         sizes = {job.raw_bytes for job in jobs}
         found: dict[Job, str] = {}
         for path in _files_below(self._excluded) if jobs else ():

@@ -221,6 +221,9 @@ class Manifest:
         entries = (entry for entry in self._entries(may_wait) if not entry.is_kept)
         return [entry for entry in entries if entry.is_unfinished or entry.rest_job_id]
 
+    def may_have_unfinished_jobs(self) -> bool:
+        return bool(self.requests() or self.waiting_entries())
+
     def add_request(self, request_id: str, entry: Entry) -> None:
         """Record a request for a job before it is sent, so that no crash loses the job. See `Job.request_id`."""
         self._run("INSERT OR REPLACE INTO requests VALUES (?, ?)", request_id, json.dumps(asdict(entry)))

@@ -55,6 +55,7 @@ class Server:
         verifies_pages: its local parser is known to verify pages.
         enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
         mode: for the jobs that have none of their own.
+        has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         own: set if this command runs it.
     """
 
@@ -67,6 +68,7 @@ class Server:
     verifies_pages: bool = False
     enforces_local_only: bool = False
     mode: Mode = Mode.REAL
+    has_key: bool = True
     own: OwnServer | None = None
 
     @property
@@ -185,6 +187,7 @@ def open_server(
             verifies_pages=own is not None and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),
             mode=Mode(status["mode"]),
+            has_key=status["provider"] is not None,
             own=own,
         )
 

@@ -278,3 +278,39 @@ def test_ctrl_c_cancels_nothing_and_gives_a_command_that_does(history, site, mon
     cancelled = [job["job_id"] for job in site.jobs() if job["state"] == "cancelled"]
     assert len(cancelled) == number
     assert str(other.job_id) not in cancelled
+
+
+@both_servers
+@pytest.mark.parametrize("flags", [(), ("--tier", "agentic", "--exclude", "b.pdf")], ids=["replaces", "excludes"])
+def test_a_local_run_cancels_the_paid_job_that_it_replaces_or_excludes(history, site, flags):
+    history.parse(replace(AGENTIC, exclude="b.pdf"))
+    defer(history, AGENTIC)
+
+    assert site.run("parse", "in", "-o", "out", "--mode", "local", *flags).status == 0
+
+    assert ("b.pdf", "cancelled") in states(site)
+
+
+@pytest.mark.parametrize("history", ["running server"], indirect=True)
+def test_a_local_run_does_not_retry_a_cancelled_job_at_the_provider(history, site):
+    defer(history)
+    site.run("jobs", "cancel", "--folder", "out")
+    before = site.billed()
+
+    outcome = site.run("parse", *PLAIN.arguments, "--mode", "local")
+
+    assert (outcome.status, site.billed() - before) == (0, 0)
+    assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
+
+
+def test_a_server_without_a_key_neither_prices_nor_waits_for_the_providers_jobs(history, site, monkeypatch):
+    defer(history)
+    advance_until(history, is_in(site, "parsing"))
+    history.write("in2/c.pdf")
+    site.set_key(False)
+    monkeypatch.setitem(vars(site.gateway.dependencies.settings), "api_key", None)
+    monkeypatch.setattr(runner.Runner, "wait_for", lambda *_: pytest.fail("Only a server with a key can end them."))
+
+    outcome = site.run("parse", "in2/c.pdf", "-o", "out2")
+
+    assert (outcome.status, outcome.price) == (0, 0)

@@ -175,6 +175,7 @@ CASES = {
         written(WITH_FAILED_PAGE),
         retry(Reason.MISSING_PAGES, WITH_FAILED_PAGE, WITH_FAILED_PAGE),
     ),
+    "local run, cancelled paid job": (recorded(CANCELLED), LOCAL, unwritten(CANCELLED), submit(Reason.RETRY_NOT_FREE)),
     # The input must not be uploaded.
     "local-only fallback": (recorded(FALLBACK), LOCAL_ONLY, written(FALLBACK), keep()),
     "local-only, truncated": (recorded(TRUNCATED), LOCAL_ONLY, written(TRUNCATED), keep(TRUNCATED)),
