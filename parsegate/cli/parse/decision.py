@@ -317,7 +317,7 @@ def _is_stopped_by_budget(job: Job) -> bool:
 def _is_retry_avoidable(job: Job, entry: Entry, run: Run) -> bool:
     """Whether a retry would go to the provider, as the job did, although this run parses locally."""
     is_for_provider = entry.origin > Origin.LOCAL_PARSER and not job.is_local_only
-    return is_for_provider and run.can_resubmit_for_free
+    return is_for_provider and run.origin == Origin.LOCAL_PARSER
 
 
 def _is_retryable(job: Job, run: Run) -> bool:

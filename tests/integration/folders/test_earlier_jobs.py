@@ -303,6 +303,19 @@ def test_a_local_run_does_not_retry_a_cancelled_job_at_the_provider(history, sit
     assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
 
 
+@pytest.mark.parametrize("history", ["running server"], indirect=True)
+def test_a_local_run_with_a_document_id_does_not_retry_at_the_provider_either(history, site):
+    arguments = ("parse", "in/a.pdf", "-o", "out", "--document-id", Path.cwd().name)
+    with site.budget(0):
+        site.run(*arguments)
+    site.run("jobs", "cancel", "--folder", "out")
+    before = site.billed()
+
+    outcome = site.run(*arguments, "--mode", "local")
+
+    assert (outcome.status, site.billed() - before) == (0, 0)
+
+
 def test_a_server_without_a_key_neither_prices_nor_waits_for_the_providers_jobs(history, site, monkeypatch):
     defer(history)
     advance_until(history, is_in(site, "parsing"))
