@@ -139,6 +139,11 @@ class Usage:
     rows: Sequence[UsageRow]
     omitted: int
 
+    @property
+    def has_savings(self) -> bool:
+        """Whether there is a saving to show. A tenant may have one although the total is 0."""
+        return any(row.saved for row in (self.total, *self.rows))
+
 
 @dataclass(frozen=True)
 class Breakdown:
@@ -185,9 +190,12 @@ def usage_report(by: GroupBy, filters: UsageFilter, calendar: Calendar) -> Usage
         _show_given_ids(rows)
     rows.sort(key=lambda row: row.key if by.is_period else _by_cost(row))
     total = _to_row(TOTAL, found.total)
-    # A job with several tags is in several rows, so those need not add up.
-    for adding_up in ([row] for row in rows) if by is GroupBy.TAG else [rows]:
-        _share_deductions(adding_up, total)
+    if by is GroupBy.TAG:
+        # A job with several tags is in several rows, so those need not add up.
+        for row in rows:
+            _share_deductions([row], total)
+    elif by is not GroupBy.TENANT:  # A tenant's row equals its own report, whatever the others paid again.
+        _share_deductions(rows, total)
     return Usage(total, rows, found.omitted)
 
 
@@ -205,7 +213,7 @@ def spending_breakdown(days: Sequence[Window], filters: UsageFilter, calendar: C
         sorted((_to_row(sums.key, sums) for sums in tenants), key=_by_cost),
         sorted((_to_row(sums.key, sums) for sums in tiers), key=_by_cost),
     )
-    for rows in (breakdown.days, breakdown.tenants, breakdown.tiers):
+    for rows in (breakdown.days, breakdown.tiers):
         _share_deductions(rows, breakdown.total)
     return breakdown
 

@@ -187,7 +187,7 @@ def _describe_users(default: Mapping[str, Any], budgets: Sequence[Mapping[str, A
 def usage_table(report: Mapping[str, Any]) -> str:
     """Lay out a row for each group of a usage report, and the total. Rich would take seconds for a long report."""
     headings = [report["by"], "documents", "pages", "credits", "dollars"]
-    if report.get("saved_credits"):
+    if any(row.get("saved_credits") for row in (report, *report["rows"])):
         headings.append("credits saved")
     *dollars, total_dollars = format_dollar_column(row["usd"] for row in (*report["rows"], report))
     label = _user_label if report["by"] == "user" else itemgetter("key")

@@ -121,6 +121,7 @@ class UsageResponse(UsageSums):
     @classmethod
     def from_report(cls, report: Usage, by: GroupBy, span: UsageFilter) -> Self:
         total = report.total
+        has_savings = report.has_savings
         response = cls(
             by=by,
             since=span.since,
@@ -129,7 +130,7 @@ class UsageResponse(UsageSums):
             pages=total.pages,
             credits=to_credits(total.billed),
             usd=total.usd,
-            rows=[UsageLine.from_row(row, with_savings=total.saved > 0) for row in report.rows],
+            rows=[UsageLine.from_row(row, with_savings=has_savings) for row in report.rows],
             rows_left_off=report.omitted,
             saved_credits=to_credits(total.saved),
             saved_usd=total.saved_usd,
@@ -187,7 +188,7 @@ def to_csv(report: Usage, by: GroupBy, *, for_excel: bool = False) -> str:
         for_excel: always add the savings, and a byte order mark, without which Excel assumes a legacy encoding. Quote
             every cell, because in some locales a semicolon in a key would start a new one.
     """
-    has_savings = for_excel or report.total.saved > 0
+    has_savings = for_excel or report.has_savings
     text = io.StringIO()
     text.write("\ufeff" if for_excel else "")
     writer = csv.writer(text, quoting=csv.QUOTE_ALL if for_excel else csv.QUOTE_MINIMAL)

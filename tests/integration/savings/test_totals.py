@@ -39,8 +39,8 @@ def admin(user):
 
 
 def parts(viewer, **query):
-    """The total, routing's part and privacy's. The rows of every grouping must add up to the total."""
-    for by in GroupBy:
+    """The total, routing's part and privacy's. The rows must add up to the total, unless they are tenants."""
+    for by in set(GroupBy) - {GroupBy.TENANT}:
         report = viewer.get("/v1/usage", by=by, **query)
         text = viewer.api.get("/v1/usage", params={"by": by, "format": "csv", **query}).text
         for rows in (report["rows"], csv.DictReader(io.StringIO(text))):
@@ -79,6 +79,21 @@ def test_the_cost_of_privacy_counts_for_the_tenant_that_paid_again(user, admin):
     globex.parse(mixed_pdf("p" * 3), **ROUTED)
     user("alice", tenant="globex").parse(mixed_pdf("TT"), tier="agentic")
     assert (parts(acme), parts(globex), parts(admin)) == ((40, 40, None), (10, 30, 20), (50, 70, 20))
+
+
+@pytest.mark.parametrize(("private_users", "total"), [(2, 20), (4, 0)])
+def test_a_tenants_row_equals_its_own_report_whatever_another_tenant_paid_again(user, admin, private_users, total):
+    acme = user(None, is_private=False)
+    acme.parse(mixed_pdf("p" * 4), **ROUTED)
+    for number in range(private_users):
+        user(f"user{number}", tenant="globex").parse(mixed_pdf("TT"), tier="agentic")
+
+    assert (parts(acme)[0], parts(admin)[0]) == (40, total)
+    text = admin.api.get("/v1/usage", params={"by": "tenant", "format": "csv"}).text
+    for rows in (admin.get("/v1/usage", by="tenant")["rows"], csv.DictReader(io.StringIO(text))):
+        assert sorted(float(row["saved_credits"]) for row in rows) == [0, 40]
+    for path in ("/dashboard", "/dashboard/overview"):
+        assert "$0.05<" in admin.call("GET", path).text.partition('id="by-tenant"')[2].partition("</table>")[0]
 
 
 def test_paying_again_for_what_a_private_user_bought_is_a_cost_of_privacy_too(user, admin):
