@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
@@ -33,6 +33,12 @@ HEADERS: Final[Mapping[str, str]] = {
 }
 
 
+def _decimals(rows: Iterable[Any], name: str) -> int:
+    """The most decimals that the dollars in a column have. `name` is that of each row's `Amount`, which may be None."""
+    amounts = (_TEMPLATES.getattr(row, name) for row in rows)
+    return max((amount.decimals for amount in amounts if amount is not None), default=0)
+
+
 _TEMPLATES: Final = Environment(
     loader=FileSystemLoader(Path(__file__).parent / "templates"),
     autoescape=True,
@@ -42,7 +48,7 @@ _TEMPLATES: Final = Environment(
     lstrip_blocks=True,
 )
 _TEMPLATES.globals.update(asset=asset_url, url=url)
-_TEMPLATES.filters.update(words=words, reason_words=describe_reason, counted=counted)
+_TEMPLATES.filters.update(words=words, reason_words=describe_reason, counted=counted, decimals=_decimals)
 
 
 def render(name: str, /, **context: Any) -> str:

@@ -66,6 +66,14 @@ class Amount:
     def of(cls, usd: Decimal, millicredits: int) -> Amount:
         return cls(format_usd(usd), format_credits_with_unit(millicredits))
 
+    @property
+    def decimals(self) -> int:
+        return len(self.usd.partition(".")[2])
+
+    def padded(self, decimals: int) -> str:
+        """The dollars with zeros added, so that they have as many decimals as the other amounts in their column."""
+        return self.usd + "0" * (decimals - self.decimals)
+
 
 @dataclass(frozen=True)
 class BudgetView:

@@ -84,6 +84,18 @@ def test_a_saving_is_withdrawn_when_its_pages_are_bought_after_all(site, log_in)
     assert_agrees_with_the_api(site, get, 0)
 
 
+def test_the_amounts_in_a_column_have_the_same_decimals(site, log_in):
+    get = log_in(TokenScope.ADMIN)
+    parse(site, "pT")  # $0.0125 paid and saved
+    parse(site, "ppppTTTT", "long")  # $0.05
+
+    for column in ("usd", "saved"):
+        assert re.findall(rf'<td class="number {column}"[^>]*>([^<]*)', get("/jobs")) == ["$0.0500", "$0.0125"]
+    assert re.findall(r'<span class="usd number">([^<]*)', get()) == ["$0.0500", "$0.0125"]
+    days = re.findall(r'<tr data-usd=.*?<span class="usd">([^<]*)', get("/overview"))
+    assert set(days) == {"$0.0000", "$0.0625"}
+
+
 def test_a_private_token_is_shown_no_saving(site, log_in):
     get = log_in(user_id="ada", is_private=True)
     job = parse(site, "pTp")
