@@ -8,6 +8,7 @@ import pytest
 
 from domain.errors import RequestRejected
 from models.admin.tokens import TokenScope, create_token
+from parsegate.cli.parse import server
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 TAG = ("--tag", "local-only")
@@ -65,6 +66,13 @@ def test_a_file_of_the_same_name_in_another_folder_is_not_local_only(history, si
     site.run("parse", "old/in/hr", "-o", "old/out", *TAG)
     shutil.move("old", "new")
     assert uploads(site, "parse", "new/in", "-o", "new/out") == ["a.pdf"]
+
+
+def test_every_file_is_looked_up_although_one_request_takes_only_some(history, site, monkeypatch):
+    monkeypatch.setattr(server, "MAX_LOOKUP_VALUES", 2)
+    write(*(f"in/{number}.pdf" for number in range(5)))
+    site.run("parse", "in", "-o", "out", *TAG)
+    assert uploads(site, "parse", "in", "-o", "other") == []
 
 
 @pytest.mark.parametrize("token_user", [None, "bob"])

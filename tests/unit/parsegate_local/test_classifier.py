@@ -113,6 +113,16 @@ def ruled_table(pdf):
         pass
 
 
+def two_tables(pdf):
+    """The second has a merged cell, so only the first is verified."""
+    ruled_table(pdf)
+    pdf.set_y(160)
+    with pdf.table(width=100) as table:
+        table.row().cell("Deposits", colspan=2)
+        for row in COSTS[:2]:
+            table.row(row)
+
+
 def long_cells(pdf, borders):
     with pdf.table([(PROSE[:120], PROSE[4:130])] * 4, borders_layout=borders, line_height=5, padding=(1, 4)):
         pass
@@ -152,6 +162,7 @@ HARD = {
     "ascending amounts": ("table", lambda pdf: grid(pdf, sorted(COSTS, key=lambda row: int(row[1])))),
     "two amounts": ("table", lambda pdf: grid(pdf, [("Net", "100.00"), ("Total", "119.00")])),
     "tight figures": ("table", lambda pdf: grid(pdf, [(f"{name} 12 3.50 {cost}",) for name, cost in COSTS])),
+    "a verified table and an unverified one": ("table", two_tables),
     "long cells": ("table", lambda pdf: long_cells(pdf, "NONE")),
     "long cells between rules": ("table", lambda pdf: long_cells(pdf, "HORIZONTAL_LINES")),
     "one row": ("table", lambda pdf: grid(pdf, [("Cover", "Limit", "Excess"), ("Fire", "250", "none")])),

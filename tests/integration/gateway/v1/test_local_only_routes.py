@@ -10,6 +10,7 @@ from domain.settings import Mode
 from models.admin.audit_log import ChangeKind, list_changes
 from models.admin.tokens import TokenScope, create_token
 from models.jobs.records import get_job
+from models.tables import Document
 from tests.support.database import KINDS
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
@@ -78,6 +79,16 @@ def test_search_finds_a_tagged_document_by_its_url_before_it_is_fetched(site):
         return [item["source_url"] for item in response.json()["documents"]]
 
     assert (found(), found(token(site, tenant="globex"))) == (urls[:1], [])
+
+
+def test_a_search_by_hash_shows_no_url_that_was_not_asked_for(site):
+    job_id = post(site, tags=TAG)
+    secret, other = "https://example.org/book.pdf?signature=secret", "https://example.org/other.pdf"
+    Document.update(source=secret).execute()
+
+    response = site.http.post("/v1/local-only/search", json={"sha256": [DIGEST], "source_urls": [other]})
+    assert [item["job_id"] for item in response.json()["documents"]] == [job_id]
+    assert "secret" not in response.text
 
 
 def test_no_redo_retry_or_waiting_job_is_uploaded_after_tagging(site):
