@@ -205,7 +205,7 @@ class Settings(BaseModel):
     on_budget_exhausted: Annotated[OnExhausted, spelled_as(OnExhausted)] = _setting(
         "PARSEGATE_ON_BUDGET_EXHAUSTED", default=OnExhausted.DEFER
     )
-    """What happens to a job that does not fit the remaining budget: `defer`, `reject` or `mock`."""
+    """What happens to a job that does not fit the remaining budget: `defer`, `reject`, or `mock` (or `local`)."""
     routing: Annotated[Routing, spelled_as(Routing)] = _setting("PARSEGATE_ROUTING", default=Routing.PROVIDER)
     """The `routing` of submissions that set none, such as the SDK's: `provider` pays for every page, and `auto` parses
     easy pages and files locally.
