@@ -1,4 +1,4 @@
-"""Runs on commits 2750e616 and ec9e14f4. Like `pages_written_by_f4f12f4.py`, and with copies of deleted documents."""
+"""Runs on commit 2750e616 and later ones. Like `pages_written_by_f4f12f4.py`, and with copies of deleted documents."""
 
 import json
 import sys

@@ -55,10 +55,11 @@ DOCUMENTS = {
     "f4f12f4": {**IN_LATER_RELEASES, "copying": (ALL, 6), "routed_all_easy": (ALL, 0)},
     "2750e616": SINCE_0_2,
     "ec9e14f4": SINCE_0_2,
+    "c9a124ad": SINCE_0_2,
 }
-SCRIPTS = {"ec9e14f4": "2750e616"}
+SCRIPTS = {"ec9e14f4": "2750e616", "c9a124ad": "2750e616"}
 """The releases on which an earlier one's script still runs."""
-AGES = {"2750e616": timedelta(days=7), "ec9e14f4": timedelta(days=7)}
+AGES = dict.fromkeys(("2750e616", "ec9e14f4", "c9a124ad"), timedelta(days=7))
 """How long ago a release wrote its data. Older releases' results are sure to be reused only if they are recent."""
 PAID_AGAIN = {"selection_of_deleted": 3}
 """The pages that only the deleted document had."""
