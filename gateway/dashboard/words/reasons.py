@@ -56,6 +56,7 @@ REASONS: Final[Mapping[str, str]] = {
     "dead_letter": "Submission never processed",
     "field_ignored": "Price option in the wrong place",
     "job_has_ended": "Job already ended",
+    "job_was_sent": "Job already sent",
     "malformed_limit": "Invalid rate limit",
     "message_refused": "Invalid message",
     "not_found": "Not found",

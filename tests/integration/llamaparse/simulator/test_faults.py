@@ -293,6 +293,12 @@ def test_usage_wrong(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
     assert provider.stats()["credits_billed"] == 18
 
 
+def test_range_billed_as_whole(sdk: LlamaCloud, provider: Provider, pdf: Path) -> None:
+    provider.faults(range_billed_as_whole=1)
+    assert credits_of(sdk, parse(sdk, upload(sdk, pdf), page_ranges={"target_pages": "2"})) == 9
+    assert provider.stats()["credits_billed"] == 9
+
+
 # Webhooks
 
 
