@@ -15,6 +15,8 @@ from tests.support.ocr import error_of, inline, ocr_site
 from tests.support.provider.simulator_control import make_pdf
 
 ADA = {"X-OpenWebUI-User-Id": "ada"}
+IN_UTC = {"PARSEGATE_BUDGET_TIMEZONE": "UTC"}
+"""These tests set the clock. The workers' zone would otherwise depend on the hour at which they run."""
 TOMORROW = "in 15 hours (from 11 March, 00:00 UTC)"
 NEXT_MONTH = "in 22 days (from 1 April, 00:00 UTC)"
 
@@ -51,7 +53,7 @@ def spend_six_credits(site, *budgets):
     ],
 )
 def test_the_message_says_when_every_budget_has_room_again(simulator, tmp_path, policy, budgets, start, when):
-    with ocr_site(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED=policy) as site:
+    with ocr_site(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED=policy, **IN_UTC) as site:
         spend_six_credits(site, *budgets)
         response = site.process(site.pdf(3), headers=ADA)
         assert error_of(response) == (402, "budget_exhausted")
@@ -59,12 +61,13 @@ def test_the_message_says_when_every_budget_has_room_again(simulator, tmp_path, 
         assert sentence_of(response).endswith(f"try again {when}.")
 
 
-def test_the_time_is_in_the_budgets_zone_and_the_wait_is_rounded_up(site):
-    spend_six_credits(site, "global/day")
-    job = Job.get_by_id(site.process(site.pdf(3)).headers["Parsegate-Job-Id"])
-    dubai = ZoneInfo("Asia/Dubai")
-    late = site.world.now().astimezone(dubai).replace(hour=23, minute=59, second=30)
-    assert budget_message(job, late, dubai).endswith("in 1 minute (from 11 March, 00:00 UTC+04).")
+def test_the_time_is_in_the_budgets_zone_and_the_wait_is_rounded_up(simulator, tmp_path):
+    with ocr_site(simulator, tmp_path, **IN_UTC) as site:
+        spend_six_credits(site, "global/day")
+        job = Job.get_by_id(site.process(site.pdf(3)).headers["Parsegate-Job-Id"])
+        dubai = ZoneInfo("Asia/Dubai")
+        late = site.world.now().astimezone(dubai).replace(hour=23, minute=59, second=30)
+        assert budget_message(job, late, dubai).endswith("in 1 minute (from 11 March, 00:00 UTC+04).")
 
 
 @pytest.mark.parametrize(("credits", "start"), [(5, "This document costs more"), (0, "There is no budget")])
