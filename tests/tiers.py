@@ -17,6 +17,9 @@ A test's tier is decided by the first of these that applies:
 
 from __future__ import annotations
 
+import os
+from collections.abc import Generator
+from itertools import chain
 from pathlib import Path
 
 import pytest
@@ -32,31 +35,83 @@ FOLDERS = {
 }
 """The first folder that holds a test applies."""
 
-QUICK_PATHS = (
-    "unit/actors",
-    "unit/domain",
-    "unit/gateway",
-    "unit/models",
-    "unit/parsegate/parse/test_decision.py",
-    "unit/parsegate_local/test_as_shown.py",
-    "unit/parsegate_local/test_expansion.py",
-    "unit/parsegate_local/test_file_verdicts.py",
-    "unit/project",
-    "integration/actors/admission/test_turns.py",
-    "integration/folders/test_sequences.py",
-    "integration/gateway/ocr/test_local_model.py",
-    "integration/gateway/test_private_routes.py",
-    "integration/gateway/test_private_tokens.py",
-    "integration/gateway/v1/test_local_only_routes.py",
-    "integration/lifecycle",
-    "integration/reuse",
-    "integration/routing",
-    "integration/savings/test_direct_bills.py",
-    "integration/savings/test_spreadsheets.py",
-    "integration/savings/test_totals.py",
-    "acceptance/usage/test_embedded.py",
-)
-"""A quick run imports no other test file. It must take under two minutes in one process, without system packages."""
+QUICK_BY_PROMISE = {
+    "No document is lost": (
+        "integration/lifecycle",
+        "integration/actors/test_plain_submissions.py",
+        "integration/actors/recovery/test_poison.py",
+        "integration/gateway/test_database_outage.py",
+        "acceptance/usage/test_embedded.py",
+    ),
+    "No page is paid twice": (
+        "integration/reuse",
+        "integration/actors/recovery/test_reconcile.py",
+        "integration/actors/recovery/test_search.py",
+        "integration/actors/steps/test_bad_responses.py",
+        "integration/actors/steps/test_duplicates.py",
+        "integration/actors/steps/test_reuse.py",
+        "integration/llamaparse/test_client_failures.py",
+        "integration/models/test_idempotency_keys.py",
+        "integration/folders/test_sequences.py",
+        "unit/parsegate/parse",
+    ),
+    "The budget is never exceeded": (
+        "integration/actors/admission/test_budgets.py",
+        "integration/actors/admission/test_each_user.py",
+        "integration/actors/admission/test_headroom.py",
+        "integration/actors/admission/test_page_limits.py",
+        "integration/actors/admission/test_tenant_user_budgets.py",
+        "integration/actors/admission/test_token_budgets.py",
+        "integration/actors/steps/test_provider_requests.py",
+        "integration/gateway/llamacloud/test_budget.py",
+        "integration/models/test_ledger_rules.py",
+    ),
+    "Nothing unsigned is accepted": (
+        "integration/actors/test_registry.py",
+        "integration/actors/recovery/test_webhook_hints.py",
+        "integration/actors/results/test_ingest_003.py",
+        "integration/gateway/test_guards.py",
+        "integration/gateway/test_revocation.py",
+        "integration/gateway/test_webhooks.py",
+        "integration/gateway/test_webhooks_003.py",
+    ),
+    "Nothing paid for is dropped": (
+        "integration/actors/recovery/test_salvage.py",
+        "integration/actors/results/test_complete_results.py",
+        "integration/actors/results/test_missing_files.py",
+        "integration/actors/results/test_refetch.py",
+        "integration/ranges/test_continuation.py",
+    ),
+    "No result or saving is passed off as something else": (
+        "integration/routing",
+        "integration/actors/results/test_result_warnings.py",
+        "integration/actors/steps/test_source_urls.py",
+        "integration/models/trial/test_other_servers.py",
+        "integration/savings/test_direct_bills.py",
+        "integration/savings/test_spreadsheets.py",
+        "integration/savings/test_totals.py",
+        "unit/parsegate_local/test_as_shown.py",
+        "unit/parsegate_local/test_classifier.py",
+        "unit/parsegate_local/test_file_verdicts.py",
+        "unit/parsegate_local/test_verification.py",
+    ),
+    "Private documents stay private": (
+        "integration/actors/steps/test_erasure.py",
+        "integration/folders/test_files_that_stay.py",
+        "integration/gateway/ocr/test_local_model.py",
+        "integration/gateway/test_private_routes.py",
+        "integration/gateway/test_private_tokens.py",
+        "integration/gateway/v1/test_local_only_routes.py",
+        "integration/parsegate/test_sandbox_default.py",
+        "unit/llamaparse/test_address_guard.py",
+        "unit/parsegate_local/test_expansion.py",
+    ),
+}
+"""For each clause of the promise, the tests of each place that enforces it."""
+QUICK_RULES = ("unit/actors", "unit/domain", "unit/gateway", "unit/models", "unit/project")
+QUICK_PATHS = (*QUICK_RULES, *chain.from_iterable(QUICK_BY_PROMISE.values()))
+"""A quick run imports no other test file. It must take under two minutes on two cores, without system packages."""
+MAX_PROCESSES = 4
 
 DOWNLOADING_FIXTURES = {"rabbitmq4", "seaweedfs", "reader_python", "apps_python", "node_modules"}
 SERVER_FIXTURES = {"postgres_url", "module_postgres_url", "amqp_url", "fresh_amqp_url", "management_url", "browser"}
@@ -98,6 +153,22 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("tiers", "tiers (see tests/tiers.py)")
     for name, description in OPTIONS.items():
         group.addoption(f"--{name}", action="store_true", help=description)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object]:
+    """Spread a run without paths over the cores, unless it has its own ``--numprocesses`` or needs one process."""
+    options = config.option
+    has_chosen = getattr(options, "numprocesses", 0) is not None or hasattr(config, "workerinput")
+    needs_one_process = options.usepdb or options.collectonly or hasattr(options, "mutation_report")
+    if not (has_chosen or needs_one_process or _has_paths(config)):
+        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+        # One process more than there are cores, because tests spend much of their time waiting.
+        options.numprocesses = min(cores + 1, MAX_PROCESSES)
+        # Each file stays in one process, in the order that tests/support/system/isolation.py chooses.
+        options.dist = "loadfile"
+        options.loadscopereorder = False
+    return (yield)
 
 
 def pytest_configure(config: pytest.Config) -> None:

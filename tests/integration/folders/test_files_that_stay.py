@@ -28,7 +28,11 @@ def uploads(site, *arguments):
     return sorted(job.name for job in site.provider_jobs()[before:])
 
 
-@pytest.mark.parametrize("command", [("parse", "-o", "out"), ("compare", "-o", "report.html")], ids=lambda one: one[0])
+@pytest.mark.parametrize(
+    "command",
+    [("parse", "-o", "out"), pytest.param(("compare", "-o", "report.html"), marks=pytest.mark.slow)],
+    ids=lambda one: one[0],
+)
 @pytest.mark.parametrize("pattern", ["*", "*/*.pdf"])
 def test_an_excluded_folder_is_not_uploaded_when_the_shell_names_it(history, site, command, pattern):
     write("in/private/a.pdf", "in/public/b.pdf")
@@ -47,7 +51,12 @@ def test_a_server_is_not_sent_an_excluded_file_to_quote(history, site):
 @pytest.mark.parametrize("move", [shutil.move, shutil.copytree], ids=["renamed", "copied"])
 @pytest.mark.parametrize(
     ("earlier", "later"),
-    [(["in/hr", "in"], "in"), (["in/hr"], "in"), (["in/hr"], ""), (["in/hr", "in"], "in/hr")],
+    [
+        (["in/hr", "in"], "in"),
+        pytest.param(["in/hr"], "in", marks=pytest.mark.slow),
+        pytest.param(["in/hr"], "", marks=pytest.mark.slow),
+        pytest.param(["in/hr", "in"], "in/hr", marks=pytest.mark.slow),
+    ],
 )
 def test_an_edited_file_stays_local_after_its_project_has_moved(history, site, move, earlier, later):
     write("old/in/hr/a.pdf", "old/in/public/a.pdf")

@@ -172,6 +172,7 @@ def test_rate_limit_resets_in_next_window() -> None:
 
 
 @pytest.mark.parametrize(("options", "scheme"), [((), "http"), (("--proxy-headers", "127.0.0.1"), "https")])
+@pytest.mark.slow
 def test_forwarded_headers_are_used_only_from_trusted_proxies(
     start_program: Start, tmp_path: Path, options: tuple[str, ...], scheme: str
 ) -> None:

@@ -254,6 +254,7 @@ def test_4xx_statuses_map_to_typed_errors(ask: Ask, paid: bool, status: int, err
     assert type(error_of(ask, answering(reply(status, {"detail": f"because {KEY}"})))) is error
 
 
+@pytest.mark.slow
 def test_401_with_an_endless_body_is_still_a_credential_error() -> None:
     def script(conversation: Conversation) -> None:
         conversation.read()

@@ -257,6 +257,7 @@ def test_a_lone_number_at_the_foot_of_a_page_is_kept():
     assert page.markdown.endswith("\n\n12")
 
 
+@pytest.mark.slow
 def test_the_pool_classifies_selected_pages_and_leaves_unreadable_files_to_the_provider():
     content = io.BytesIO(pdf_of(("One",), ("y = 2 x",), ("Three",)))
     with closing(ParserPool()) as pool:

@@ -167,6 +167,7 @@ WORD_FEATURES = {
 
 
 @pytest.mark.parametrize("feature", WORD_FEATURES)
+@pytest.mark.slow
 def test_a_word_file_stays_local_if_every_element_is_understood(feature):
     block, reason = WORD_FEATURES[feature]
     assert reason_of(word_file(TEXT, block), "a.docx") == reason

@@ -325,17 +325,15 @@ def test_temporary_files_of_child_programs_are_removed_after_the_run(tmp_path: P
 
 
 @pytest.mark.parametrize(
-    ("arguments", "expected", "is_parallel"),
+    ("arguments", "expected"),
     [
-        ("", "--default", True),
-        ("--full -x", "--full -x", True),
-        ("--soak --debug --junitxml=/tmp/tests/out.xml", "--soak --junitxml=/tmp/tests/out.xml", True),
-        ("-x tests/unit/test_a.py::test_b", "-x tests/unit/test_a.py::test_b", False),
+        ("", "--default"),
+        ("--full -x", "--full -x"),
+        ("--soak --debug --junitxml=/tmp/tests/out.xml", "--soak --junitxml=/tmp/tests/out.xml"),
+        ("-x tests/unit/test_a.py::test_b", "-x tests/unit/test_a.py::test_b"),
     ],
 )
-def test_tiers_run_in_parallel_and_paths_in_one_process(
-    checkout: Path, arguments: str, expected: str, is_parallel: bool
-) -> None:
+def test_pytest_gets_the_tier_and_the_servers_get_debug(checkout: Path, arguments: str, expected: str) -> None:
     (checkout / "tests").mkdir()
     (checkout / "tests/__init__.py").touch()
     (checkout / "tests/support/system").mkdir(parents=True)
@@ -344,8 +342,7 @@ def test_tiers_run_in_parallel_and_paths_in_one_process(
     done = library(f"'{checkout}/scripts/test' {arguments}", checkout)
     assert done.returncode == 0, done.stderr
     for_servers, _, for_pytest = done.stdout.partition("-m pytest")
-    assert for_pytest.strip().endswith(expected)
-    assert ("--numprocesses" in for_pytest) == is_parallel
+    assert for_pytest.strip() == expected
     assert ("--debug" in for_servers) == ("--debug" in arguments)
 
 

@@ -106,6 +106,14 @@ def test_only_the_default_tier_tries_fewer_examples(run, tmp_path, arguments, ex
     assert "PASSED tests/test_examples.py::test_count" in done.stdout, done.stdout
 
 
+@pytest.mark.parametrize(
+    ("arguments", "is_parallel"), [("", True), ("--default", True), ("-n 0", False), ("tests/integration", False)]
+)
+def test_tiers_run_in_parallel_and_paths_in_one_process(run, arguments, is_parallel):
+    done = run("-p", "xdist", *arguments.split())
+    assert (done.returncode, "workers" in done.stdout) == (0, is_parallel)
+
+
 def test_a_misspelled_tier_stops_the_run(run, tmp_path):
     (tmp_path / "tests" / "test_typo.py").write_text("import pytest\n@pytest.mark.tier('ful')\ndef test_a(): ...")
     assert run("--default").returncode == pytest.ExitCode.USAGE_ERROR

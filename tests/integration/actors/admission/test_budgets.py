@@ -407,6 +407,7 @@ def enqueued(world: World, count: int, **kwargs: Any) -> list[Job]:
     return made
 
 
+@pytest.mark.slow
 def test_tenants_take_turns_and_priority_goes_first(make: WorldFactory) -> None:
     """Forty documents of one tenant stand before five of another, and an urgent one comes last."""
     world = make(10_000)
@@ -424,6 +425,7 @@ def test_tenants_take_turns_and_priority_goes_first(make: WorldFactory) -> None:
     assert sorted(newest[:2]) == ["acme", "late"]
 
 
+@pytest.mark.slow
 def test_no_more_are_admitted_than_can_soon_be_sent(make: WorldFactory) -> None:
     world = make(10_000)
     waiting = enqueued(world, MAX_UNSENT + 3)

@@ -421,6 +421,7 @@ def test_restored_database_without_provider_history_resumes(world: World) -> Non
 
 
 @pytest.mark.parametrize("doubtful", [0, 1, MANY], ids=["the hourly one", "for one in doubt", "for many in doubt"])
+@pytest.mark.slow
 def test_no_listing_starts_while_a_slow_one_is_running(
     world: World, monkeypatch: pytest.MonkeyPatch, doubtful: int
 ) -> None:

@@ -104,6 +104,7 @@ def pass_time(world: World, tries: int) -> None:
         world.drain()
 
 
+@pytest.mark.slow
 def test_never_accepted_document_fails_only_while_others_succeed(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     """The same number of failures during a general outage does not fail it."""
     reject_uploads_of(monkeypatch, "one.pdf")
