@@ -36,7 +36,7 @@ ROOT = Path(__file__).parents[1]
 DEFAULT_SOURCES = ("domain/job", "domain/money")
 SEED = 0
 CPU_PER_MISTAKE_S = 6.0
-"""Hundreds of tests reach some lines. Running only some of them can understate the share caught, never overstate it."""
+"""Hundreds of tests reach some lines. Running only some of them can understate the share caught."""
 HANG_S = 60
 RAISED_STATUS = 70
 
@@ -92,7 +92,8 @@ class Mistake:
         gc.freeze()
 
     def _changed_module(self) -> ast.Module:
-        changed = copy.deepcopy(self.module, {id(self.node): ast.copy_location(self.replacement, self.node)})
+        replacement = ast.copy_location(copy.copy(self.replacement), self.node)
+        changed = copy.deepcopy(self.module, {id(self.node): replacement})
         return ast.fix_missing_locations(changed)
 
     def _codes(self, module: ast.Module) -> dict[tuple[str, int], CodeType]:
@@ -253,15 +254,20 @@ class Run:
                     reached[name] += (line,)
         return reached
 
-    def survives(self, mistake: Mistake) -> bool:
-        """True if no test fails with the mistake planted."""
+    def is_caught(self, mistake: Mistake) -> bool:
+        """True if a test fails with the mistake planted, and the same tests pass without it."""
         names = self.tests_for(mistake)
+
+        def run() -> bool:
+            return all(self._passes(name, following) for name, following in pairwise([*names, None]))
 
         def plant_and_run() -> bool:
             mistake.plant()
-            return all(self._passes(name, following) for name, following in pairwise([*names, None]))
+            return run()
 
-        return not names or _passes_in_child(plant_and_run)
+        if not names or _passes_in_child(plant_and_run):
+            return False
+        return _passes_in_child(run)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -283,7 +289,7 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
     for mistake in sample:
         if str(mistake) in caught:
             continue
-        result = {"mistake": str(mistake), "caught": not run.survives(mistake), "tests": len(run.tests_for(mistake))}
+        result = {"mistake": str(mistake), "caught": run.is_caught(mistake), "tests": len(run.tests_for(mistake))}
         with report.open("a") as file:
             print(json.dumps(result), file=file)
     return True
