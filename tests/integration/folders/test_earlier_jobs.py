@@ -209,6 +209,31 @@ def test_the_job_of_an_input_that_the_run_does_not_name_is_continued_and_counted
     assert outcome.price == outcome.cost == PLAIN_CREDITS + AGENTIC_CREDITS
 
 
+@pytest.mark.parametrize("history", ["running server"], indirect=True)
+def test_a_run_cancels_and_prices_only_what_it_says(history, site):
+    defer(history, AGENTIC)
+    history.write("in/c.pdf")
+    defer(history, replace(AGENTIC, path="in/c.pdf"))
+
+    outcome = site.run("parse", "in/a.pdf", "in/c.pdf", "-o", "out", "--tier", "agentic", "--exclude", "c.pdf")
+
+    assert "Cancelled 1 unsent job " in outcome.output
+    assert "warning" not in outcome.output
+    assert outcome.price == outcome.cost == AGENTIC_CREDITS
+    assert [name for name, state in states(site) if state == "cancelled"] == ["c.pdf"]
+
+
+@pytest.mark.parametrize("history", ["running server"], indirect=True)
+def test_a_failed_job_is_not_retried_if_its_result_could_not_be_saved(history, site):
+    defer(history)
+    site.run("jobs", "cancel", "--folder", "out")
+    Path("out/a.md").write_text("My own notes")
+    before = site.billed()
+
+    assert site.run("parse", *PLAIN.arguments).status == 1
+    assert site.billed() - before == PLAIN_CREDITS
+
+
 def test_a_run_that_excludes_everything_still_cancels(history, site):
     defer(history)
     with pytest.raises(RequestRejected):

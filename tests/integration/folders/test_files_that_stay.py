@@ -70,6 +70,7 @@ def test_an_edited_file_stays_local_after_its_project_has_moved(history, site, m
     assert uploads(site, "parse", f"new/{later}", "-o", "new/out") == ["b.pdf"]
 
 
+@pytest.mark.slow
 def test_a_file_of_the_same_name_in_another_folder_is_not_local_only(history, site):
     write("old/in/hr/a.pdf", "old/in/public/a.pdf")
     site.run("parse", "old/in/hr", "-o", "old/out", *TAG)
@@ -96,3 +97,66 @@ def test_the_tag_of_a_run_leaves_the_documents_of_other_users_alone(history, sit
 
     assert site.run("parse", "in", "-o", "out", *TAG).status == 0
     assert {(job["user_id"] == "alice", bool(job["tags"])) for job in site.jobs()} == {(True, False), (False, True)}
+
+
+def tags(site):
+    return [job["tags"] for job in site.jobs()]
+
+
+def test_a_later_run_gives_the_edited_file_the_tag_although_the_server_has_forgotten_it(history, site):
+    write("in/a.pdf")
+    site.run("parse", "in", "-o", "out", *TAG)
+    history.delete_at_server()
+    write("in/a.pdf")
+    assert uploads(site, "parse", "in", "-o", "out") == []
+    assert tags(site) == [["local-only"]]
+
+
+def test_the_tag_covers_the_version_that_a_file_had_before(history, site):
+    write("in/a.pdf")
+    site.run("parse", "in", "-o", "out", "--mode", "local")
+    history.delete_at_server()
+    shutil.copy("in/a.pdf", "draft.pdf")
+    write("in/a.pdf")
+    site.run("parse", "in", "-o", "out", *TAG)
+    assert uploads(site, "parse", "draft.pdf", "-o", "out") == []
+
+
+@pytest.mark.parametrize("flags", [(), ("--mode", "local")], ids=["live", "local"])
+def test_the_tag_reaches_the_job_of_an_earlier_version_but_not_in_a_dry_run(history, site, flags):
+    write("in/a.pdf")
+    site.run("parse", "in", "-o", "out", "--mode", "local")
+    write("in/a.pdf")
+    site.run("parse", "in", "-o", "out", *TAG, *flags, "--dry-run")
+    assert tags(site) == [[]]
+    assert "protected in/a.pdf" in site.run("parse", "in", "-o", "out", *TAG, *flags).output
+    assert tags(site) == [["local-only"]] * 2
+
+
+def test_a_tag_from_the_server_reaches_the_earlier_job_of_an_output_folder(history, site):
+    write("in/a.pdf")
+    site.run("parse", "in", "-o", "out", "--mode", "local")
+    site.run("submit", "in/a.pdf", "--tier", "agentic", *TAG)
+    site.finish_jobs()
+    site.run("parse", "in", "-o", "out", "--dry-run")
+    assert tags(site) == [["local-only"], []]
+    assert uploads(site, "parse", "in", "-o", "out") == []
+    assert tags(site) == [["local-only"]] * 2
+
+
+def test_a_waiting_job_is_cancelled_if_the_server_is_too_old_to_tag_it(history, site, monkeypatch):
+    write("first.pdf", "in/a.pdf")
+    site.run("parse", "first.pdf", "-o", "first", "--tier", "agentic")
+    history.delete_at_server()
+    with site.budget(0):
+        site.run("parse", "in", "-o", "out")
+        write("in/b.pdf")
+        current = server.Server
+        monkeypatch.setattr(current, "_post_in_batches", lambda *_, **__: None)
+        monkeypatch.setattr(
+            server, "Server", lambda *values, **named: current(*values, **named | {"enforces_local_only": False})
+        )
+        outcome = site.run("parse", "in", "-o", "out", *TAG)
+    [job] = site.jobs()
+    assert (outcome.status, job["state"]) == (1, "cancelled")
+    assert f"parsegate jobs delete {job['job_id']}" in outcome.output

@@ -73,6 +73,12 @@ def test_pages_that_a_setting_kept_local_do_not_serve_a_request_for_the_provider
     assert "1 parsed" in history.parse(Request(routing="provider")).output
 
 
+def test_a_new_output_folder_gets_a_new_parse_if_the_cache_is_disabled(history, site):
+    history.write("in/a.pdf")
+    arguments = ("parse", "in", "--options", '{"disable_cache": true}', "-o")
+    assert [site.run(*arguments, folder).cost for folder in ("out", "out", "other")] == [6, 0, 6]
+
+
 def test_a_new_name_that_a_rule_matches_gets_its_own_pages(history):
     history.write("in/a.pdf")
     history.parse(Request(options="rule"))

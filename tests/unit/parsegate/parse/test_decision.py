@@ -113,6 +113,20 @@ CASES = {
     "paid result that lacks a format, now local": (recorded(PAID), LOCAL, HAS_PAID_FILES, WOULD_LOSE),
     "paid result of other options, now simulated": (NEW, Run(Origin.SIMULATOR), HAS_PAID_FILES, WOULD_LOSE),
     "paid result that lacks a format, still live": (recorded(PAID), LIVE, HAS_PAID_FILES, submit(Reason.LOST)),
+    "paid result, and paid for another input": (recorded(PAID), LIVE, written(PAID, has_copy=True), keep()),
+    "paid job to fetch, and paid for another input": (
+        recorded(PAID),
+        LIVE,
+        unwritten(PAID, has_copy=True),
+        collect(PAID),
+    ),
+    "simulated job to fetch, and paid for another input": (
+        recorded(RUNNING, origin=Origin.SIMULATOR),
+        Run(Origin.SIMULATOR),
+        unwritten(PAID, has_copy=True),
+        replace(COPY, job=PAID),
+    ),
+    "paid format to fetch, now local": (recorded(PAID), LOCAL, unwritten(PAID, has_paid_files=True), collect(PAID)),
     "result on another server": (recorded(PAID), LIVE, ELSEWHERE, REFUSE),
     "running on another server": (recorded(RUNNING), LIVE, ELSEWHERE, REFUSE),
     "failed on another server": (recorded(BROKEN), LIVE, ELSEWHERE, submit(Reason.LOST)),
@@ -127,6 +141,12 @@ CASES = {
         submit(Reason.BETTER_PARSER, replaces=DEFERRED),
     ),
     "fallback that was redone": (recorded(FALLBACK), LIVE, written(REDO, FALLBACK), collect(REDO)),
+    "fallback that was retried locally": (
+        recorded(FALLBACK),
+        LIVE,
+        written(replace(FALLBACK, job_id="second", mode=Mode.MOCK), FALLBACK),
+        submit(Reason.BETTER_PARSER),
+    ),
     "paid result, now local": (recorded(PAID), LOCAL, written(PAID), keep()),
     "unverified": (recorded(UNVERIFIED), LOCAL, written(UNVERIFIED), submit(Reason.BETTER_LOCAL_RESULT)),
     "unverified, with a document id": (
@@ -143,6 +163,7 @@ CASES = {
         unwritten(DEFERRED),
         submit(Reason.OTHER_ROUTING, DEFERRED),
     ),
+    "routed result, now local": (recorded(ROUTED), LOCAL, written(ROUTED), keep()),
     "running, now routed": (recorded(RUNNING), replace(LIVE, is_routed=True), unwritten(RUNNING), collect(RUNNING)),
     # There is no result.
     "cancelled": (recorded(CANCELLED), LIVE, unwritten(CANCELLED), retry(Reason.FAILED, CANCELLED)),
@@ -156,9 +177,16 @@ CASES = {
     "broken, on request": (recorded(BROKEN), RETRY_ALL, unwritten(BROKEN), retry(Reason.FAILED, BROKEN)),
     "deferred": (recorded(DEFERRED), LIVE, unwritten(DEFERRED), collect(DEFERRED)),
     "deferred, now split": (recorded(DEFERRED), SPLIT, unwritten(DEFERRED), submit(Reason.NEEDS_SPLIT, DEFERRED)),
+    "paid result to fetch, now split": (recorded(PAID), SPLIT, unwritten(PAID), collect(PAID)),
     "running, now split": (recorded(RUNNING), SPLIT, unwritten(RUNNING), collect(RUNNING)),
     # The result lacks pages.
     "truncated": (recorded(TRUNCATED), LIVE, written(TRUNCATED), retry(Reason.MISSING_PAGES, TRUNCATED, TRUNCATED)),
+    "cancelled, and truncated in a retry since": (
+        recorded(replace(CANCELLED, job_id="earlier")),
+        LIVE,
+        unwritten(TRUNCATED),
+        retry(Reason.MISSING_PAGES, TRUNCATED, TRUNCATED),
+    ),
     "truncated since the last run": (recorded(RUNNING), LIVE, unwritten(TRUNCATED), collect(TRUNCATED)),
     "truncated, now local": (recorded(TRUNCATED), LOCAL, written(TRUNCATED), keep(TRUNCATED)),
     "truncated, rest running": (
@@ -224,12 +252,24 @@ CASES = {
         written(OLD_ROUTED),
         retry(Reason.OUTDATED, OLD_ROUTED, OLD_ROUTED),
     ),
+    "outdated, renewal running": (
+        recorded(OLD_ROUTED),
+        RETRY_ALL,
+        written(RUNNING_RETRY, OLD_ROUTED),
+        collect(RUNNING_RETRY, OLD_ROUTED),
+    ),
     "outdated and not written": (recorded(OLD_ROUTED), LIVE, unwritten(OLD_ROUTED), collect(OLD_ROUTED)),
     "outdated, renewed since": (
         recorded(OLD_ROUTED),
         LIVE,
         written(FINISHED_RETRY, OLD_ROUTED),
         collect(FINISHED_RETRY),
+    ),
+    "record without a version, not written": (
+        recorded(PAID, local_version=FIRST_LOCAL_VERSION),
+        LIVE,
+        unwritten(PAID),
+        collect(PAID),
     ),
     "record without a version": (recorded(PAID, local_version=FIRST_LOCAL_VERSION), LIVE, written(PAID), keep(PAID)),
 }
@@ -265,6 +305,14 @@ def test_only_inputs_that_would_be_kept_skip_the_decision():
 )
 def test_the_decision_for_a_job_that_its_key_brought_back(job, expected):
     assert decide_for_earlier_job(job, NEW, LIVE, unwritten(job)) == expected
+
+
+def test_a_routed_job_that_its_key_brought_back_serves_only_a_routed_run():
+    routed = replace(LIVE, is_routed=True)
+    assert not needs_another_key(ROUTED, routed)
+    assert decide_for_earlier_job(ROUTED, NEW, routed, unwritten(ROUTED)) == collect(ROUTED)
+    assert needs_another_key(ROUTED, LIVE)
+    assert decide_for_earlier_job(ROUTED, NEW, LIVE, unwritten(ROUTED)).action is Action.REFUSE
 
 
 @pytest.mark.parametrize("job", [OLD_FALLBACK, UNVERIFIED])

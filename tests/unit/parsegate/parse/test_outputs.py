@@ -1,0 +1,74 @@
+"""A new result replaces the files of the earlier one, but never a file that the user edited."""
+
+from contextlib import nullcontext
+from dataclasses import replace
+from types import SimpleNamespace
+
+import httpx
+import pytest
+
+from parsegate.cli.parse.manifest import Entry, open_manifest
+from parsegate.cli.parse.outputs import FileFailed, Writer
+
+ENTRY = Entry("a", "/in/a.pdf", "a.pdf")
+
+
+def serve(_, path, params):
+    """The result of a job is its id and the format."""
+    return nullcontext(httpx.Response(200, text=f"{path.split('/')[3]} {params['format']}"))
+
+
+@pytest.fixture
+def manifest(tmp_path):
+    with open_manifest(tmp_path, print) as opened:
+        yield opened
+
+
+def writer(manifest, *formats):
+    return Writer(manifest, SimpleNamespace(stream=serve), formats, with_files=False)
+
+
+def write(manifest, job_id, *formats, name="a"):
+    entry = replace(ENTRY, name=name, source=name, job_id=job_id, outputs={})
+    writer(manifest, *formats).write(entry)
+    return entry
+
+
+def texts(manifest):
+    return {path.name: path.read_text() for path in manifest.folder.glob("[!.]*")}
+
+
+def test_an_earlier_format_is_renewed_although_this_run_does_not_ask_for_it(manifest):
+    write(manifest, "first", "markdown", "text")
+    write(manifest, "second", "markdown")
+    assert texts(manifest) == {"a.md": "second markdown", "a.txt": "second text"}
+
+
+def test_an_edited_file_of_another_format_is_not_deleted(manifest):
+    write(manifest, "first", "markdown", "text")
+    (manifest.folder / "a.txt").write_text("Edited")
+    write(manifest, "second", "markdown")
+    assert texts(manifest) == {"a.md": "second markdown", "a.txt": "Edited"}
+
+
+def test_a_file_that_was_edited_while_its_job_ran_is_not_replaced(manifest):
+    write(manifest, "first", "markdown", "text")
+    (manifest.folder / "a.md").write_text("Edited")
+    with pytest.raises(FileFailed):
+        write(manifest, "second", "markdown")
+    assert texts(manifest) == {"a.md": "Edited", "a.txt": "first text"}
+
+
+@pytest.mark.parametrize(("edit", "expected"), [(None, "paid text"), ("Edited", "Edited")])
+def test_a_copy_brings_its_other_formats_unless_they_were_edited(manifest, edit, expected):
+    source = write(manifest, "paid", "markdown", "text", name="b")
+    write(manifest, "first", "markdown", "text", "json")
+    if edit:
+        (manifest.folder / "a.txt").write_text(edit)
+    writer(manifest, "markdown").copy(source, ENTRY.with_job_of(source))
+    assert texts(manifest) == {
+        "a.md": "paid markdown",
+        "a.txt": expected,
+        "b.md": "paid markdown",
+        "b.txt": "paid text",
+    }
