@@ -1,6 +1,6 @@
 """Assigns every test to a tier, and selects the tests that were asked for.
 
-    pytest, pytest --quick    the quick tests: the default tier's tests in `QUICK_PATHS` that need no server
+    pytest, pytest --quick    the quick tests: the default tier's tests in `QUICK_TESTS` that need no server
     pytest --default          the default tier, as `scripts/test` runs it
     pytest --full             the default and the full tier
     pytest --soak             the soak tier; together with --full, every test
@@ -35,16 +35,27 @@ FOLDERS = {
 }
 """The first folder that holds a test applies."""
 
+
+def _some(path: str, *functions: str) -> list[str]:
+    return [f"{path}::{function}" for function in functions]
+
+
 QUICK_BY_PROMISE = {
     "No document is lost": (
         "integration/lifecycle",
         "integration/actors/test_plain_submissions.py",
         "integration/actors/recovery/test_poison.py",
         "integration/gateway/test_database_outage.py",
-        "acceptance/usage/test_embedded.py",
     ),
     "No page is paid twice": (
-        "integration/reuse",
+        "integration/reuse/test_reuse_by_page.py",
+        *_some(
+            "integration/reuse/test_lasting_reuse.py",
+            "test_a_result_is_reused_a_year_later_and_says_when_it_was_parsed",
+            "test_a_lost_original_is_replaced_by_its_copy",
+            "test_a_routed_copy_offers_its_hard_pages_and_no_local_ones",
+            "test_disable_cache_retires_only_its_own_pages_and_its_own_tenants",
+        ),
         "integration/actors/recovery/test_reconcile.py",
         "integration/actors/recovery/test_search.py",
         "integration/actors/steps/test_bad_responses.py",
@@ -52,6 +63,20 @@ QUICK_BY_PROMISE = {
         "integration/actors/steps/test_reuse.py",
         "integration/llamaparse/test_client_failures.py",
         "integration/models/test_idempotency_keys.py",
+        "integration/models/test_repeated_calls.py",
+        *_some(
+            "integration/gateway/ocr/test_paying_once.py",
+            "test_one_pdf_is_paid_once_through_every_client",
+            "test_concurrent_repeats_share_one_job",
+            "test_a_billed_failure_is_not_paid_again_by_a_repeat",
+            "test_a_job_whose_caller_got_a_budget_error_never_pays_later",
+        ),
+        *_some(
+            "integration/folders/test_earlier_jobs.py",
+            "test_a_run_cancels_and_prices_only_what_it_says",
+            "test_the_job_of_a_renamed_file_is_replaced_too",
+            "test_a_local_run_does_not_retry_a_cancelled_job_at_the_provider",
+        ),
         "integration/folders/test_sequences.py",
         "unit/parsegate/parse",
     ),
@@ -70,6 +95,7 @@ QUICK_BY_PROMISE = {
         "integration/actors/test_registry.py",
         "integration/actors/recovery/test_webhook_hints.py",
         "integration/actors/results/test_ingest_003.py",
+        "integration/client/test_callbacks.py",
         "integration/gateway/test_guards.py",
         "integration/gateway/test_revocation.py",
         "integration/gateway/test_webhooks.py",
@@ -78,18 +104,43 @@ QUICK_BY_PROMISE = {
     "Nothing paid for is dropped": (
         "integration/actors/recovery/test_salvage.py",
         "integration/actors/results/test_complete_results.py",
-        "integration/actors/results/test_missing_files.py",
+        *_some(
+            "integration/actors/results/test_missing_files.py",
+            "test_a_missing_file_arrives_without_a_request_for_it",
+            "test_deleting_an_original_leaves_the_providers_job_until_its_duplicate_has_the_files",
+        ),
         "integration/actors/results/test_refetch.py",
         "integration/ranges/test_continuation.py",
     ),
     "No result or saving is passed off as something else": (
-        "integration/routing",
+        *_some(
+            "integration/routing/test_routed_jobs.py",
+            "test_only_hard_pages_are_paid_for",
+            "test_an_easy_document_needs_no_budget_and_is_not_uploaded",
+            "test_a_provider_option_switches_routing_off",
+            "test_a_routed_results_local_pages_are_never_copied",
+        ),
+        *_some(
+            "integration/routing/test_whole_files.py",
+            "test_a_file_that_is_not_understood_is_paid_for_and_says_why",
+            "test_the_providers_pages_of_a_selection_never_join_the_local_ones",
+        ),
+        "integration/routing/test_outdated_pages.py::test_a_retry_parses_the_old_local_pages_again",
         "integration/actors/results/test_result_warnings.py",
         "integration/actors/steps/test_source_urls.py",
-        "integration/models/trial/test_other_servers.py",
-        "integration/savings/test_direct_bills.py",
+        "integration/gateway/ocr/test_trial.py::test_every_interface_marks_a_simulated_result",
+        "integration/models/trial/test_selection.py::test_a_live_retry_takes_no_pages_from_a_released_trial_job",
+        *_some(
+            "integration/savings/test_direct_bills.py",
+            "test_a_repetition_within_48_hours_saves_nothing",
+            "test_a_hit_in_the_providers_cache_saves_nothing",
+            "test_a_truncated_result_saves_nothing",
+            "test_a_result_with_fallback_pages_saves_nothing",
+            "test_paying_for_the_local_pages_after_all_takes_their_saving_back",
+            "test_a_request_is_the_same_in_another_tenant_and_after_a_deletion",
+        ),
         "integration/savings/test_spreadsheets.py",
-        "integration/savings/test_totals.py",
+        "integration/savings/test_totals.py::test_the_cost_of_privacy_counts_for_the_tenant_that_paid_again",
         "unit/parsegate_local/test_as_shown.py",
         "unit/parsegate_local/test_classifier.py",
         "unit/parsegate_local/test_file_verdicts.py",
@@ -100,17 +151,26 @@ QUICK_BY_PROMISE = {
         "integration/folders/test_files_that_stay.py",
         "integration/gateway/ocr/test_local_model.py",
         "integration/gateway/test_private_routes.py",
-        "integration/gateway/test_private_tokens.py",
+        *_some(
+            "integration/gateway/test_private_tokens.py",
+            "test_private_jobs_share_pages_only_within_their_user",
+            "test_a_uuid_does_not_make_the_users_of_two_tenants_one_user",
+            "test_retry_is_private_if_its_job_or_its_token_is",
+            "test_document_from_a_shared_token_does_not_name_the_job_that_it_copied",
+            "test_savings_are_hidden_from_a_private_token_and_stay_true_for_the_operator",
+        ),
         "integration/gateway/v1/test_local_only_routes.py",
         "integration/parsegate/test_sandbox_default.py",
         "unit/llamaparse/test_address_guard.py",
         "unit/parsegate_local/test_expansion.py",
     ),
 }
-"""For each clause of the promise, the tests of each place that enforces it."""
+"""For each clause of the promise, the tests of each place that enforces it: a folder, a file, or `FILE::FUNCTION`."""
 QUICK_RULES = ("unit/actors", "unit/domain", "unit/gateway", "unit/models", "unit/project")
-QUICK_PATHS = (*QUICK_RULES, *chain.from_iterable(QUICK_BY_PROMISE.values()))
-"""A quick run imports no other test file. It must take under two minutes on two cores, without system packages."""
+QUICK_TESTS = (*QUICK_RULES, *chain.from_iterable(QUICK_BY_PROMISE.values()))
+"""They must take under two minutes on two cores, without system packages."""
+QUICK_PATHS = tuple(dict.fromkeys(name.partition("::")[0] for name in QUICK_TESTS))
+"""A quick run imports no other test file."""
 MAX_PROCESSES = 4
 
 DOWNLOADING_FIXTURES = {"rabbitmq4", "seaweedfs", "reader_python", "apps_python", "node_modules"}
@@ -197,7 +257,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     selected, others = [], []
     for item in items:
         is_repeat = bool(_parameters(item) & WITH_SERVERS) and _function(item) in run_without_servers
-        is_wanted = _tier_of(item, is_repeat) in _wanted and (_is_quick(item) or not is_quick_run())
+        is_wanted = _tier_of(item, is_repeat) in _wanted
+        if is_quick_run():
+            is_wanted = is_wanted and _is_quick(item) and (_has_paths(config) or _is_listed(item))
         (selected if is_wanted else others).append(item)
     config.hook.pytest_deselected(items=others)
     items[:] = selected
@@ -237,6 +299,12 @@ def _tier_of(item: pytest.Item, is_repeat: bool) -> str:
 def _is_quick(item: pytest.Item) -> bool:
     needs_server = _parameters(item) & WITH_SERVERS or SERVER_FIXTURES.intersection(item.fixturenames)
     return not needs_server and not item.get_closest_marker("slow")
+
+
+def _is_listed(item: pytest.Item) -> bool:
+    path = item.path.relative_to(TESTS)
+    names = {f"{path}::{item.originalname}", str(path), *map(str, path.parents)}
+    return not names.isdisjoint(QUICK_TESTS)
 
 
 def _function(item: pytest.Item) -> str:

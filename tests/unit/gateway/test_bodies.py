@@ -32,6 +32,7 @@ def test_json_is_read_as_it_is(value: object) -> None:
         assert parse_json(text) == parse_json(text.encode()) == value
 
 
+@pytest.mark.slow
 @given(st.binary() | st.text())
 def test_arbitrary_input_is_parsed_or_raises_value_error(body: bytes | str) -> None:
     """Never another error than ValueError; and what was read can be written again, as UTF-8."""

@@ -127,3 +127,9 @@ def test_a_quick_run_imports_no_other_test_file(run, tmp_path):
 def test_every_listed_path_exists():
     """Otherwise moved tests would change tiers unnoticed."""
     assert [name for name in [*tiers.FOLDERS, *tiers.QUICK_PATHS] if not (tiers.TESTS / name).exists()] == []
+
+
+def test_every_entry_selects_a_quick_test():
+    command = [sys.executable, "-m", "pytest", "--collect-only", "--quiet"]
+    listed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    assert [name for name in tiers.QUICK_TESTS if f"tests/{name}" not in listed] == []

@@ -245,6 +245,7 @@ def test_job_above_a_lowered_limit_does_not_hide_exhaustion(make: WorldFactory) 
     assert [event["type"] for event in events(late)] == ["document.deferred"]
 
 
+@pytest.mark.slow
 def test_queue_query_handles_hundreds_of_nearly_exhausted_budgets(make: WorldFactory) -> None:
     world = make(1000)
     blocked = queue.Blocked(
@@ -269,6 +270,7 @@ def test_cancelling_a_reserved_job_wakes_deferred_jobs(make: WorldFactory) -> No
     world.run_until(large, JobState.RESERVED, JobState.PARSING, rounds=5)
 
 
+@pytest.mark.slow
 def test_deferred_jobs_add_no_work_to_other_admissions(make: WorldFactory, monkeypatch: pytest.MonkeyPatch) -> None:
     """Deferred jobs are not retried or updated until their budgets change, then go in order."""
     world = make(1000)
@@ -321,6 +323,7 @@ def test_deferred_real_job_does_not_delay_mock_jobs(make: WorldFactory) -> None:
     assert records.get_job(expensive.job_id).state == JobState.DEFERRED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("most", [500, 0])
 def test_next_job_is_found_behind_a_backlog(make: WorldFactory, monkeypatch: pytest.MonkeyPatch, most: int) -> None:
     """Once a tenant's budget is exhausted, its whole backlog is skipped in one step."""

@@ -68,6 +68,7 @@ def pass_time(world: World, seconds: float) -> list[str]:
 # Batch polling
 
 
+@pytest.mark.slow
 def test_many_pending_jobs_are_polled_with_one_listing(world: World) -> None:
     world.faults(job_stuck=1)
     submitted = submit_documents(world, MANY)
@@ -88,6 +89,7 @@ def test_jobs_finished_at_the_provider_are_ingested(world: World) -> None:
     assert world.stats()["jobs_created"] == MANY
 
 
+@pytest.mark.slow
 def test_jobs_are_ingested_after_a_paused_provider_resumes(world: World) -> None:
     pause = f"{world.simulator.base_url}/_sim/pause"
     httpx.put(pause).raise_for_status()
@@ -106,6 +108,7 @@ def test_few_jobs_are_polled_individually(world: World) -> None:
     assert pass_time(world, 30) == ["ingest_result"] * (BATCH_POLL_THRESHOLD - 1)
 
 
+@pytest.mark.slow
 def test_failed_batch_poll_is_retried_soon(world: World) -> None:
     """Their webhooks may have arrived already, and with webhooks the next poll is minutes away."""
     submitted = submit_documents(world, MANY)
@@ -393,6 +396,7 @@ def test_paid_job_is_adopted_even_if_the_budget_is_overdrawn(world: World) -> No
     assert (done.state, done.cost, world.stats()["jobs_created"]) == (JobState.COMPLETED, 3000, 2)
 
 
+@pytest.mark.slow
 def test_orphan_that_cannot_be_cancelled_does_not_delay_restore_recovery(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
