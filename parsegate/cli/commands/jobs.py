@@ -228,7 +228,9 @@ _REDO_HEADINGS: Final = {
 
 
 @jobs.command("redo")
-@click.option("--provenance", required=True, type=Choice(["mock"]), help="The provenance of the results to replace.")
+@click.option(
+    "--provenance", required=True, type=Choice(["mock"]), help="The results to replace. local is another name for mock."
+)
 @click.option("--only-fallbacks", is_flag=True, help="Leave out documents that were parsed locally on purpose.")
 @click.option("--dry-run", is_flag=True, help="Show the documents and the cost without submitting.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
@@ -239,7 +241,7 @@ def redo_jobs(provenance: str, only_fallbacks: bool, dry_run: bool, yes: bool, a
     This uploads every document whose provenance is mock, except those with the tag local-only. Shows the documents and
     the price first. Once the new results are ready, the original jobs return them too.
 
-    Example: parsegate jobs redo --provenance mock
+    Example: parsegate jobs redo --provenance local
     """
     request: dict[str, Any] = {"provenance": provenance}
     if only_fallbacks:
