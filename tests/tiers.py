@@ -43,7 +43,6 @@ def _some(path: str, *functions: str) -> list[str]:
 QUICK_BY_PROMISE = {
     "No document is lost": (
         "integration/lifecycle",
-        "integration/actors/test_plain_submissions.py",
         "integration/actors/recovery/test_poison.py",
         "integration/gateway/test_database_outage.py",
     ),
