@@ -333,7 +333,7 @@ def test_the_chart_shows_what_the_table_says(visit: Visit) -> None:
     page.mouse.move(area["x"] + area["width"] * (hour + 0.6) / 24.2, area["y"] + area["height"] / 2)
     saved = page.locator("#hours tbody tr").nth(hour).locator(".usd").last.text_content()
     assert saved != "$0.00"
-    expect(page.locator("#chart .readout")).to_have_text(f"11:00: $1.0125 spent, {saved} saved")
+    expect(page.locator("#chart .readout")).to_have_text(f"11:00: $1.01250 spent, {saved} saved")
 
 
 SAVED_PER_SPENT: Final = """() => {

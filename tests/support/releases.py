@@ -18,6 +18,8 @@ def extract_release(commit, folder):
     if archive.returncode:
         pytest.fail(f"This test needs commit {commit}. In a shallow clone, run `git fetch --unshallow`.")
     subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
+    # 0.3.0 imports pi-heif, which is no longer installed. Its successor has the same functions.
+    (folder / "pi_heif.py").write_text("from pillow_heif import *\n")
     return folder
 
 

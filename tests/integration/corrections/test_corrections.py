@@ -69,6 +69,7 @@ def test_a_corrected_file_replaces_the_broken_one_and_repeats_stay_idempotent(si
 def test_a_replaced_job_keeps_its_file_name_until_the_document_is_deleted(site):
     first = failed_job(site, name="secret.pdf")
     post(site, b"Plain words", "book.txt")
+    site.world.drain()
     corrected, replaced = site.http.get("/v1/documents").json()["items"]
     assert (corrected["filename"], corrected["raw_bytes"]) == ("book.txt", len(b"Plain words"))
     assert (replaced["filename"], replaced["raw_sha256"], replaced["raw_bytes"]) == ("secret.pdf", None, None)
