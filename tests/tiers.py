@@ -167,7 +167,7 @@ QUICK_BY_PROMISE = {
 """For each clause of the promise, the tests of each place that enforces it: a folder, a file, or `FILE::FUNCTION`."""
 QUICK_RULES = ("unit/actors", "unit/domain", "unit/gateway", "unit/models", "unit/project")
 QUICK_TESTS = (*QUICK_RULES, *chain.from_iterable(QUICK_BY_PROMISE.values()))
-"""They must take under two minutes on two cores, without system packages."""
+"""They need no system package. Aim at two minutes on two cores."""
 QUICK_PATHS = tuple(dict.fromkeys(name.partition("::")[0] for name in QUICK_TESTS))
 """A quick run imports no other test file."""
 MAX_PROCESSES = 4
