@@ -59,6 +59,10 @@ class TcpProxy:
 
     async def _reset(self) -> None:
         if self._server is not None:
+            # asyncio leaks a connection that it has accepted but not yet set up when the server closes.
+            for listener in self._server.sockets:
+                self._loop.remove_reader(listener)
+            await asyncio.sleep(0)
             self._server.close()
             self._server = None
         for writer in tuple(self._open):
