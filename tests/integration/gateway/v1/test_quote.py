@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Iterator
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 from uuid import UUID
 
 import httpx
@@ -16,6 +16,8 @@ import pytest
 from click.testing import CliRunner
 
 from domain.clock import format_utc
+from domain.job import page_ranges, page_sets
+from domain.money import pricing
 from domain.money.budgets import GLOBAL_DAY, parse_budget_key
 from gateway.dependencies import host_now
 from gateway.v1.money.page_counts import MAX_DOCUMENTS, MAX_FILES, MAX_PAGES
@@ -213,17 +215,21 @@ def test_forms_that_can_not_be_quoted_are_refused(tmp_path: Path, kind: str) -> 
         assert gateway.files() == set()
 
 
-def test_ten_thousand_documents_with_many_pages_are_quoted_soon(tmp_path: Path) -> None:
+def test_page_ranges_are_not_parsed_again_for_each_of_ten_thousand_documents(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Each has another length; what is the same for all of them is worked out once."""
+    parse = Mock(wraps=page_ranges.parse_target_pages)
+    for module in (page_ranges, page_sets, pricing):
+        monkeypatch.setattr(module, "parse_target_pages", parse)
     pages = ",".join(str(number) for number in range(1, 1000, 2))[:4000].rsplit(",", 1)[0]
     body = {
         "documents": [{"pages": 1000 + number} for number in range(10_000)],
         "options": {"page_ranges": {"target_pages": pages}},
     }
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as gateway:
-        began = time.monotonic()
         result = gateway.client(TokenScope.READ).post("/v1/quote", json=body).raise_for_status().json()
-        assert time.monotonic() - began < 5
+    assert 0 < parse.call_count < 10
     assert (len(result["files"]), result["pages"]) == (10_000, 10_000 * len(pages.split(",")))
 
 
