@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
+from copy import copy
 from itertools import chain, islice
 from random import Random
 from typing import Any, Final
@@ -41,6 +42,7 @@ from domain.wire.messages import (
 from models.admin.pika_patch import ignore_undecodable_headers
 from models.trial.open_data import open_data_set
 
+WORKER_CONNECTION: Final = "parsegate worker"
 PUBLISH_TRIES: Final = 3
 FIRST_WAIT_S: Final = 1.0
 MAX_WAIT_S: Final = 5.0
@@ -75,11 +77,23 @@ class RabbitBroker(RabbitmqBroker):
         self._connect_attempts = _ConnectAttempts()
         self._random = Random()  # noqa: S311 - scatters waits, guards nothing
 
-    def connect_to(self, url: str) -> None:
-        """Set the broker's address and timeouts. Raises `BadSetting` if the URL is malformed."""
+    @property
+    def parameters(self) -> Any:
+        """A copy of the parameters, for one connection.
+
+        pika before 1.5 clears `ssl_options` while it connects, so a thread that shared them could connect without TLS.
+        """
+        return copy(self._parameters)
+
+    @parameters.setter
+    def parameters(self, parameters: Any) -> None:
+        self._parameters = parameters
+
+    def connect_to(self, url: str, name: str = WORKER_CONNECTION) -> None:
+        """Set the broker's address, timeouts and connection name. Raises `BadSetting` if the URL is malformed."""
         ignore_undecodable_headers()
         try:
-            address = build_amqp_url(url, name="parsegate worker", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+            address = build_amqp_url(url, name=name, blocked_timeout_s=BLOCKED_TIMEOUT_S)
             self.parameters = pika.URLParameters(address)
         except (ValueError, TypeError):
             raise malformed_amqp_url() from None

@@ -19,7 +19,7 @@ from dramatiq import Broker, Middleware
 from dramatiq.worker import WorkerThread
 
 from actors.backlog import Backlog
-from actors.broker import EmbeddedBroker, RabbitBroker
+from actors.broker import WORKER_CONNECTION, EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
 from actors.data_set import ProviderOfOpenData, open_shared_data
 from actors.permits import limited_call
@@ -201,14 +201,14 @@ class Startup(Middleware):
             raise StoreUnavailable("The worker has not finished starting.")
         return self._context
 
-    def start(self, broker: RabbitBroker, settings: Settings) -> Context:
+    def start(self, broker: RabbitBroker, settings: Settings, connection_name: str = WORKER_CONNECTION) -> Context:
         """Connect to RabbitMQ and build the context. The database must be open.
 
         Raises:
             BadSetting, StoreUnavailable: the message says how to fix it.
         """
         url = settings.amqp_url_with_vhost()
-        broker.connect_to(url)
+        broker.connect_to(url, connection_name)
         wait_for(f"RabbitMQ at {display_address(url)}", broker.declare_topology, settings.start_wait_seconds)
         self._context = build_context(settings, broker)
         return self._context

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from copy import copy
 from enum import Enum
 from functools import partial
 from itertools import takewhile
@@ -153,7 +154,8 @@ class AmqpSession:
 
     async def _connect(self, parameters: pika.URLParameters) -> Any:
         reply: asyncio.Future[Any] = self._loop.create_future()
-        FrameConnection.create_connection([parameters], on_done=partial(resolve, reply), custom_ioloop=self._loop)
+        # pika before 1.5 briefly clears `ssl_options` on the parameters that it is given.
+        FrameConnection.create_connection([copy(parameters)], on_done=partial(resolve, reply), custom_ioloop=self._loop)
         try:
             await asyncio.wait({reply})
         finally:

@@ -154,7 +154,7 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 
         start_http_server(metrics_port, metrics_host)
     with open_shared_data(settings, is_worker=False):
-        context = actors.boot.start(actors.broker, settings)
+        context = actors.boot.start(actors.broker, settings, "parsegate scheduler")
         with running_scheduler(context) as parts:
             print_mode(settings)
             click.echo("ready")
