@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from domain.errors import RequestRejected
+from domain.job.coverage import inherited_pages, needed_pages
 from domain.job.documents import PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
-from domain.job.page_sets import PageSet
+from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow
 from domain.money.amounts import ZERO, Millicredits
 from domain.money.prices import Prices
@@ -123,6 +124,14 @@ def replan_pages(
     if page_count is None:
         return PagePlan(pages, pages, pages, terms.page_price)
     return plan_pages(PageCount(**page_count), terms)
+
+
+def plan_missing_pages(job: JobRow, prices: Prices) -> PagePlan:
+    """A counted job's plan, whose `estimate` is for all the pages that it still lacks. Raises as `replan_pages`."""
+    whole = replan_pages(job.pages or 1, job.page_count, job.tier, job.options, prices)
+    missing = needed_pages(job) - (inherited_pages(job) or EMPTY)
+    expected = max(1, whole.estimated - (job.parsed_pages or 0)) if job.pages_guessed else whole.estimated
+    return replace(whole, estimated=min(len(missing), expected))
 
 
 def replan_again(job: JobRow, pages: PageSet, prices: Prices) -> PagePlan:

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
+from decimal import Decimal
 from typing import Self
 
 from pydantic import Field
 
+from domain.errors import RequestRejected
 from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
 from domain.job.earlier_releases import sources_of
 from domain.job.fallback import is_fallback
 from domain.job.local_version import local_version_of
-from domain.job.states import STATUS_003, JobState, Provenance
+from domain.job.states import FINAL, STATUS_003, JobState, Provenance
 from domain.money.amounts import to_credits, to_usd
+from domain.money.page_limits import plan_missing_pages
+from domain.money.prices import Prices
 from domain.reach import Reach
 from domain.result.completeness import Completeness
 from domain.settings import Mode, Routing, Settings
@@ -92,7 +97,10 @@ class JobResponse(ResponseModel):
     saved_credits: Number = Field(
         description="What the request would have cost more if sent straight to LlamaParse, as in the usage report."
     )
-    estimate_credits: Number | None = Field(description="The quoted cost in credits, or null until the job is priced.")
+    estimate_credits: Number | None = Field(
+        description="The quoted cost in credits, or null until the job is priced. "
+        "For an unfinished split job, that of all its missing pages."
+    )
     credits: CreditsSoFar
     usd: UsdSoFar
     provenance: Provenance | None = Field(description=PROVENANCE)
@@ -160,7 +168,7 @@ class JobResponse(ResponseModel):
             local_pages=job.local_pages,
             local_version=local_version_of(job),
             saved_credits=to_credits(saved),
-            estimate_credits=None if job.estimate is None else to_credits(job.estimate),
+            estimate_credits=_estimate_credits(job, prices),
             credits=to_credits(job.cost),
             usd=to_usd(job.cost, prices.usd_per_credit),
             provenance=job.provenance if has_result else None,
@@ -187,6 +195,15 @@ class JobResponse(ResponseModel):
             redoes=job.redoes,
             batch_id=job.batch_id,
         )
+
+
+def _estimate_credits(job: Job, prices: Prices) -> Decimal | None:
+    if job.estimate is None:
+        return None
+    if job.split and job.state not in FINAL:
+        with suppress(RequestRejected):  # Its tier has no price any more.
+            return to_credits(plan_missing_pages(job, prices).estimate)
+    return to_credits(job.estimate)
 
 
 class HistoryEntryResponse(ResponseModel):

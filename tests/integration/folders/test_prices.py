@@ -146,6 +146,17 @@ def test_copies_are_priced_once_unless_each_is_paid_for(site, dry_run):
     assert usd("Quote:", parse(site, *dry_run, *ROUTED, *fresh, output="fresh")) == 4 * PAGE_USD
 
 
+def test_a_stopped_split_job_is_priced_for_all_of_its_missing_pages(site):
+    write("a.pdf", "T" * 30)
+    with site.budget(36):
+        first = site.run("parse", "in", "-o", "out", "--split")
+        assert first.status == 1
+        dry_run = parse(site, "--split", "--dry-run")
+    before = site.billed()
+    parse(site, "--split")
+    assert usd("Quote:", dry_run) == (site.billed() - before) / 3 * PAGE_USD == 18 * PAGE_USD
+
+
 def test_no_rejection_is_announced_for_a_file_that_fits_the_budget_with_routing(site):
     name = uuid4().hex
     user = ("--user-id", name)
