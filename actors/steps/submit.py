@@ -160,7 +160,7 @@ def _read(context: Context, document: Document, on_charset: Callable[[str], None
     if split_s3_url(source) is not None:
         return read_s3_source(source, context.settings, document.raw_path)
     allowed = allowed_paths(context.settings, context.store.folder, document.raw_path)
-    return read_source(source, allowed=allowed, http=context.http, on_charset=on_charset)
+    return read_source(source, allowed=allowed, http=context.http, filename=document.filename, on_charset=on_charset)
 
 
 def _read_corrected_upload(context: Context, document: Document) -> Iterator[bytes]:

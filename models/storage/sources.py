@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, cached_property
+from itertools import islice
 from pathlib import Path
 from typing import Final
 from urllib.parse import unquote, urlsplit
@@ -24,9 +26,9 @@ from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
-from models.storage.web_pages import reject_web_page
+from models.storage.web_pages import HEAD_BYTES, reject_web_page
 from models.trial.open_data import is_aside
-from parsegate.egress.redirects import MAX_REDIRECTS, follow_redirects
+from parsegate.egress.redirects import MAX_REDIRECTS, RedirectCookies, follow_redirects
 
 DEADLINE_S: Final = 600.0
 """The time limit for fetching one document."""
@@ -34,6 +36,8 @@ MIN_BYTES_PER_S: Final = 10 * 1024
 """The minimum transfer rate of a source, enforced after a grace period."""
 _SERVER_DEFAULT_CHARSET: Final = "iso-8859-1"
 """Apache and Java servlets state this one for files of any encoding."""
+_COMPRESSION: Final = re.compile(r"\b(?:gzip|deflate|br|zstd|compress|bzip2|xz|lz4|snappy)\b", re.I)
+"""An object store repeats any `Content-Encoding` that a file was stored with, such as ``UTF-8`` or ``aws-chunked``."""
 
 _Prefixes = tuple[str, ...]
 
@@ -94,12 +98,18 @@ def is_remote(source: str) -> bool:
 
 
 def read_source(
-    source: str, *, allowed: AllowedPaths, http: httpx.Client, on_charset: Callable[[str], None] | None = None
+    source: str,
+    *,
+    allowed: AllowedPaths,
+    http: httpx.Client,
+    filename: str = "",
+    on_charset: Callable[[str], None] | None = None,
 ) -> Iterator[bytes]:
     """Stream the bytes at a ``file://``, ``http://`` or ``https://`` URL.
 
     Args:
         http: a client that refuses private addresses. It is also used for each redirect.
+        filename: the document's name, which tells whether a web page can be meant.
         on_charset: gets the charset that the server states, if any.
 
     Raises:
@@ -108,7 +118,7 @@ def read_source(
         SourceUnavailable: the source cannot be read now.
     """
     if _scheme(source) in {"http", "https"}:
-        return _read_http(source, http, on_charset)
+        return _read_http(source, http, filename, on_charset)
     if _scheme(source) == "file":
         return _read_file(source, allowed)
     raise RequestRejected("The source must begin with file://, http://, https:// or s3://.", reason="source_refused")
@@ -194,16 +204,19 @@ def _secret_paths(settings: Settings) -> Sequence[Path]:
     return [*private, *database_files, *settings.secret_files, folder / ".env", Path(".env").absolute()]
 
 
-def _read_http(source: str, http: httpx.Client, on_charset: Callable[[str], None] | None) -> Iterator[bytes]:
+def _read_http(
+    source: str, http: httpx.Client, filename: str, on_charset: Callable[[str], None] | None
+) -> Iterator[bytes]:
     host = urlsplit(source).hostname
     # `until` makes all redirects share one deadline, which the job's lease relies on.
     limits = {"deadline_s": DEADLINE_S, "until": boot_seconds() + DEADLINE_S, "least_bytes_per_s": MIN_BYTES_PER_S}
 
     hops: list[httpx.URL] = []
+    cookies = RedirectCookies()
 
     def get(url: httpx.URL) -> httpx.Response:
         hops.append(url)
-        return http.send(http.build_request("GET", url, extensions=dict(limits)), stream=True)
+        return cookies.send(http, http.build_request("GET", url, extensions=dict(limits)))
 
     try:
         with follow_redirects(get, source) as response:
@@ -215,7 +228,7 @@ def _read_http(source: str, http: httpx.Client, on_charset: Callable[[str], None
                     f"The source at {host} returned HTTP {response.status_code}. Check the URL and its permissions.",
                     reason=f"source_http_{response.status_code}",
                 )
-            if response.headers.get("Content-Encoding", "identity").lower() != "identity":
+            if _COMPRESSION.search(response.headers.get("Content-Encoding", "")):
                 raise RequestRejected(
                     f"The source at {host} sent an unsupported compressed response. Upload the file instead.",
                     reason="source_refused",
@@ -224,8 +237,8 @@ def _read_http(source: str, http: httpx.Client, on_charset: Callable[[str], None
             if on_charset and charset and charset != _SERVER_DEFAULT_CHARSET:
                 on_charset(charset)
             chunks = response.iter_raw(CHUNK_BYTES)
-            head = next(chunks, b"")
-            reject_web_page(hops, response.headers, head)
+            head = b"".join(islice(chunks, HEAD_BYTES // CHUNK_BYTES))
+            reject_web_page(hops, response.headers, head, filename)
             yield head
             yield from chunks
     except httpx.TransportError as error:

@@ -1,4 +1,4 @@
-"""Recognizes a web page, such as a sign-in page, that a server sends in place of the document that a URL names."""
+"""Recognizes a web page, such as a sign-in page, that a server sends in place of the document that a link is for."""
 
 from __future__ import annotations
 
@@ -12,6 +12,9 @@ import httpx
 from domain.errors import RequestRejected
 from domain.job.submission import extension
 
+HEAD_BYTES: Final = 2 * 1024 * 1024
+"""How much of a response is examined. A sign-in form may come after a megabyte of inline scripts."""
+
 _BINARY_TYPES: Final = re.compile(
     r"pdf|(?:doc|dot|xls|xlt|ppt|pot|pps)[xm]|xlsb|ppt|od[tsp]|epub|png|jpe?g|gif|tiff?|bmp|webp|hei[cf]"
 )
@@ -24,31 +27,70 @@ _DOCUMENT: Final = re.compile(rb"\0|%PDF-")
 """A sign of a binary file. A server may label one as HTML, or print a warning ahead of it."""
 _DOCUMENT_SIGN_BYTES: Final = 1024
 _PASSWORD_FIELD: Final = re.compile(rb"<input\s[^<>]*type\s*=\s*[\"']?password", re.I)
-_SIGN_IN_PATH: Final = re.compile(r"\b(?:log|sign)[-_]?[io]n\b", re.I)
 _INTERACTIVE: Final = re.compile(rb"<(?:form|script)[\s>]", re.I)
+_SIGN_IN_NAME: Final = re.compile(
+    r"(?:[a-z]+[-_]|(?-i:[A-Za-z]+(?=[LS])))?(?:log|sign)[-_]?[io]n(?:[-_]?(?:page|form|\d))?"
+    r"|sso|saml2?|o?auth2?|authori[sz]e|authenticate|adfs|idp",
+    re.I,
+)
+"""One part of a host name or a path, such as ``login``, ``wp-login`` or ``ServiceLogin``, but not ``how-to-login``."""
+_RETURN_ADDRESS: Final = re.compile(
+    r"\b(?:continue|next|service|(?:return|redirect)(?:_?(?:ur[il]|to))?)=(?:/|%2F|http)|\bSAMLRequest=", re.I
+)
+_VIEWER_PATH: Final = re.compile(
+    r"/(?:file|document|spreadsheets|presentation)(?:/u/\d+)?/d/[^/]+/(?:view|edit|preview)$"
+    r"|/_layouts/15/(?:onedrive|doc2?|wopiframe)\.aspx$",
+    re.I,
+)
+"""The pages in which Google Drive and SharePoint show a file."""
 
 
-def reject_web_page(hops: Sequence[httpx.URL], headers: httpx.Headers, head: bytes) -> None:
-    """Raise `RequestRejected` if a URL names a binary document, and the response is a web page.
+def reject_web_page(hops: Sequence[httpx.URL], headers: httpx.Headers, head: bytes, filename: str) -> None:
+    """Raise `RequestRejected` if the response is a web page that stands in for the document.
 
     Args:
         hops: the source URL, and each one that it was redirected to.
-        head: the first bytes of the response's body.
+        head: the first `HEAD_BYTES` of the response's body.
+        filename: the name under which the document was submitted.
     """
     if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         head = head.decode("utf-16", "ignore").encode()
     is_labelled_html = "html" in headers.get("Content-Type", "").partition(";")[0].lower()
     if _DOCUMENT.search(head, 0, _DOCUMENT_SIGN_BYTES) or not (is_labelled_html or _HTML.match(head)):
         return
-    types = [extension(url.path) for url in hops]
+    if _is_sent_to_sign_in(hops, head):
+        raise _rejection(hops[-1], "a sign-in page")
+    if _VIEWER_PATH.search(hops[-1].path):
+        raise _rejection(hops[-1], "the page of a file viewer")
+    types = [extension(url.path.partition(";")[0]) for url in hops]
     is_download = _EXPORT_TYPES.fullmatch(types[-1]) or "attachment" in headers.get("Content-Disposition", "").lower()
     is_application = is_labelled_html and not is_download and _INTERACTIVE.search(head)
-    is_at_sign_in = not is_download and _SIGN_IN_PATH.search(hops[-1].path)
+    is_at_sign_in = not is_download and _has_sign_in_name(hops[-1])
     is_no_export = is_application or is_at_sign_in or _PASSWORD_FIELD.search(head)
-    for named in types:
+    for named in (*types, extension(filename)):
         if _BINARY_TYPES.fullmatch(named) or (is_no_export and _EXPORT_TYPES.fullmatch(named)):
-            raise RequestRejected(
-                f"The URL names a .{named} file, but {hops[-1].host} sent a web page, such as a sign-in page. "
-                "Use a direct link that needs no sign-in, or upload the file.",
-                reason="source_is_web_page",
-            )
+            raise _rejection(hops[-1], f"a web page instead of a .{named} file")
+
+
+def _is_sent_to_sign_in(hops: Sequence[httpx.URL], head: bytes) -> bool:
+    """Whether a redirect led to a sign-in page.
+
+    That takes two of three signs. A real page may have one, such as a login box. A sign-in page may lack one, as when
+    a script draws its form.
+    """
+    source, target = hops[0], hops[-1]
+    # A redirect that only adds HTTPS, "www." or a slash leads to the page that was asked for.
+    is_same_page = source.path.rstrip("/") == target.path.rstrip("/") and target.host.endswith(source.host)
+    signs = (_has_sign_in_name(target), _RETURN_ADDRESS.search(target.query.decode()), _PASSWORD_FIELD.search(head))
+    return not is_same_page and sum(map(bool, signs)) >= 2
+
+
+def _has_sign_in_name(url: httpx.URL) -> bool:
+    return any(_SIGN_IN_NAME.fullmatch(part) for part in re.split("[./;]", url.host + url.path))
+
+
+def _rejection(url: httpx.URL, what: str) -> RequestRejected:
+    return RequestRejected(
+        f"The source at {url.host} sent {what}. Use a direct download link that needs no sign-in, or upload the file.",
+        reason="source_is_web_page",
+    )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -11,12 +12,35 @@ import httpx
 MAX_REDIRECTS: Final = 5
 
 
+class RedirectCookies:
+    """The cookies of one download. SharePoint's public links need the one that their redirect sets.
+
+    A cookie goes only to the host that set it, whatever its `Domain`, and never from HTTPS to HTTP.
+    """
+
+    def __init__(self) -> None:
+        self._by_host: defaultdict[bytes, httpx.Cookies] = defaultdict(httpx.Cookies)
+
+    def send(self, http: httpx.Client, request: httpx.Request) -> httpx.Response:
+        """Send a request with its host's cookies, and keep the response's. The body is left unread."""
+        cookies = self._by_host[request.url.netloc]
+        if cookies:
+            request.headers.encoding = "utf-8"  # Servers do not keep their cookies to ASCII.
+            cookies.set_cookie_header(request)
+        response = http.send(request, stream=True)
+        cookies.extract_cookies(response)
+        if request.url.scheme == "https":
+            for cookie in cookies.jar:
+                cookie.secure = True
+        return response
+
+
 @contextmanager
 def follow_redirects(get: Callable[[httpx.URL], httpx.Response], url: str) -> Iterator[httpx.Response]:
     """GET `url` and yield the first response that is not a redirect, with its body unread.
 
     Args:
-        get: requests one hop, without reading its body or following it. It must send no credential.
+        get: requests one hop, without reading its body or following it. It must send no credential of ours.
 
     Raises:
         httpx.TooManyRedirects: there are more than `MAX_REDIRECTS`.

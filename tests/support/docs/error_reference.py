@@ -103,7 +103,7 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     "not_priced": "The file is audio or video, an option has no known price, or the tier is unknown.",
     "http_404, http_422, ...": "The provider rejected the call with this status. The message has its explanation.",
     "source_http_404, ...": "The `source_url` server responded with this status.",
-    "source_is_web_page": "`source_url` names a document, but its server sent a web page, such as a sign-in page.",
+    "source_is_web_page": "`source_url` led to a web page, such as a sign-in page, in place of the document.",
     "source_too_many_redirects": "`source_url` redirects more than five times. Submit its final URL.",
     "unsupported_media_type": "The route does not accept this `Content-Type`. The response lists the accepted types.",
     "malformed_limits": "A rate limit must be COUNT/SECONDS, such as 50/10.",

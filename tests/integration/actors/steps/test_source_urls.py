@@ -13,7 +13,7 @@ from domain.job.states import JobState
 from domain.job.submission import Submission
 from models.jobs.records import get_job
 from models.storage.sources import AllowedPaths, read_source
-from parsegate.egress.transport import guarded_client
+from parsegate.egress.transport import guarded_client, no_cookies
 from tests.support.database import make_submission
 from tests.support.samples.drawn_pages import LEASE, paragraph, pdf
 from tests.support.system.raw_server import RawServer, answering, reply
@@ -26,7 +26,8 @@ def redirect(location, status=302):
 def fetch(server, name="a.txt"):
     """Only `outer.example` is allowed, though every name resolves to this machine."""
     with guarded_client(["outer.example"], timeout=httpx.Timeout(5.0), resolve=lambda *_: ["127.0.0.1"]) as http:
-        return b"".join(read_source(f"http://outer.example:{server.port}/{name}", allowed=AllowedPaths([]), http=http))
+        url = f"http://outer.example:{server.port}/{name}"
+        return b"".join(read_source(url, allowed=AllowedPaths([]), http=http))
 
 
 def test_five_redirects_are_followed():
@@ -84,6 +85,16 @@ EXPORT = "<html><table><tr><td>Lamp</td></tr></table></html>"
         ("a.xls", "/Account/SignIn", '<html><a href="/sso">Continue</a></html>', None),
         ("a.pdf", "/start", '<script>location = "/login"</script>', "application/pdf"),
         ("a.pdf", "/start", SIGN_IN.encode("utf-16"), "text/html"),
+        ("a.pdf;jsessionid=1", "/start", EXPORT, "text/html"),
+        ("export.csv", "/users/sign_in", SIGN_IN, "text/html"),
+        ("s/1a2b", "/ServiceLogin", SIGN_IN, "text/html"),
+        ("notes.html", "/wp-login.php;jsessionid=1", SIGN_IN, None),
+        ("s/1a2b", "/realms/staff/protocol/openid-connect/auth", SIGN_IN, "text/html"),
+        ("s/1a2b", "/start?ReturnUrl=%2Fs%2F1a2b", SIGN_IN, "text/html"),
+        ("s/1a2b", "/common/oauth2/authorize?client_id=1&redirect_uri=https%3A%2F%2Fa.example", APPLICATION, None),
+        pytest.param("s/1a2b", "/v3/signin/identifier", f"<script>{' ' * 900_000}</script>{SIGN_IN}", None, id="long"),
+        ("open?id=1a2b", "/file/d/1a2b/view?usp=sharing", APPLICATION, "text/html"),
+        (":w:/g/1a2b", "/sites/a/_layouts/15/Doc.aspx?sourcedoc=1", APPLICATION, "text/html"),
     ],
 )
 def test_a_web_page_in_place_of_a_document_is_rejected(name, target, body, content_type):
@@ -109,10 +120,89 @@ def test_web_pages_exports_and_mislabelled_documents_are_fetched(name, body):
         assert fetch(server, name) == body.encode()
 
 
+@pytest.mark.parametrize(
+    ("name", "target", "body"),
+    [
+        ("news", "/news/today", SIGN_IN),
+        ("s/1a2b", "/blog/how-to-login", SIGN_IN),
+        ("s/1a2b", "/blog/design-in?next=2&ref=https://a.example", SIGN_IN),
+        ("s/1a2b", "/authors/login-tips", SIGN_IN),
+        ("manual", "/manual/login", APPLICATION),
+        ("login", "/login/", SIGN_IN),
+    ],
+)
+def test_a_real_web_page_is_fetched_even_with_a_login_box(name, target, body):
+    with RawServer(redirect(target), answering(reply(200, body, "text/html"))) as server:
+        assert fetch(server, name) == body.encode()
+
+
+def serve(world, handler):
+    world.services = replace(world.services, http=httpx.Client(transport=httpx.MockTransport(handler)))
+
+
+@pytest.mark.parametrize(("filename", "reason"), [("contract.pdf", "source_is_web_page"), ("page.html", None)])
+def test_a_web_page_is_not_paid_for_where_the_filename_names_a_binary_document(world, filename, reason):
+    serve(world, lambda request: httpx.Response(200, content=iter([EXPORT.encode()])))
+    job = world.run_until(world.submit(make_submission(source="http://127.0.0.1/get?id=1", filename=filename)))
+    assert (job.reason, world.stats()["jobs_created"]) == (reason, 0 if reason else 1)
+
+
+@pytest.mark.parametrize("encoding", ["UTF-8", "aws-chunked", "", "identity, aws-chunked", "binary"])
+def test_a_stored_content_encoding_that_is_no_compression_is_ignored(encoding):
+    with RawServer(answering(reply(200, "%PDF-1.7", headers={"Content-Encoding": encoding}))) as server:
+        assert fetch(server, "a.pdf") == b"%PDF-1.7"
+
+
+@pytest.mark.parametrize("encoding", ["GZIP", "x-gzip", "br", "zstd", "deflate", "aws-chunked,gzip"])
+def test_a_compressed_source_is_rejected(encoding):
+    compressed = answering(reply(200, b"\x1f\x8b", headers={"Content-Encoding": encoding}))
+    with RawServer(compressed) as server, pytest.raises(RequestRejected) as refused:
+        fetch(server, "a.pdf")
+    assert refused.value.reason == "source_refused"
+
+
+def test_a_cookie_lasts_for_one_download():
+    sets_cookie = answering(reply(302, "", headers={"Location": "/a.txt", "Set-Cookie": "FedAuth=77u/PD==; path=/"}))
+    with (
+        RawServer(*[sets_cookie, answering(reply(200, "A note."))] * 2) as server,
+        guarded_client(["127.0.0.1"], timeout=httpx.Timeout(5.0)) as http,
+    ):
+        for _ in range(2):
+            assert b"".join(read_source(f"{server.url}/share", allowed=AllowedPaths([]), http=http)) == b"A note."
+    assert [request.headers.get("cookie") for request in server.requests] == [None, "FedAuth=77u/PD=="] * 2
+
+
+@pytest.mark.parametrize(
+    ("urls", "cookie", "is_sent"),
+    [
+        (["https://a.example/1", "https://a.example/2"], "k=v; Domain=a.example; Secure; HttpOnly", True),
+        (["https://a.example/1", "https://a.example/2"], "k=Gebühr", True),
+        (["http://a.example/1", "https://a.example/2"], "k=v", True),
+        (["https://a.example/1", "https://b.example/2", "https://a.example/3"], "k=v", True),
+        (["https://a.example/1", "http://a.example/2"], "k=v", False),
+        (["https://a.example/1", "https://b.example/2"], "k=v; Domain=b.example", False),
+        (["https://a.example/1", "https://www.a.example/2"], "k=v; Domain=a.example", False),
+        (["https://a.example/1", "https://a.example:8443/2"], "k=v", False),
+    ],
+)
+def test_a_cookie_goes_only_to_its_host_and_never_from_https_to_http(urls, cookie, is_sent):
+    received = []
+
+    def handler(request):
+        received.append(request.headers.get("Cookie"))
+        if len(received) == len(urls):
+            return httpx.Response(200, content=iter([b"A note."]))
+        cookies = {b"Set-Cookie": cookie.encode()} if len(received) == 1 else {}
+        return httpx.Response(302, headers={b"Location": urls[len(received)].encode(), **cookies})
+
+    with httpx.Client(transport=httpx.MockTransport(handler), cookies=no_cookies()) as http:
+        assert b"".join(read_source(urls[0], allowed=AllowedPaths([]), http=http)) == b"A note."
+    assert received == [None] * (len(urls) - 1) + [cookie.partition(";")[0] if is_sent else None]
+
+
 def test_a_sign_in_page_costs_nothing_and_the_same_submission_works_once_the_document_is_served(world):
     bodies = [SIGN_IN.encode()]
-    transport = httpx.MockTransport(lambda request: httpx.Response(200, content=iter(bodies)))
-    world.services = replace(world.services, http=httpx.Client(transport=transport))
+    serve(world, lambda request: httpx.Response(200, content=iter(bodies)))
     submission = make_submission(source="http://127.0.0.1/a.pdf")
     for _ in range(2):
         job = world.run_until(world.submit(submission))
