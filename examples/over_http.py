@@ -27,7 +27,11 @@ class Documents:
 
     def on_put(self, req: falcon.Request, resp: falcon.Response, name: str) -> None:
         """Respond 202 with the job id once Parsegate has stored the document."""
+        if req.content_length is None:
+            raise falcon.HTTPLengthRequired  # `wsgiref` does not decode a chunked body.
         content = req.bounded_stream.read()
+        if len(content) < req.content_length:
+            raise falcon.HTTPBadRequest(title="The upload is incomplete")
         # Derive the id from the upload, so that a client's retry gets the same job.
         document_id = uuid.uuid5(uuid.NAMESPACE_URL, f"{name} {sha256(content).hexdigest()}")
         job = self._parsegate.submit(content, filename=name, document_id=document_id, tier="cost_effective")

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import uuid
+from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from wsgiref.simple_server import make_server
 
@@ -21,6 +22,20 @@ import pika
 
 USER_ID = "5d1f2a34-8c1b-4f6e-a1b2-3c4d5e6f7081"
 """The document's owner. In a real service, use the id of the logged-in user."""
+
+
+def read_body(req: falcon.Request) -> Iterator[bytes]:
+    """Yield the whole upload, or raise. `wsgiref` neither decodes a chunked body nor notices one that was cut."""
+    stream = req.env["wsgi.input"]
+    if req.get_header("Transfer-Encoding"):
+        while size := int(stream.readline().partition(b";")[0], 16):
+            yield stream.read(size)
+            stream.readline()
+        return
+    content = stream.read(req.content_length or 0)
+    if len(content) < (req.content_length or 0):
+        raise ValueError("the body was cut")
+    yield content
 
 
 class Documents:
@@ -34,8 +49,10 @@ class Documents:
         # Save this id with the upload: submitting it again returns the same job.
         document_id = str(uuid.uuid4())
         path = self._folder / document_id
-        with path.open("wb") as file:
-            shutil.copyfileobj(req.bounded_stream, file)
+        try:
+            path.write_bytes(b"".join(read_body(req)))
+        except ValueError:
+            raise falcon.HTTPBadRequest(title="The upload is incomplete") from None
         self._submit(document_id, path, name)
         resp.status, resp.media = falcon.HTTP_202, {"document_id": document_id}
 
@@ -59,6 +76,6 @@ if __name__ == "__main__":
     folder = Path(os.environ["UPLOADS"])
     app = falcon.App()
     app.add_route("/documents/{name}", Documents(folder, os.environ["AMQP_URL"]))
-    with make_server("127.0.0.1", int(os.environ.get("PORT", "8001")), app) as server:
+    with make_server("127.0.0.1", int(os.environ.get("PORT", "8001")), app) as server, suppress(KeyboardInterrupt):
         print(f"ready on http://127.0.0.1:{server.server_port}", flush=True)
         server.serve_forever()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import signal
+import socket
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -51,6 +53,14 @@ def site(fresh_amqp_url: str, tmp_path: Path) -> Iterator[Installation]:
                 program.stop()
 
 
+def status_of_cut_upload(url: str, framing: str) -> int:
+    with socket.create_connection(("127.0.0.1", httpx.URL(url).port), timeout=30) as connection:
+        connection.sendall(f"PUT /documents/a.txt HTTP/1.1\r\nHost: a\r\n{framing}".encode())
+        connection.shutdown(socket.SHUT_WR)
+        with connection.makefile("rb") as answer:
+            return int(answer.read().split()[1])
+
+
 def test_uploaded_document_is_parsed_and_listeners_are_notified(
     site: Installation, fresh_amqp_url: str, node_modules: Path, tmp_path: Path
 ) -> None:
@@ -69,10 +79,18 @@ def test_uploaded_document_is_parsed_and_listeners_are_notified(
     ):
         for one in (listener, node_listener):
             one.wait_for("^ready")
-        answer = httpx.put(f"{uploads.ready_url()}/documents/{LETTER.name}", content=LETTER.read_bytes(), timeout=30)
-        assert answer.status_code == 202, uploads.output
-        for one in (listener, node_listener):
-            one.wait_for(f"document.parsed {answer.json()['document_id']} completed")
+        letter = LETTER.read_bytes()
+        in_chunks = iter([letter[:100], letter[100:]])
+        for content in (letter, in_chunks):
+            answer = httpx.put(f"{uploads.ready_url()}/documents/{LETTER.name}", content=content, timeout=30)
+            assert answer.status_code == 202, uploads.output
+            assert (tmp_path / answer.json()["document_id"]).read_bytes() == letter
+            for one in (listener, node_listener):
+                one.wait_for(f"document.parsed {answer.json()['document_id']} completed")
+        for framing in ("Content-Length: 9\r\n\r\ncut", "Transfer-Encoding: chunked\r\n\r\n9\r\ncut"):
+            assert status_of_cut_upload(uploads.ready_url(), framing) == 400
+        listener.process.send_signal(signal.SIGINT)
+        assert (listener.wait(), "Traceback" in listener.output) == (0, False)
         with LETTER.open("rb") as file:
             form = {"callback_url": callbacks.ready_url(), "tier": "fast"}
             submitted = site.http.post("/v1/documents", files={"file": file}, data=form).raise_for_status().json()
