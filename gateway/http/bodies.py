@@ -9,7 +9,9 @@ import falcon.asgi
 from pydantic import BaseModel, ValidationError
 
 from domain.errors import RequestRejected
+from domain.wire.compression import stated_compression
 from domain.wire.strict_json import MAX_DEPTH, NotFinite, check_text, parse_json
+from gateway.http.connection import whole_body
 from gateway.http.middleware import header_text, raw_headers, recheck_token
 from gateway.http.problems import Problem
 from models.storage.store import CHUNK_BYTES
@@ -27,6 +29,7 @@ __all__ = [
     "read_body",
     "read_json",
     "read_json_body",
+    "refuse_compressed",
     "validate_object",
 ]
 
@@ -61,7 +64,7 @@ async def read_body(req: falcon.asgi.Request, max_bytes: int, quota: ByteQuota |
     """Read the whole body, then check that the caller's token is still valid. `quota` is used only while reading.
 
     Raises:
-        Problem: 413 larger than `max_bytes`, 400 truncated, 503 quota exhausted, 401 token no longer valid.
+        Problem: 413 too large, 400 truncated, 415 compressed, 503 quota exhausted, 401 token no longer valid.
     """
     declared = declared_length(req)
     if declared is not None and declared > max_bytes:
@@ -69,11 +72,22 @@ async def read_body(req: falcon.asgi.Request, max_bytes: int, quota: ByteQuota |
     if declared is not None and declared <= SMALL_BODY_BYTES:
         body = await req.stream.readall()
     else:
-        body = await _read_limited(req.stream, max_bytes, quota or ByteQuota(max_bytes))
+        body = await _read_limited(whole_body(req), max_bytes, quota or ByteQuota(max_bytes))
     if declared is not None and len(body) != declared:
         raise Problem(400, "body_incomplete", "The request body is shorter than its Content-Length.")
+    if body and not body.startswith(b"{"):  # A JSON object is not compressed, so webhooks skip the check.
+        refuse_compressed(req)
     await recheck_token(req)
     return body
+
+
+def refuse_compressed(req: falcon.asgi.Request) -> None:
+    """Raise a 415 `Problem` if the request declares that its body is compressed."""
+    encodings = raw_headers(req, b"content-encoding") + raw_headers(req, b"transfer-encoding")
+    compression = stated_compression(b",".join(encodings).decode("latin-1"))
+    if compression is not None:
+        detail = f"The request body is compressed with {compression}. Send it uncompressed, without Content-Encoding."
+        raise Problem(415, "body_compressed", detail, headers={"Accept-Encoding": "identity"})
 
 
 async def _read_limited(stream: AsyncIterable[bytes], max_bytes: int, quota: ByteQuota) -> bytes:

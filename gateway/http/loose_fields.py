@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-import io
 import re
+from collections.abc import AsyncIterator
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
 import falcon
 import falcon.asgi
-from falcon.media.multipart import MultipartFormHandler
 
 from domain.job.price_fields import PRICE_FIELDS
 from gateway.http.bodies import media_type, parse_json, read_body
+from gateway.http.form_parts import form_parts
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 
 MAX_BODY_BYTES: Final = 1024 * 1024
+MAX_PARTS: Final = 64
 _PRICE_FIELD: Final = re.compile(rf"\b(?:{'|'.join(sorted(PRICE_FIELDS))})\b", re.IGNORECASE)
 
 
@@ -34,17 +35,17 @@ async def read_loose_fields(req: falcon.asgi.Request) -> list[tuple[str, Any]]:
         Problem: 400, the body cannot be read and seems to name a price field; 413.
     """
     body = await read_body(req, MAX_BODY_BYTES)
-    fields = _body_fields(req, body)
+    fields = await _body_fields(req, body)
     if fields is None and _PRICE_FIELD.search(body.decode(errors="replace").replace("\0", "")):
         raise Problem(400, "malformed_json", "Invalid request body. Send a JSON object or a form.")
     return query_fields(req) + (fields or [])
 
 
-def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str, Any]] | None:
+async def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str, Any]] | None:
     try:
         if media_type(req) == "multipart/form-data":
-            form = MultipartFormHandler().deserialize(io.BytesIO(body), header_text(req, "Content-Type"), len(body))
-            return [(part.name or "", part.stream.read().decode(errors="replace")) for part in form]
+            parts = form_parts(_as_stream(body), header_text(req, "Content-Type"), MAX_PARTS)
+            return [(part.name or "", (await part.stream.read()).decode(errors="replace")) async for part in parts]
         # The declared type is no guide: `curl -d` calls JSON a form.
         if re.match(rb"\s*[\w.%\[\]-]+=", body):
             return list(parse_qsl(body.decode().strip()))
@@ -52,3 +53,7 @@ def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str, Any]]
     except (ValueError, falcon.HTTPError):
         return None
     return list(parsed.items()) if isinstance(parsed, dict) else None
+
+
+async def _as_stream(body: bytes) -> AsyncIterator[bytes]:
+    yield body

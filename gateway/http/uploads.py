@@ -20,7 +20,8 @@ from domain.job.submission import Submission, describe_size_limit, pending_path,
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import declared_length, in_chunks
 from gateway.http.bulkhead import Bulkhead
-from gateway.http.forms import MAX_FIELD_BYTES, Fields, file_missing, read_form
+from gateway.http.form_parts import MAX_FIELD_BYTES
+from gateway.http.forms import Fields, file_missing, read_form
 from gateway.http.middleware import recheck_token
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in

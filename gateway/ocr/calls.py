@@ -13,7 +13,7 @@ from domain.errors import RequestRejected, ResultLost
 from domain.job.submission import describe_size_limit
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
-from gateway.http.bodies import declared_length
+from gateway.http.bodies import declared_length, refuse_compressed
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.connection import whole_body
 from gateway.http.middleware import recheck_token
@@ -62,6 +62,7 @@ class Calls(Service):
 
     async def body(self, req: falcon.asgi.Request, max_bytes: int) -> AsyncIterator[bytes]:
         """Stream a body that has a file in it. Raises `RequestRejected` as soon as it is known to be too large."""
+        refuse_compressed(req)
         too_large = f"The file exceeds {describe_size_limit(self._settings.max_file_bytes)}."
         if (declared_length(req) or 0) > max_bytes:
             raise RequestRejected(too_large, reason="file_too_large")

@@ -16,6 +16,7 @@ from falcon.testing import ASGIRequestEventEmitter, create_scope
 
 from domain.errors import RequestRejected
 from domain.job.documents import PageCount
+from gateway.http.connection import RECEIVE
 from gateway.http.problems import Problem
 from gateway.v1.money.page_counts import (
     COUNT_TIMEOUT_S,
@@ -63,7 +64,8 @@ def threads() -> Iterator[ThreadPoolExecutor]:
 def form(files: int = 1, token_id: UUID = TOKEN, tenant: str = "default") -> falcon.asgi.Request:
     scope = create_scope(method="POST", headers={"Content-Type": "multipart/form-data; boundary=b"})
     scope["headers"] = [tuple(pair) for pair in scope["headers"]]  # iterators, which no server sends
-    request = falcon.asgi.Request(scope, ASGIRequestEventEmitter(file_part() * files + END))
+    scope[RECEIVE] = ASGIRequestEventEmitter(file_part() * files + END)
+    request = falcon.asgi.Request(scope, scope[RECEIVE])
     request.context.look_again = None
     request.context.bearer = Bearer(token_id, "a token", TokenScope.READ, tenant)
     return request

@@ -26,6 +26,7 @@ from gateway.dashboard.session import (
     read_form,
     safe_next_path,
 )
+from gateway.http.connection import RECEIVE
 from gateway.http.problems import Problem
 from models.admin.tokens import Bearer, TokenScope
 
@@ -48,6 +49,7 @@ def request_of(
     async def receive() -> dict[str, Any]:
         return {"type": "http.request", "body": body, "more_body": False}
 
+    scope[RECEIVE] = receive
     request = falcon.asgi.Request(scope, receive)
     request.context.look_again = None
     return request

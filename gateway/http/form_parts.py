@@ -1,0 +1,78 @@
+"""Splits a ``multipart/form-data`` body into parts, and decodes their text as clients encode it.
+
+Falcon's parser refuses part headers that common clients send, and has no option for them. So this module rewrites the
+headers while the parser reads them, which depends on how Falcon 4 uses its reader.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from email.errors import MessageError
+from email.header import decode_header, make_header
+from typing import Final
+
+import webencodings
+from falcon.asgi.multipart import BodyPart, MultipartForm
+from falcon.asgi.reader import BufferedReader
+from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
+
+from domain.job.submission import safe_filename
+from domain.wire.charsets import stated_charset
+
+MAX_FIELD_BYTES: Final = 64 * 1024
+_END_OF_HEADERS: Final = b"\r\n\r\n"
+_IDENTITY_ENCODING: Final = re.compile(rb"(?im)^content-transfer-encoding:[ \t]*(?:7bit|8bit|binary)[ \t]*(?:\r\n|\Z)")
+
+
+async def form_parts(body: AsyncIterator[bytes], content_type: str | None, max_parts: int) -> AsyncIterator[BodyPart]:
+    """Yield a form's parts, and read the body to its end. Raises a 400 error if the form is malformed."""
+    options = MultipartParseOptions()
+    options.max_body_part_count = max_parts
+    options.max_body_part_buffer_size = MAX_FIELD_BYTES
+    reader = _HeaderRewriter(body)
+    reader.charset = stated_charset(content_type)
+    form = await MultipartFormHandler(options).deserialize_async(reader, content_type, None)
+    assert isinstance(form, MultipartForm)
+    async for part in form:
+        yield part
+    await reader.exhaust()
+
+
+def decode_text(data: bytes, charset: str | None) -> str:
+    """Decode text in its declared charset, or raise `UnicodeDecodeError`.
+
+    Valid UTF-8 is read as UTF-8, because libraries declare ISO-8859-1 by default, whatever bytes they are given.
+    """
+    encoding = webencodings.lookup(charset or "")
+    if encoding is None:
+        return data.decode()
+    is_utf16_or_iso2022 = b"\0" in data or b"\x1b" in data  # These can be valid UTF-8 too.
+    if not is_utf16_or_iso2022:
+        with suppress(UnicodeDecodeError):
+            return data.decode()
+    return str(webencodings.decode(data, encoding, errors="strict")[0])
+
+
+def file_name(part: BodyPart) -> str | None:
+    """Return the client's name for a file, without folders. .NET sends it as an encoded word (RFC 2047)."""
+    name = part.filename
+    if name and name.startswith("=?") and name.endswith("?="):
+        with suppress(MessageError, LookupError, ValueError):
+            name = str(make_header(decode_header(name)))
+    return safe_filename(name) if name else None
+
+
+class _HeaderRewriter(BufferedReader):
+    """Gives the parser each part's headers in UTF-8, and without a transfer encoding that changes nothing."""
+
+    charset: str | None = None
+
+    async def read_until(self, delimiter: bytes, size: int = -1, consume_delimiter: bool = False) -> bytes:
+        data = await super().read_until(delimiter, size, consume_delimiter)
+        if delimiter != _END_OF_HEADERS:
+            return data
+        with suppress(UnicodeDecodeError):  # The parser objects only if it needs that header.
+            data = decode_text(data, self.charset).encode()
+        return _IDENTITY_ENCODING.sub(b"", data)

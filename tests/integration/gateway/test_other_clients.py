@@ -1,0 +1,232 @@
+"""Requests as clients in other languages send them."""
+
+import gzip
+import json
+import socket
+from uuid import uuid4
+
+import pytest
+
+from models.tables import Document, Job
+from tests.integration.gateway.v1.test_actions import fail_job, submit_job
+from tests.support import client_requests as clients
+from tests.support.client_requests import EIGHT_BIT, FILE, LATIN_TEXT, PDF, TAGS, TIER, form
+from tests.support.database import state_of
+from tests.support.gateway_harness import EVENT, RawConnection, running_gateway, settings_of
+
+FORM = "multipart/form-data; boundary=b"
+FORM_ROUTES = (
+    "/v1/documents",
+    "/v1/quote",
+    "/v1/files",
+    "/api/v1/beta/files",
+    "/api/v2/parse/upload",
+    "/api/parsing/upload",
+)
+UNNAMED = b'Content-Disposition: form-data; name="file"\r\n'
+CLIENTS = ("APACHE_4", "APACHE_5", "GO", "NODE", "OKHTTP", "RUBY")
+
+
+@pytest.fixture
+def gateway(tmp_path):
+    settings = settings_of(PARSEGATE_MAX_FILE_MB="1")
+    with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store", settings=settings) as gateway:
+        yield gateway
+
+
+def replay(gateway, request):
+    with RawConnection(gateway.address) as connection:
+        connection.socket.sendall(request)
+        status, _, body = connection.answer()
+    return status, json.loads(body)
+
+
+def post(gateway, body, path="/v1/documents", content_type=FORM, headers=None):
+    return gateway.client().post(path, content=body, headers={"Content-Type": content_type, **(headers or {})})
+
+
+def named(filename):
+    return b'Content-Disposition: form-data; name="file"; filename="%s"\r\n' % filename
+
+
+def stored_files(gateway):
+    return [(gateway.folder / path).read_bytes() for path in gateway.files()]
+
+
+def failed_job():
+    job_id = submit_job()
+    fail_job(job_id)
+    return job_id
+
+
+def retried_tiers():
+    return [job.tier for job in Job.select().where(Job.redoes.is_null(False))]
+
+
+@pytest.mark.parametrize("client", CLIENTS)
+def test_a_real_clients_submission_keeps_its_fields_name_and_bytes(gateway, client):
+    status, job = replay(gateway, getattr(clients, client).to_bytes(gateway.token()))
+    assert status == 202, job
+    job = gateway.client().get(f"/v1/documents/{job['job_id']}").json()
+    assert (job["filename"], job["tier"], job["tags"]) == ("Prüfbericht.pdf", "fast", ["geprüft"])
+    assert stored_files(gateway) == [PDF]
+
+
+@pytest.mark.parametrize("encoding", [b"7bit", b"8BIT", b"Binary"])
+def test_the_sdks_upload_route_accepts_identity_transfer_encodings(gateway, encoding):
+    header = b"content-transfer-encoding: %s\r\n" % encoding
+    configuration = header + b'Content-Disposition: form-data; name="configuration"\r\n'
+    body = form((configuration, b'{"tier": "fast", "version": "latest"}'), (FILE + header, PDF))
+    assert post(gateway, body, "/api/v2/parse/upload").status_code == 200
+    assert stored_files(gateway) == [PDF]
+
+
+def test_a_retry_reads_its_tier_from_apaches_form(gateway):
+    body = form((TIER + LATIN_TEXT + EIGHT_BIT, b"fast"))
+    assert post(gateway, body, f"/v1/documents/{failed_job()}/retry").status_code == 202
+    assert retried_tiers() == ["fast"]
+
+
+def test_a_file_that_looks_like_part_headers_is_stored_unchanged(gateway):
+    content = EIGHT_BIT + b"Subject: gepr\xfcft\r\n\r\nHello"
+    post(gateway, form((named(b"a.eml"), content)), content_type=f"{FORM}; charset=ISO-8859-1")
+    assert stored_files(gateway) == [content]
+
+
+@pytest.mark.parametrize(
+    ("tag", "sent_in", "form_charset", "part_charset"),
+    [
+        ("geprüft", "latin-1", "ISO-8859-1", None),
+        ("geprüft", "utf-8", "ISO-8859-1", "ISO-8859-1"),
+        ("geprüft", "utf-8", None, "utf8mb4"),
+        ("plain", "utf-16-le", None, "UTF-16LE"),
+        ("счёт", "cp1251", "ISO-8859-1", "windows-1251"),
+        ("請求書", "shift_jis", None, "Shift_JIS"),
+        ("請求書", "iso-2022-jp", None, "ISO-2022-JP"),
+    ],
+)
+def test_a_field_is_decoded_as_declared_unless_it_is_utf8(gateway, tag, sent_in, form_charset, part_charset):
+    part_type = f"Content-Type: text/plain; charset={part_charset}\r\n" if part_charset else ""
+    content_type = f"{FORM}; charset={form_charset}" if form_charset else FORM
+    body = form((TAGS + part_type.encode(), tag.encode(sent_in)), (FILE, PDF))
+    job_id = post(gateway, body, content_type=content_type).json()["job_id"]
+    job = gateway.client().get(f"/v1/documents/{job_id}").json()
+    assert (job["tags"], job["filename"]) == ([tag], "Prüfbericht.pdf")
+
+
+@pytest.mark.parametrize("charset", ["utf-8", "zlib", "unknown"])
+def test_a_field_that_its_charset_cannot_decode_is_refused(gateway, charset):
+    body = form((TAGS, b"gepr\xfcft"), (FILE, PDF))
+    assert post(gateway, body, content_type=f"{FORM}; charset={charset}").status_code == 422
+
+
+@pytest.mark.parametrize(
+    ("sent", "stored"),
+    [
+        ("=?utf-8?B?R2Viw7xocmVuLmNzdg==?=", "Gebühren.csv"),
+        ("=?ISO-8859-1?Q?Geb=FChren.csv?=", "Gebühren.csv"),
+        ("=?utf-8?B?Li4vYS5jc3Y=?=", "a.csv"),
+        ("=?unknown?B?QQ==?=", "=?unknown?B?QQ==?="),
+        ("=?utf-8?B?Q?=", "=?utf-8?B?Q?="),
+        ("=?ü?B?QQ==?=", "=?ü?B?QQ==?="),
+    ],
+)
+def test_an_encoded_file_name_is_decoded_if_it_can_be(gateway, sent, stored):
+    assert post(gateway, form((named(sent.encode()), b"a,b\n"))).status_code == 202
+    assert Document.get().filename == stored
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        "letter.pdf",
+        "scans.zip",
+        "@letter.pdf",
+        "Meine Akten/Prüfbericht 2024.PDF",
+        "C:\\Users\\Ann Lee\\letter.docx",
+        "/tmp/phpA1b2C3",
+        "https://example.com/get?id=1",
+        "[object Object]",
+        "undefined",
+        "java.io.FileInputStream@1b6d3586",
+        "#<File:0x000055d0c0a8>",
+        "<_io.BufferedReader name='letter.pdf'>",
+    ],
+)
+def test_a_file_part_that_only_names_a_file_is_refused(gateway, content):
+    answer = post(gateway, form((UNNAMED, content.encode())))
+    assert (answer.status_code, answer.json()["type"]) == (422, "/problems/file_missing")
+    assert (gateway.files(), Job.select().count()) == (set(), 0)
+
+
+def test_a_slip_is_refused_with_advice_on_every_route_and_under_a_default_name(gateway):
+    for path in FORM_ROUTES:
+        for headers in (UNNAMED, UNNAMED + LATIN_TEXT, named(b"blob"), named(b"file")):
+            answer = post(gateway, form((headers, b"[object Object]")), path)
+            assert (answer.status_code, "file=@" in answer.text) == (422, True), path
+
+
+@pytest.mark.parametrize(
+    ("headers", "content"),
+    [
+        (UNNAMED, PDF),
+        (UNNAMED, b"%PDF-1.7\n" + bytes(range(256)) * 100),
+        (UNNAMED, b"The depot opens at seven."),
+        (UNNAMED, b"<p>Hello</p>"),
+        (UNNAMED, b"Attached:\nletter.pdf"),
+        (UNNAMED, b"A long line. " * 200 + b"See letter.pdf"),
+        (named(b"note.txt"), b"letter.pdf"),
+    ],
+    ids=["PDF", "long PDF", "sentence", "HTML", "two lines", "long line", "named"],
+)
+def test_a_real_file_needs_no_name(gateway, headers, content):
+    assert post(gateway, form((headers, content))).status_code == 202
+    assert stored_files(gateway) == [content]
+
+
+def test_a_compressed_body_is_refused_by_name_on_every_route(gateway):
+    requests = [("POST", path, FORM, clients.GO.body) for path in FORM_ROUTES]
+    for path in ("/v1/documents", "/v1/ocr", "/api/v2/parse", f"/v1/documents/{failed_job()}/retry"):
+        requests.append(("POST", path, "application/json", b'{"tier": "fast"}'))
+    requests.append(("PUT", "/process", "application/pdf", PDF))
+    for method, path, content_type, body in requests:
+        headers = {"Content-Type": content_type, "Content-Encoding": "GZIP"}
+        answer = gateway.client().request(method, path, content=gzip.compress(body), headers=headers)
+        assert (answer.status_code, "gzip" in answer.text) == (415, True), path
+    assert Job.select().count() == 1
+
+
+def test_a_compressed_webhook_is_refused_by_name(gateway):
+    body = gzip.compress(json.dumps(EVENT).encode())
+    answer = gateway.post_event(str(uuid4()), body, headers={"Content-Encoding": "gzip"})
+    assert (answer.status_code, answer.json()["type"]) == (415, "/problems/body_compressed")
+
+
+@pytest.mark.parametrize("encoding", ["identity", "UTF-8"])
+def test_a_content_encoding_that_is_no_compression_is_ignored(gateway, encoding):
+    assert post(gateway, clients.GO.body, headers={"Content-Encoding": encoding}).status_code == 202
+
+
+def test_an_empty_body_is_not_compressed(gateway):
+    answer = post(gateway, b"", f"/v1/documents/{failed_job()}/retry", headers={"Content-Encoding": "gzip"})
+    assert answer.status_code == 202
+
+
+@pytest.mark.parametrize("offer", [""], ids=["plain"])
+@pytest.mark.parametrize("route", ["retry", "submit"])
+def test_a_route_does_not_run_with_a_chunked_body_that_was_cut(tmp_path, offer, route):
+    with state_of("sqlite", tmp_path):
+        with running_gateway(tmp_path / "store") as gateway, RawConnection(gateway.address) as connection:
+            retry = f"/v1/documents/{failed_job()}/retry"
+            path, sent = (retry, b'{"ti') if route == "retry" else ("/v1/documents", clients.GO.body)
+            connection.send(
+                f"POST {path} HTTP/1.1\nHost: x\nAuthorization: Bearer {gateway.token()}\n{offer}"
+                f"Content-Type: {FORM}\nTransfer-Encoding: chunked\nExpect: 100-continue"
+            )
+            assert connection.answer()[0] == 100
+            connection.socket.sendall(b"%x\r\n%s\r\n" % (len(sent), sent))
+            gateway.http.get("/healthz")  # gives the route time to read the chunk
+            connection.socket.shutdown(socket.SHUT_WR)
+            assert connection.socket.recv(1) == b""
+        # The gateway has finished its requests.
+        assert Job.select().count() == 1
