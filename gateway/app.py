@@ -18,6 +18,7 @@ from gateway.http.connection import RECEIVE
 from gateway.http.middleware import RequestLog
 from gateway.http.problems import add_error_handlers
 from gateway.http.responses import JSON_HANDLER
+from gateway.http.uploads import MAX_FORM_OVERHEAD_BYTES
 from gateway.http.urls import PublicAddress
 from gateway.llamacloud.create import JobCreator
 from gateway.llamacloud.files import FileContent, FileItem, Files, FilesQuery
@@ -104,10 +105,13 @@ def create_app(dependencies: Dependencies) -> Asgi:
     """
     settings = dependencies.settings
     sessions = Sessions(settings.secret_key_bytes, dependencies.host_clock)
+    max_form_bytes = settings.max_file_bytes + MAX_FORM_OVERHEAD_BYTES
     # Any: each implements a different part of Falcon's union of protocols.
     middleware: list[Any] = [
         RequestLog(dependencies.monotonic, dependencies.times),
-        Authentication(dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions),
+        Authentication(
+            dependencies.pool, dependencies.clock, dependencies.monotonic, settings.token_rate, sessions, max_form_bytes
+        ),
     ]
     router = falcon.routing.CompiledRouter()
     app: falcon.asgi.App[Any, Any] = falcon.asgi.App(middleware=middleware, router=router)

@@ -17,7 +17,7 @@ import falcon.asgi
 from domain.clock import Clock
 from domain.settings import Rate
 from gateway.dashboard.session import LoginSession, Sessions, check_origin, login_redirect
-from gateway.http.middleware import ON_AUTHENTICATED, header_text, is_dashboard, route_of
+from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED, header_text, is_dashboard, route_of
 from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from models.admin.tokens import Bearer, TokenScope, find_bearer, find_bearer_by_id
@@ -69,7 +69,9 @@ class Authentication:
         monotonic: Callable[[], float],
         limits: Sequence[Rate],
         sessions: Sessions,
+        max_drained_bytes: int = 0,
     ) -> None:
+        self._max_drained_bytes = max_drained_bytes
         self._pool, self._clock, self._monotonic, self._sessions = pool, clock, monotonic, sessions
         self._rates = TokenRateLimiter(limits, monotonic)
         self._cache: OrderedDict[bytes | UUID, tuple[float, Bearer]] = OrderedDict()
@@ -90,6 +92,7 @@ class Authentication:
             req.context.look_again = None
             return
         bearer = await self._authenticate(req)
+        req.scope[MAX_DRAINED_BYTES] = self._max_drained_bytes
         needed = resource.scopes.get(req.method, TokenScope.ADMIN)
         if not bearer.has_scope(needed):
             raise Problem(403, "scope_missing", f"This request requires a token with the {needed.value!r} scope.")

@@ -19,6 +19,8 @@ from gateway.http.request_metrics import RequestTimes
 
 ON_AUTHENTICATED: Final = "parsegate.on_authenticated"
 """ASGI scope key of a callback that tells the connection which token authenticated the request."""
+MAX_DRAINED_BYTES: Final = "parsegate.max_drained_bytes"
+"""ASGI scope key of the largest body that may still arrive after its response. Only authentication sets it."""
 SECURITY_HEADERS: Final = {
     "x-content-type-options": "nosniff",
     "content-security-policy": "default-src 'none'; frame-ancestors 'none'",

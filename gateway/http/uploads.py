@@ -34,6 +34,7 @@ from models.storage.usage import has_room
 from models.tables import Job
 
 MAX_PARTS: Final = 64
+MAX_FORM_OVERHEAD_BYTES: Final = MAX_PARTS * MAX_FIELD_BYTES
 MAX_CONCURRENT: Final = 512
 MAX_PER_TOKEN: Final = 256
 """Concurrent uploads per route."""
@@ -139,7 +140,7 @@ class UploadReceiver:
     async def receive_form(self, req: falcon.asgi.Request) -> AsyncIterator[tuple[Fields, Upload | None]]:
         """Like `receive`, for a form whose file is optional."""
         declared = declared_length(req)
-        if declared is not None and declared > self._max_bytes + MAX_PARTS * MAX_FIELD_BYTES:
+        if declared is not None and declared > self._max_bytes + MAX_FORM_OVERHEAD_BYTES:
             raise RequestRejected(f"The file exceeds {describe_size_limit(self._max_bytes)}.", reason="file_too_large")
         bearer, upload = bearer_of(req), None
         staged = _StagedFile(self._store, self._pool, self._max_bytes)

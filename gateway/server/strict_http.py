@@ -6,15 +6,18 @@
 - A malformed request gets one response, after those of earlier requests.
 - Headers, trailers and chunk metadata have a size limit, which uvicorn and its parser lack.
 - Pipelined requests are limited in number and size, because uvicorn buffers them all.
-- `Upgrade` is not supported, and nothing after such a request is read.
+- An offer to `Upgrade` is ignored. Nothing after that request is read, because a proxy may no longer check it.
+- A connection that ends with a response stays open for the rest of the request's body.
 """
 
 from __future__ import annotations
 
 import re
-from typing import Final, NoReturn
+from types import SimpleNamespace
+from typing import Any, Final, NoReturn
 from uuid import uuid4
 
+import httptools
 import structlog
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
@@ -35,12 +38,13 @@ REQUEST_TIMEOUT: Final = b"408 Request Timeout"
 _EMPTY_RESPONSE: Final = b"HTTP/1.1 %s\r\nconnection: close\r\ncontent-length: 0\r\ncorrelation-id: %s\r\n\r\n"
 
 _VERSIONS: Final = ("1.0", "1.1")
+_FRAMING_HEADERS: Final = (b"content-length", b"transfer-encoding")
 _ABSOLUTE_URL: Final = re.compile(rb"https?://[^/]", re.IGNORECASE)
 _HOST: Final = re.compile(rb"(?:\[[0-9a-f:.]+\]|[0-9a-z._~!$&'()*+,;=%-]*)(?::\d{0,5})?", re.IGNORECASE)
 
 
 class _Rejected(Exception):
-    """Raised from a parser callback, which makes the parser treat the request as malformed."""
+    """Raised from a parser callback, which stops the parser."""
 
 
 class StrictProtocol(HttpToolsProtocol):
@@ -48,6 +52,7 @@ class StrictProtocol(HttpToolsProtocol):
 
     _in_body = False
     _stopped_reading = False
+    _closes_after_body = False
     _unparsed_bytes = 0
     """Bytes received since the last complete head, body chunk or request."""
     _pipelined_bytes = 0
@@ -63,9 +68,18 @@ class StrictProtocol(HttpToolsProtocol):
             return
         self._unparsed_bytes += len(data)
         self._pipelined_bytes = len(data) + (self._pipelined_bytes if self.pipeline else 0)
-        super().data_received(data)
+        self._unset_keepalive_if_required()
+        try:
+            self.parser.feed_data(data)
+        except httptools.HttpParserUpgrade as offer:
+            self._ignore_upgrade(after_head=data[offer.args[0] :])
+        except httptools.HttpParserError:
+            if not self._stopped_reading:
+                self.reject(self._error_status)
         if self._unparsed_bytes > MAX_HEAD_BYTES and not self._stopped_reading:
             self.reject(HEAD_TOO_LARGE)
+        elif self._in_body and self._is_last_request:
+            self._defer_close()
 
     def on_header(self, name: bytes, value: bytes) -> None:
         if self._in_body:
@@ -88,15 +102,15 @@ class StrictProtocol(HttpToolsProtocol):
     def on_message_complete(self) -> None:
         super().on_message_complete()
         self._in_body, self._unparsed_bytes = False, 0
+        if self._closes_after_body:
+            self._close(None)
+            self._ignore_later_bytes()
 
     def on_response_complete(self) -> None:
         if self._final_status is not None and not self.pipeline:
             self._close(self._final_status)
         else:
             super().on_response_complete()
-
-    def send_400_response(self, msg: str) -> None:
-        self.reject(self._error_status)
 
     def reject(self, status: bytes) -> None:
         """Respond to the request being read with `status`, after any earlier responses, and close the connection."""
@@ -127,10 +141,46 @@ class StrictProtocol(HttpToolsProtocol):
                 self.transport.write(_EMPTY_RESPONSE % (status, correlation_id.encode()))
             self.transport.close()
 
-    def _unsupported_upgrade_warning(self) -> None:
-        """Stop reading after an `Upgrade` request, because the parser treats all further bytes as the new protocol."""
-        self._stopped_reading = True
+    def _ignore_upgrade(self, after_head: bytes) -> None:
+        """Read the body of a request that offers an upgrade, and make it the connection's last request.
+
+        The parser has ended the request at its head, but the application has not seen that yet. A second parser gets
+        only the headers that frame the body, so it applies the usual checks. It has no callback that starts a request.
+        """
+        self._in_body = self.cycle.more_body = True
+        self.cycle.message_event.clear()
         self.cycle.keep_alive = False
+        # Older versions of uvicorn close without saying so.
+        self.cycle.default_headers = [*self.cycle.default_headers, (b"connection", b"close")]
+
+        def end_body() -> None:
+            self.on_message_complete()
+            self._ignore_later_bytes()
+
+        self.parser = httptools.HttpRequestParser(SimpleNamespace(on_body=self.on_body, on_message_complete=end_body))
+        framing = b"".join(b"%s: %s\r\n" % header for header in self.headers if header[0] in _FRAMING_HEADERS)
+        self.data_received(b"POST / HTTP/1.1\r\n%s\r\n" % framing)
+        self.data_received(after_head)
+
+    def _ignore_later_bytes(self) -> NoReturn:
+        self._stopped_reading = True
+        raise _Rejected
+
+    @property
+    def _is_last_request(self) -> bool:
+        return not (self.cycle.keep_alive and self.parser.should_keep_alive())
+
+    def _defer_close(self) -> None:
+        """Keep uvicorn from closing while the body arrives. That would reset the connection, and lose the response."""
+
+        def close() -> None:
+            if self._in_body and self.cycle.response_complete:
+                self._closes_after_body = True
+            else:
+                self.transport.close()
+
+        transport: Any = SimpleNamespace(write=self.transport.write, is_closing=self.transport.is_closing, close=close)
+        self.cycle.transport = transport
 
     def _check_head(self) -> None:
         version, method = self.parser.get_http_version(), self.parser.get_method()

@@ -3,6 +3,9 @@
 uvicorn limits only the idle time between requests. Here headers and bodies must also arrive in time. At the connection
 limit, the connection that has stalled longest is closed. A request that is being processed is never evicted. A lagging
 authenticated upload is evicted only if its token has more of them than there are idle connections.
+
+Many clients read a response only after sending the whole body. So after an early response, the rest of an
+authenticated body is discarded under the same timeouts as an upload. Other bodies get only a few seconds.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from dataclasses import dataclass
 from typing import Final, Literal
 from uuid import UUID
 
-from gateway.http.middleware import ON_AUTHENTICATED
+from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED
 from gateway.server.strict_http import REQUEST_TIMEOUT, StrictProtocol
 
 MAX_CONNECTIONS: Final = 1024
@@ -46,7 +49,7 @@ class ConnectionLimits:
         head_s: from connecting, or the first header byte, to the last header byte.
         body_s: for a body. An authenticated upload gains a second per `bytes_per_s` received.
         silent_s: between two bytes of a body.
-        drain_s: for the rest of a body after its response.
+        drain_s: for the rest of a body after its response, if it is too large or not authenticated.
         unread_s: for a client that reads none of its response.
         idle_s: between two requests.
         check_interval_s: between two timeout checks.
@@ -91,12 +94,13 @@ class TimeoutProtocol(StrictProtocol):
 
     @property
     def is_evictable(self) -> bool:
-        """Whether the connection is idle or stalled, and is not an authenticated upload."""
+        """Whether the connection is idle or stalled, and is not an authenticated upload that awaits its response."""
         now, grace_s = self.loop.time(), self.limits.drain_s
         does_not_read = self.flow.write_paused and now - self._unread_since > grace_s
         # Large responses require a token. Public ones can be read within seconds.
         reads_slowly = self._unread > 0 and now - self._behind_since > grace_s and self.token_id is None
-        is_waiting = self._phase != "response" and not self.is_upload and not self.transport.is_closing()
+        is_needed = self._phase == "response" or (self.is_upload and not self.cycle.response_complete)
+        is_waiting = not is_needed and not self.transport.is_closing()
         return does_not_read or reads_slowly or is_waiting
 
     @property
@@ -155,8 +159,25 @@ class TimeoutProtocol(StrictProtocol):
         if not self.cycle.response_complete:  # the next pipelined request starts
             self._received = 0
             self._enter("body" if self.cycle.more_body else "response")
-        elif self._phase in {"response", "body"}:
-            self._enter("idle" if self._phase == "response" else "drain")
+        elif self._phase == "response":
+            self._enter("idle")
+        else:
+            self._limit_answered_body()
+
+    def _ignore_upgrade(self, after_head: bytes) -> None:
+        if not self.pipeline:
+            self._enter("body")
+        super()._ignore_upgrade(after_head)
+
+    def _limit_answered_body(self) -> None:
+        """Shorten the time for the rest of an answered body, unless it is authenticated and within the size limit."""
+        if self._phase != "body" or not self.cycle.response_complete:
+            return
+        # Not `token_id`, which may be an earlier request's: a proxy shares its connections.
+        max_bytes = self.scope.get(MAX_DRAINED_BYTES)
+        declared = float(dict(self.headers).get(b"content-length", 0))  # `int` refuses thousands of leading zeros.
+        if not isinstance(max_bytes, int) or max(declared, self._received) > max_bytes:
+            self._enter("drain")
 
     @property
     def _requires_token(self) -> bool:
@@ -193,6 +214,7 @@ class TimeoutProtocol(StrictProtocol):
             self.transport.abort()
         if self.transport.is_closing():
             return
+        self._limit_answered_body()
         if self.flow.read_paused:  # the server is the slow side
             self._phase_started += self.limits.check_interval_s
             self._last_byte = self.loop.time()

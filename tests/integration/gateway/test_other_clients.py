@@ -2,11 +2,15 @@
 
 import gzip
 import json
+import select
 import socket
+from dataclasses import replace
 from uuid import uuid4
 
 import pytest
 
+from gateway.server.timeouts import ConnectionLimits
+from models.admin.tokens import TokenScope
 from models.tables import Document, Job
 from tests.integration.gateway.v1.test_actions import fail_job, submit_job
 from tests.support import client_requests as clients
@@ -24,7 +28,7 @@ FORM_ROUTES = (
     "/api/parsing/upload",
 )
 UNNAMED = b'Content-Disposition: form-data; name="file"\r\n'
-CLIENTS = ("APACHE_4", "APACHE_5", "GO", "NODE", "OKHTTP", "RUBY")
+CLIENTS = ("APACHE_4", "APACHE_5", "CURL_HTTP2", "GO", "JAVA", "JAVA_STREAM", "NODE", "OKHTTP", "RUBY")
 
 
 @pytest.fixture
@@ -85,6 +89,38 @@ def test_a_retry_reads_its_tier_from_apaches_form(gateway):
     body = form((TIER + LATIN_TEXT + EIGHT_BIT, b"fast"))
     assert post(gateway, body, f"/v1/documents/{failed_job()}/retry").status_code == 202
     assert retried_tiers() == ["fast"]
+
+
+def test_a_retry_from_java_is_paid_on_the_tier_in_its_body(gateway):
+    java = replace(clients.JAVA, headers=clients.JAVA.headers.replace(FORM, "application/json"))
+    status, _ = replay(
+        gateway, java.to_bytes(gateway.token(), f"/v1/documents/{failed_job()}/retry", b'{"tier": "fast"}')
+    )
+    assert (status, retried_tiers()) == (202, ["fast"])
+
+
+@pytest.mark.parametrize(
+    ("client", "scope", "status"),
+    [("OKHTTP", "submit", 422), ("RUBY", "submit", 422), ("JAVA_STREAM", "submit", 422), ("RUBY", "read", 403)],
+)
+def test_a_refusal_reaches_a_client_that_reads_only_after_writing(tmp_path, client, scope, status):
+    """The body outlasts `drain_s`: a stranger who was refused after it has been disconnected."""
+    limits = ConnectionLimits(drain_s=0.0, check_interval_s=0.01, body_s=60.0, silent_s=60.0)
+    with (
+        state_of("sqlite", tmp_path),
+        running_gateway(tmp_path / "store", patience=limits) as gateway,
+        RawConnection(gateway.address) as caller,
+    ):
+        body = form((TIER.replace(b"tier", b"colour"), b"red"), (FILE, bytes(10_000_000)))
+        request = getattr(clients, client).to_bytes(gateway.token(TokenScope(scope)), body=body)
+        caller.socket.sendall(request[:1_000_000])
+        assert select.select([caller.socket], [], [], 30)[0]
+        for _ in range(2):
+            with RawConnection(gateway.address) as stranger:
+                stranger.send("POST /v1/documents HTTP/1.1\nHost: x\nContent-Length: 100")
+                assert (stranger.answer()[0], stranger.socket.recv(1)) == (401, b"")
+        caller.socket.sendall(request[1_000_000:])
+        assert caller.answer()[0] == status
 
 
 def test_a_file_that_looks_like_part_headers_is_stored_unchanged(gateway):
@@ -212,7 +248,7 @@ def test_an_empty_body_is_not_compressed(gateway):
     assert answer.status_code == 202
 
 
-@pytest.mark.parametrize("offer", [""], ids=["plain"])
+@pytest.mark.parametrize("offer", ["", "Connection: Upgrade\nUpgrade: h2c\n"], ids=["plain", "upgrade offer"])
 @pytest.mark.parametrize("route", ["retry", "submit"])
 def test_a_route_does_not_run_with_a_chunked_body_that_was_cut(tmp_path, offer, route):
     with state_of("sqlite", tmp_path):

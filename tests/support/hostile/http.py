@@ -212,7 +212,7 @@ def streams(target: Target) -> list[Attack]:
         ),
         Attack("a websocket", _upgrade("websocket", "/healthz"), OK),
         Attack("HTTP/2 in the clear", _upgrade("h2c", "/healthz"), OK),
-        Attack("another protocol with a body", _upgrade_with_body(), frozenset({204, 400, 401})),
+        Attack("another protocol with a body", _upgrade_with_body() + INNER, taken, then="closed"),
     ]
 
 

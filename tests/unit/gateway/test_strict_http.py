@@ -12,6 +12,7 @@ from uvicorn.server import ServerState
 from gateway.server.strict_http import MAX_HEAD_BYTES, MAX_HEADERS, StrictProtocol
 
 GOOD = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
+OFFER = b"POST /b HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n"
 MALFORMED_HEADS = {
     "no host": b"GET / HTTP/1.1\r\n\r\n",
     "two hosts": b"GET / HTTP/1.1\r\nHost: x\r\nHost: x\r\n\r\n",
@@ -174,6 +175,41 @@ def test_protocol_upgrade_is_ignored() -> None:
     """The request is served; what follows it is nothing to be read."""
     statuses, closed, _ = exchange(b"GET /a HTTP/1.1\r\nHost: x\r\nUpgrade: h2c\r\nConnection: Upgrade\r\n\r\n" + GOOD)
     assert (statuses, closed) == ([b"200"], True)
+
+
+@pytest.mark.parametrize(
+    "framed",
+    [
+        b"Content-Length: %d\r\n\r\n%s" % (len(GOOD), GOOD),
+        b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\nLate: x\r\n\r\n" % (len(GOOD), GOOD),
+    ],
+    ids=["length", "chunks"],
+)
+def test_an_upgrade_offer_keeps_its_body_and_is_the_last_request(framed: bytes) -> None:
+    """The body looks like a request, and two more follow it. The bytes are split at every position."""
+    sent = GOOD + OFFER + framed + GOOD + OFFER + framed
+    for split in range(len(sent)):
+        statuses, closed, app = exchange(sent[:split], sent[split:])
+        assert (statuses, closed) == ([b"200", b"200"], True)
+        assert [(path, body) for path, body, _ in app.seen] == [("/a", b""), ("/b", GOOD)]
+        assert b"late" not in dict(app.seen[1][2])
+
+
+@pytest.mark.parametrize(
+    ("framed", "status"),
+    [
+        (b"Content-Length: 1\r\nContent-Length: 2\r\n\r\nab", b"400"),
+        (b"Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", b"400"),
+        (b"Transfer-Encoding: identity\r\n\r\n", b"400"),
+        (b"Transfer-Encoding: chunked\r\nTransfer-Encoding: identity\r\n\r\n0\r\n\r\n", b"400"),
+        (b"Transfer-Encoding: chunked\r\n\r\n1\r\na\r\nzz\r\n", b"400"),
+        (b"Transfer-Encoding: chunked\r\n\r\n1;" + b"a" * MAX_HEAD_BYTES, b"431"),
+    ],
+    ids=["two lengths", "length and chunks", "no chunks", "chunks not last", "bad chunk", "long extension"],
+)
+def test_an_upgrade_offer_with_bad_framing_is_rejected(framed: bytes, status: bytes) -> None:
+    statuses, closed, app = exchange(OFFER + framed, GOOD)
+    assert (statuses, closed, app.seen) == ([status], True, [])
 
 
 def test_a_bad_chunk_ends_its_request_with_one_answer() -> None:
