@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeVar
+from uuid import UUID
 
 from peewee import SQL
 
@@ -19,6 +20,7 @@ _T = TypeVar("_T")
 LEASE: Final = timedelta(seconds=60)
 """How long a named lease, or a claim on a row's `due_at`, lasts unless it is renewed."""
 _RELEASED: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_LOCAL_PARSE: Final = "local_parse:"
 
 
 @dataclass(frozen=True)
@@ -44,6 +46,11 @@ class Lease:
         """Free the lease."""
         self.renew(_RELEASED)
 
+    def delete(self) -> None:
+        """Free a lease that is not needed again."""
+        with writing():
+            Setting.delete().where(Setting.name == self.name).execute()
+
 
 ADMISSION_ENQUEUED: Final = Lease("waiting_nudged")
 """Held while a `check_waiting` message is in its queue."""
@@ -55,6 +62,17 @@ SHARED_SEARCH: Final = Lease("list_claimed")
 """Held while a long job list is searched for in-doubt attempts that can share a listing."""
 UNSHARED_SEARCH: Final = Lease("list_claimed_for_others")
 """The same for attempts of ended jobs or of another API key, which would otherwise starve the shared search."""
+
+
+def local_parse_lease(job_id: UUID) -> Lease:
+    """Held while a worker parses or classifies a job's pages. A job's `due_at` cannot stop a duplicate message."""
+    return Lease(f"{_LOCAL_PARSE}{job_id}")
+
+
+def delete_local_parse_leases() -> None:
+    """Free every job's `local_parse_lease`."""
+    with writing():
+        Setting.delete().where(Setting.name.startswith(_LOCAL_PARSE)).execute()
 
 
 def renewing(rows: Iterable[_T], clock: Clock, renew: Callable[[datetime], None]) -> Iterator[_T]:

@@ -12,6 +12,7 @@ from actors.middleware.direct_steps import DirectSteps
 from actors.middleware.failures import FailureHandler
 from actors.middleware.message_log import MessageLog
 from actors.middleware.rate_limit import RateLimit
+from actors.middleware.shutdown import StopLocalParses
 from actors.middleware.tracing import Tracing
 from actors.recovery.poison import record_crash
 from actors.startup import check_storage
@@ -27,4 +28,5 @@ def build_middleware(context: Callable[[], Context]) -> list[Middleware]:
         Tracing(),
         FailureHandler(lambda: check_storage(context()), lambda kwargs, error: record_crash(context(), kwargs, error)),
         RateLimit(context),
+        StopLocalParses(),
     ]

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from typing import Final
 
 import structlog
-from dramatiq import Broker, Middleware
+from dramatiq import Broker, MessageProxy, Middleware
 from dramatiq.worker import Worker
 
 from actors.broker import RabbitBroker
+from actors.results.parse_lease import worker_stopping
 
 FINISH_S: Final = 4.0
 """The grace period. Dramatiq needs about three more seconds to disconnect and the message log one; containers usually
@@ -17,6 +19,22 @@ get ten in all.
 """
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
+
+
+class StopLocalParses(Middleware):
+    """Has each local parse hand its job back at shutdown. It must come before `FastShutdown`, which waits for that."""
+
+    def __init__(self) -> None:
+        self._stopping = threading.Event()
+
+    def before_worker_boot(self, broker: Broker, worker: Worker) -> None:
+        self._stopping.clear()
+
+    def before_process_message(self, broker: Broker, message: MessageProxy) -> None:
+        worker_stopping.set(self._stopping)
+
+    def before_worker_shutdown(self, broker: Broker, worker: Worker) -> None:
+        self._stopping.set()
 
 
 class FastShutdown(Middleware):

@@ -42,7 +42,7 @@ from models.db.database import after_commit, transaction
 from models.jobs import attempts, records
 from models.jobs.schedule import wake_all
 from models.jobs.snapshot import Snapshot, find_snapshot, get_snapshot
-from models.leases import LEASE, SHARED_SEARCH, UNSHARED_SEARCH
+from models.leases import LEASE, SHARED_SEARCH, UNSHARED_SEARCH, delete_local_parse_leases
 from models.lifecycle import Outcome
 from models.ratelimit.permits import end_all_calls
 from models.storage.erasures import reopen_erasure
@@ -138,6 +138,7 @@ def recover_after_restart(context: Context) -> None:
     end_all_calls(context.clock())
     SHARED_SEARCH.release()
     UNSHARED_SEARCH.release()
+    delete_local_parse_leases()
     wake_all(context.clock())
 
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from actors.context import LEASE, Context, log
+from actors.context import Context, log
 from actors.results.parse_locally import parse_pages, with_items
 from actors.results.parts import store_part
 from actors.results.route_pages import classify_pages, divide
@@ -105,7 +105,7 @@ def _parse_again(
     reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
     if to_parse := fallbacks - remaining:
         with suppress(DocumentRefused):
-            parsed = parse_pages(context, job, str(to_parse), LEASE.total_seconds())
+            parsed = parse_pages(context, job, str(to_parse))
             pages += (replace(page, provenance=Provenance.MOCK) for page in parsed.pages)
             warnings = parsed.warnings
     return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number)), warnings=warnings), reasons

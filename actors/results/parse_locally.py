@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any, Final
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
 
-from actors.context import Context
+from actors.context import LEASE, Context
 from actors.results.fetch import with_archive
+from actors.results.parse_lease import parse_lease
 from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
-from domain.errors import Permanent, StoreUnavailable, Waiting
+from domain.errors import Permanent, Waiting
 from domain.job import events
 from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
@@ -22,15 +22,11 @@ from domain.ratelimit.parser_bulkhead import retry_delay_s
 from domain.result.items import encode_items
 from domain.settings import Mode
 from models.jobs import records
-from models.jobs.snapshot import Snapshot, find_snapshot
+from models.jobs.snapshot import Snapshot
 from models.storage.merging import NO_PAGES
 from models.storage.result_archive import write_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job
-
-PARSE_LEASE_S: Final = 600.0
-"""A local parse that has not renewed its lease for this long is assumed to have crashed."""
-RENEWAL_S: Final = 15.0
 
 
 def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why: str) -> None:
@@ -40,7 +36,7 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
         provenance=Provenance.MOCK,
         initiator="parse_here",
         why=why,
-        due_at=context.after(PARSE_LEASE_S),
+        due_at=context.clock() + LEASE,
         in_local_mode=context.mode_of(snapshot.job) is Mode.MOCK,
     )
     if started := apply(context, snapshot, event):
@@ -95,17 +91,21 @@ def _has_own_numbers(job: Job) -> bool:
 def _parse(context: Context, job: Job) -> ParsedDocument:
     if _has_own_numbers(job):
         ranges: dict[str, Any] = job.options.get("page_ranges") or {}
-        return parse_pages(context, job, ranges.get("target_pages"), PARSE_LEASE_S)
+        return parse_pages(context, job, ranges.get("target_pages"))
     # Only a counted document has the same page numbers here as at the provider.
     if job.pages_guessed or not needed_pages(job):
         return NO_PAGES
-    return parse_pages(context, job, str(needed_pages(job)), PARSE_LEASE_S)
+    return parse_pages(context, job, str(needed_pages(job)))
 
 
-def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) -> ParsedDocument:
+def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocument:
     """Parse the `target` pages of a job's document, or else as many as the job was priced for."""
     ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
-    with context.parser_bulkhead.permit(job.tenant), context.store.open(job.document.raw_path) as content:
+    with (
+        context.parser_bulkhead.permit(job.tenant),
+        context.store.open(job.document.raw_path) as content,
+        parse_lease(context, job) as on_wait,
+    ):
         return context.parsers.parse(
             content,
             job.document.filename,
@@ -114,23 +114,5 @@ def parse_pages(context: Context, job: Job, target: str | None, lease_s: float) 
             languages=ocr.get("languages") or context.settings.ocr_languages,
             charset=job.document.charset,
             verify=context.settings.verify_pages,
-            on_wait=lease_renewer(context, job, lease_s),
+            on_wait=on_wait,
         )
-
-
-def lease_renewer(context: Context, job: Job, lease_s: float) -> Callable[[], None]:
-    """A callback that keeps the scheduler from starting a second parse, and stops this one if the job has ended."""
-    renew_at = context.clock()
-
-    def renew() -> None:
-        nonlocal renew_at
-        if context.clock() < renew_at:
-            return
-        with suppress(StoreUnavailable):  # a short database outage must not throw away an hour of OCR
-            current = find_snapshot(job.job_id)
-            if current is None or current.job.state != job.state:
-                raise Waiting("the job ended while it was parsed")
-            records.postpone(job, context.after(lease_s), counts=False)
-        renew_at = context.after(RENEWAL_S)
-
-    return renew

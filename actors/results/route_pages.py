@@ -11,8 +11,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from actors.admission.reservations import plan_job
-from actors.context import LEASE, Context
-from actors.results.parse_locally import lease_renewer, with_items
+from actors.context import Context
+from actors.results.parse_lease import parse_lease
+from actors.results.parse_locally import with_items
 from actors.results.parts import store_part
 from actors.transitions import apply
 from domain.job import events
@@ -75,13 +76,17 @@ def route_pages(context: Context, snapshot: Snapshot, missing: PageSet, count: P
 def classify_pages(context: Context, job: Job, numbers: PageSet | None) -> ClassifiedPages:
     """Classify these pages of a job's PDF or, without `numbers`, the whole of any other file."""
     document = job.document
-    with context.parser_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
+    with (
+        context.parser_bulkhead.permit(job.tenant),
+        context.store.open(document.raw_path) as content,
+        parse_lease(context, job) as on_wait,
+    ):
         return context.parsers.classify(
             content,
             filename=document.filename,
             pages=None if numbers is None else list(numbers),
             charset=document.charset,
-            on_wait=lease_renewer(context, job, LEASE.total_seconds()),
+            on_wait=on_wait,
         )
 
 

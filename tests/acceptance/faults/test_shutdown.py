@@ -1,21 +1,25 @@
-"""A worker stops within ten seconds of SIGTERM and requeues its unfinished messages."""
+"""A worker stops within ten seconds of SIGTERM and hands back its unfinished work."""
 
 from __future__ import annotations
 
+import io
 import sysconfig
 import time
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
 
+import psycopg
 import pytest
 
 from domain.wire.messages import QUEUES
 from tests.support.samples.documents import make_documents
 from tests.support.samples.fifty_documents import submit_message
+from tests.support.samples.local_parsing import scan
 from tests.support.system.installation import Installation, Start, installation
 from tests.support.system.processes import Program
 from tests.support.system.raw_server import Conversation, RawServer, answering, reply
+from tests.support.waiting import until
 
 STOP_S: Final = 10.0
 DRAMATIQ: Final = str(Path(sysconfig.get_path("scripts")) / "dramatiq")
@@ -57,9 +61,9 @@ def test_worker_stops_within_ten_seconds_and_requeues_its_message(
         for asked, (executable, words) in enumerate(COMMANDS, 1):
             with Program(*words, folder=tmp_path, environment=system.settings, executable=executable) as worker:
                 worker.wait_for("worker ready")
-                until = time.monotonic() + 60
+                deadline = time.monotonic() + 60
                 while len(source.requests) < asked:
-                    assert time.monotonic() < until, worker.output
+                    assert time.monotonic() < deadline, worker.output
                     time.sleep(0.05)
                 begun = time.monotonic()
                 worker.process.terminate()
@@ -73,3 +77,29 @@ def test_worker_stops_within_ten_seconds_and_requeues_its_message(
         job = system.http.get(f"/v1/documents/{system.job_of(document_id)}").json()
         assert job["state"] == "completed"
         assert system.http.get("/v1/usage").json()["credits"] > 0
+
+
+def test_worker_that_stops_hands_a_long_scan_to_the_next_one(
+    start_program: Start, fresh_amqp_url: str, postgres_url: str, tmp_path: Path
+) -> None:
+    content = io.BytesIO()
+    scan().save(content, "TIFF", compression="tiff_lzw", save_all=True, append_images=[scan()] * 300)
+    with (
+        installation(start_program, fresh_amqp_url, postgres_url, tmp_path, workers=()) as system,
+        psycopg.connect(postgres_url, autocommit=True) as database,
+    ):
+
+        def lease() -> object:
+            return database.execute("SELECT changed_at FROM setting WHERE name LIKE 'local_parse:%'").fetchone()
+
+        files = {"file": ("scan.tiff", content.getvalue())}
+        job_id = system.http.post("/v1/documents", files=files, data={"mode": "mock"}).json()["job_id"]
+        for executable, words in COMMANDS:
+            with Program(*words, folder=tmp_path, environment=system.settings, executable=executable) as worker:
+                worker.wait_for("worker ready")
+                until(lease, what="the scan is not being parsed")
+                assert worker.stop(60) == 0, worker.output
+            assert "work in progress" not in worker.output
+            assert lease() is None
+            assert database.execute("SELECT state, tries FROM job").fetchall() == [("ingesting", 0)]
+            assert "was stopped" in system.http.get(f"/v1/documents/{job_id}").json()["message"]

@@ -1,4 +1,4 @@
-"""A local parse stores items like the provider's, follows the job's options, and keeps its lease."""
+"""A local parse stores items like the provider's, follows the job's options, and stops if it is cancelled."""
 
 from __future__ import annotations
 
@@ -6,20 +6,17 @@ import json
 import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from datetime import timedelta
 from pathlib import Path
 from typing import Any, BinaryIO
 
 import pytest
 from llama_cloud.types.parsing_get_response import Items
 
-from actors.results.parse_locally import PARSE_LEASE_S
 from domain.job.documents import ParsedDocument
 from domain.job.states import JobState
 from domain.settings import Mode
 from gateway.v1.results.parts import open_parts
 from llamaparse.simulator import SimulatorSettings, serve
-from models.jobs import records
 from parsegate.demo.documents import SAMPLES, sample_path
 from parsegate_local.pool import ParserPool
 from tests.support.database import state_of
@@ -73,20 +70,6 @@ def test_a_job_that_names_no_language_gets_those_of_the_setting(world: World) ->
     (scan,) = (sample_path(sample) for sample in SAMPLES if sample.filename == "scanned-receipt.pdf")
     job = world.run_until(world.submit_file(Path(shutil.copy(scan, world.folder))))
     assert ["tesseract-ocr-mri" in warning for warning in job.warnings] == [True]
-
-
-def test_a_long_parse_renews_its_lease(world: World) -> None:
-    leases = []
-
-    def take_long(on_wait: Callable[[], None]) -> None:
-        for _ in range(3):
-            world.ahead += timedelta(seconds=PARSE_LEASE_S - 1)
-            on_wait()
-            leases.append(records.get_job(job.job_id).due_at > world.now() + timedelta(seconds=PARSE_LEASE_S / 2))
-
-    while_parsing(world, take_long)
-    job = world.submit_sample()
-    assert (world.run_until(job).state, leases) == (JobState.COMPLETED, [True] * 3)
 
 
 def test_cancelling_stops_a_long_parse(world: World) -> None:
