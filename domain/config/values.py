@@ -21,6 +21,11 @@ MAX_CALLBACK_BYTES: Final = 2000
 
 _S3_PREFIX: Final = re.compile(r"s3://[A-Za-z0-9._-]+(/(?!\.\.?(/|$))[^/]+)*/?")
 _SECRET_KEY: Final = re.compile(r"[0-9a-fA-F]{64}")
+_BREAKS_LIBPQ: Final = re.compile(r"[@ ]|%(?![0-9a-fA-F]{2})")
+"""PostgreSQL's client cannot read these in a password, and its error would show the password."""
+_BAD_PASSWORD: Final = (
+    "the password contains a special character, such as /. Use only letters and digits, or percent-encode it in the URL"
+)
 
 
 def parse_dollars(text: object) -> Decimal | None:
@@ -90,6 +95,8 @@ def parse_callback_url(text: object) -> object:
 
 
 def parse_amqp_url(text: object) -> object:
+    if _is_split_by_password(str(text)):
+        raise ValueError(_BAD_PASSWORD)
     if not _has_host(str(text), "amqp", "amqps"):
         raise ValueError("must have the form amqp://user:password@host:port/vhost")
     return text
@@ -102,9 +109,19 @@ def parse_database_url(text: object) -> object:
             raise ValueError("must include a file path, such as sqlite:///folder/parsegate.db")
     elif scheme not in {"postgresql", "postgres"}:
         raise ValueError("must start with postgresql:// or sqlite:///")
+    elif _is_split_by_password(str(text)):
+        raise ValueError(_BAD_PASSWORD)
     elif not _has_valid_port(str(text)):
         raise ValueError("must have the form postgresql://user:password@host:port/name")
+    elif _BREAKS_LIBPQ.search(urlsplit(str(text)).password or ""):
+        raise ValueError(_BAD_PASSWORD)
     return text
+
+
+def _is_split_by_password(url: str) -> bool:
+    """True if a delimiter in the password makes the URL invalid, or moves its host into the path."""
+    has_delimiter = re.match(r"\w+://[^:/]*:.*[/?#\[\]].*@", url) is not None
+    return has_delimiter and (not _has_valid_port(url) or re.search("@.*[:/]", urlsplit(url).path) is not None)
 
 
 def _has_host(url: str, *schemes: str) -> bool:

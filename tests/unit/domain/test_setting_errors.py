@@ -40,6 +40,15 @@ FAULTS = [
     ("PARSEGATE_DATABASE_URL", "sqlite:///", ["sqlite:///folder/parsegate.db"]),
     ("PARSEGATE_DATABASE_URL", "sqlite://parsegate.db", ["sqlite:///folder/parsegate.db"]),
     ("PARSEGATE_DATABASE_URL", "postgres://u:hush@x:0/y", ["postgresql://user:password@host:port/name"]),
+    *[
+        (name, f"{scheme}://parsegate:{password}@server:5432/parsegate", ["password contains", "letters and digits"])
+        for name, scheme in (("PARSEGATE_AMQP_URL", "amqp"), ("PARSEGATE_DATABASE_URL", "postgresql"))
+        for password in ("hush/x", "hush/x$y=", "/hush", "12/hush", "hush#x", "hush?x", "hush[x")
+    ],
+    *[
+        ("PARSEGATE_DATABASE_URL", f"postgresql://u:{password}@x/y", ["password contains"])
+        for password in ("x@hush", "hush%zz", "hush x")
+    ],
     ("PARSEGATE_SOURCE_ROOTS", "here/and/there", ["/srv/files", "'here/and/there'"]),
     ("PARSEGATE_SOURCE_ROOTS", "/, /nowhere/at/all", ["/nowhere/at/all"]),
     ("PARSEGATE_PUBLIC_URL", "ftp://u:hush@x/?hush", ["https://", "'ftp://u:********@x/?********'"]),
@@ -61,3 +70,17 @@ def test_invalid_setting_gives_a_one_line_error(name: str, text: str, named: lis
     assert line.startswith(f"{name}: ")
     assert [part for part in named if part not in line] == []
     assert "hush" not in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("name", "url"),
+    [
+        ("PARSEGATE_DATABASE_URL", "postgresql://u:a%2Fb$c@x:5432/y"),
+        ("PARSEGATE_DATABASE_URL", "postgresql://x:5432/y?user=me@example&sslrootcert=/etc/ca.pem"),
+        ("PARSEGATE_DATABASE_URL", "postgresql://[::1]:5432/my@database"),
+        ("PARSEGATE_AMQP_URL", "amqp://u:a@b@x:5672/my@vhost"),
+    ],
+)
+def test_a_url_that_its_client_can_read_is_accepted(name: str, url: str) -> None:
+    settings = read_settings({name: url}, None)
+    assert (settings.database_url or settings.amqp_url).get_secret_value() == url
