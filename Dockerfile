@@ -31,6 +31,8 @@ ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PATH=/opt/parsegate/bin:$PATH
 ARG OCR_PACKAGES=""
 RUN apt-get update && apt-get install -y --no-install-recommends tesseract-ocr tesseract-ocr-eng $OCR_PACKAGES \
     && rm -rf /var/lib/apt/lists/*
+# The base image has no bytecode, and a read-only container cannot cache it, so every process would compile it again.
+RUN python -m compileall -q -x '/(tests?|site-packages)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY --from=build /opt/parsegate /opt/parsegate
 
 # Run as an unprivileged user. Only /data and /tmp need to be writable.

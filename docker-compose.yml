@@ -1,6 +1,7 @@
 # Parsegate with RabbitMQ and PostgreSQL, one container per service.
 #
 #   cp .env.example .env          # then fill it in; secrets have no defaults
+#   chmod -R a+rX rabbitmq.conf definitions.json deploy
 #   docker compose up --detach --wait
 #   docker compose exec gateway parsegate token create --name uploads --scope submit
 #
@@ -17,7 +18,7 @@
 name: parsegate
 
 x-settings: &settings
-  PARSEGATE_DATABASE_URL: postgresql://parsegate:${POSTGRES_PASSWORD:?see .env.example}@postgres:5432/parsegate
+  PARSEGATE_DATABASE_URL: postgresql://parsegate:${POSTGRES_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}@postgres:5432/parsegate
   PARSEGATE_SECRET_KEY: ${PARSEGATE_SECRET_KEY:?see .env.example}
   PARSEGATE_DAILY_BUDGET_USD: ${PARSEGATE_DAILY_BUDGET_USD:?see .env.example}
   PARSEGATE_DATA_DIR: /data
@@ -35,6 +36,7 @@ x-parsegate: &parsegate
   restart: unless-stopped
   env_file: .env # any setting from docs/settings.md; x-settings takes precedence
   environment: *settings
+  init: true # reaps the programs that a stopped parser leaves behind, such as Tesseract
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
@@ -64,7 +66,7 @@ services:
     environment:
       <<: *settings
       TMPDIR: /data # for documents uploaded for a quote, because /tmp is in memory
-      PARSEGATE_AMQP_URL: amqp://gateway:${RABBITMQ_GATEWAY_PASSWORD:?see .env.example}@rabbitmq:5672/parsegate
+      PARSEGATE_AMQP_URL: amqp://gateway:${RABBITMQ_GATEWAY_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}@rabbitmq:5672/parsegate
     ports:
       - "127.0.0.1:${PARSEGATE_PORT:-8080}:8080" # add a TLS proxy before exposing this port
     healthcheck:
@@ -79,7 +81,7 @@ services:
     command: ["worker", "--processes", "2", "--threads", "8", "--metrics-host", "0.0.0.0", "--metrics-port", "9191"]
     environment:
       <<: *settings
-      PARSEGATE_AMQP_URL: amqp://worker:${RABBITMQ_WORKER_PASSWORD:?see .env.example}@rabbitmq:5672/parsegate
+      PARSEGATE_AMQP_URL: amqp://worker:${RABBITMQ_WORKER_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}@rabbitmq:5672/parsegate
     stop_grace_period: 20s # shutdown takes up to 10 s; unfinished messages return to their queues
     healthcheck:
       test: ["CMD", "python", "-c", "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9191/metrics', timeout=3)"]
@@ -93,7 +95,7 @@ services:
     command: ["clock", "--metrics-host", "0.0.0.0", "--metrics-port", "9192"]
     environment:
       <<: *settings
-      PARSEGATE_AMQP_URL: amqp://clock:${RABBITMQ_CLOCK_PASSWORD:?see .env.example}@rabbitmq:5672/parsegate
+      PARSEGATE_AMQP_URL: amqp://clock:${RABBITMQ_CLOCK_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}@rabbitmq:5672/parsegate
     healthcheck:
       test: ["CMD", "python", "-c", "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9192/metrics', timeout=3)"]
       interval: 10s
@@ -147,7 +149,7 @@ services:
     environment:
       POSTGRES_USER: parsegate
       POSTGRES_DB: parsegate
-      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?see .env.example}
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}
     volumes:
       - postgres:/var/lib/postgresql/data
     healthcheck:
@@ -181,7 +183,7 @@ services:
     ports:
       - "127.0.0.1:3000:3000"
     environment:
-      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_ADMIN_PASSWORD:?see .env.example}
+      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_ADMIN_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}
     volumes:
       - ./deploy/grafana/datasource.yml:/etc/grafana/provisioning/datasources/parsegate.yml:ro
       - ./deploy/grafana/dashboards.yml:/etc/grafana/provisioning/dashboards/parsegate.yml:ro
@@ -194,6 +196,14 @@ services:
       start_period: 60s
       retries: 3
 
+networks:
+  default:
+    ipam:
+      config:
+        # Fixed, so that PARSEGATE_TRUSTED_PROXIES can name the address from which the host connects.
+        - subnet: 10.231.77.0/24
+          gateway: 10.231.77.1
+
 volumes:
   documents:
   rabbitmq:
@@ -205,12 +215,12 @@ configs:
   rabbitmq-passwords: # loaded after definitions.json, whose users have no passwords
     content: |
       {"users": [
-        {"name": "admin", "tags": ["administrator"], "password": "${RABBITMQ_ADMIN_PASSWORD:?see .env.example}"},
-        {"name": "gateway", "tags": ["answers-over-http"], "password": "${RABBITMQ_GATEWAY_PASSWORD:?see .env.example}"},
-        {"name": "worker", "tags": ["parses-documents"], "password": "${RABBITMQ_WORKER_PASSWORD:?see .env.example}"},
-        {"name": "clock", "tags": ["looks-at-what-is-due"], "password": "${RABBITMQ_CLOCK_PASSWORD:?see .env.example}"},
-        {"name": "uploads", "tags": ["may-only-order"], "password": "${RABBITMQ_UPLOADS_PASSWORD:?see .env.example}"},
-        {"name": "events", "tags": ["reads-results"], "password": "${RABBITMQ_EVENTS_PASSWORD:?see .env.example}"}
+        {"name": "admin", "tags": ["administrator"], "password": "${RABBITMQ_ADMIN_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}"},
+        {"name": "gateway", "tags": ["gateway"], "password": "${RABBITMQ_GATEWAY_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}"},
+        {"name": "worker", "tags": ["worker"], "password": "${RABBITMQ_WORKER_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}"},
+        {"name": "clock", "tags": ["scheduler"], "password": "${RABBITMQ_CLOCK_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}"},
+        {"name": "uploads", "tags": ["publisher"], "password": "${RABBITMQ_UPLOADS_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}"},
+        {"name": "events", "tags": ["consumer"], "password": "${RABBITMQ_EVENTS_PASSWORD:?use only letters and digits in .env, where a dollar sign starts a variable}"}
       ]}
   rabbitmq-definitions: # see docs/deploy.md
     content: |

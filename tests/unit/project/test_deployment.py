@@ -5,9 +5,12 @@ from __future__ import annotations
 import gzip
 import json
 import re
+import shlex
 import shutil
 import subprocess
+import sys
 import tomllib
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 import click
@@ -17,7 +20,6 @@ import yaml
 
 from actors.middleware.failures import MAX_WAIT_S
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S
-from actors.results.parse_locally import PARSE_LEASE_S
 from actors.steps.erase import MAX_UPLOAD_DURATION
 from actors.steps.send import CREATE_TIMEOUT_S, MAX_CLAIM_AGE, UPLOAD_LEASE_S
 from domain.ratelimit.policy import ABANDONED_AFTER, EndpointGroup
@@ -234,6 +236,50 @@ def test_image_runs_unprivileged_and_read_only() -> None:
             assert service["security_opt"] == ["no-new-privileges:true"], name
 
 
+def test_our_containers_reap_orphaned_processes() -> None:
+    services = yaml.safe_load(COMPOSE)["services"]
+    assert [name for name, service in services.items() if "build" in service and not service.get("init")] == []
+
+
+def test_the_documented_proxy_address_is_the_gateway_of_the_compose_network() -> None:
+    [network] = yaml.safe_load(COMPOSE)["networks"]["default"]["ipam"]["config"]
+    assert ip_address(network["gateway"]) in ip_network(network["subnet"])
+    assert re.findall(r"PARSEGATE_TRUSTED_PROXIES=(\S+)", EXAMPLE) == [network["gateway"]]
+    assert f"`{network['gateway']}`" in manual()
+
+
+@pytest.mark.parametrize("guide", ["docs/deploy.md", "docker-compose.yml"])
+def test_the_documented_chmod_lets_other_users_read_every_mounted_file(guide: str, tmp_path: Path) -> None:
+    """After a checkout with umask 077, only its owner can."""
+    mounted = [tmp_path / name for name in re.findall(r"^ +- \./([^:]+):", COMPOSE, re.MULTILINE)]
+    assert mounted
+    for path in mounted:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch(mode=0o600)
+    [command] = re.findall(r"^(?:# +)?(chmod .*)", (ROOT / guide).read_text(), re.MULTILINE)
+    subprocess.run(["bash", "-c", command], cwd=tmp_path, check=True, timeout=60)
+    assert [path for path in mounted if not path.stat().st_mode & 0o004] == []
+
+
+def test_the_image_compiles_the_standard_library(tmp_path: Path) -> None:
+    """The Dockerfile's command runs on a small stand-in, whose tests have a syntax error like the real ones."""
+    [command] = re.findall(
+        r"^RUN python (-m compileall .*) \"\$\(.*stdlib", DOCKERFILE.split("\nFROM ")[-1], re.MULTILINE
+    )
+    for name, code in {"urllib/request.py": "", "lib2to3/tests/old.py": "print 1"}.items():
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).write_text(code)
+    subprocess.run([sys.executable, "-EB", *shlex.split(command), "."], cwd=tmp_path, check=True, timeout=60)
+    assert [path.parent.parent.name for path in tmp_path.rglob("*.pyc")] == ["urllib"]
+
+
+def test_a_password_that_compose_reads_as_an_empty_variable_gets_advice() -> None:
+    """Compose expands `$name` in `.env` before any of our code runs, so only its own error can name the cause."""
+    errors = re.findall(r"\$\{\w+_PASSWORD:\?(.*?)}", COMPOSE)
+    assert errors
+    assert all("dollar sign" in error for error in errors)
+
+
 MARGIN_S = 120
 """For what an actor does before and after its longest call, and for a last look whether the database is back."""
 
@@ -242,7 +288,7 @@ def test_rabbitmq_waits_for_the_longest_actor() -> None:
     """Otherwise RabbitMQ redelivers a message while a worker is processing it or the previous one."""
     found = re.search(r"^consumer_timeout = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
     assert found is not None
-    longest_s = max(MAX_WAIT_S, PARSE_LEASE_S, MAX_CREATE_CALL_S, DEADLINE_S, Timeouts().upload_deadline_s)
+    longest_s = max(MAX_WAIT_S, MAX_CREATE_CALL_S, DEADLINE_S, Timeouts().upload_deadline_s)
     assert 2 * (longest_s + MARGIN_S) < int(found[1]) / 1000
 
 
