@@ -159,11 +159,13 @@ def test_neither_the_scheduler_nor_a_duplicate_message_starts_a_second_parse(wor
     def take_long(on_wait):
         on_wait()
         deliver_duplicate(world, job)
+        assert world.services.parsers.finished == 0
         for _ in range(10):
             world.ahead += timedelta(seconds=RENEWAL_S)
             assert sweep(world.services) == 0
             on_wait()
         deliver_duplicate(world, job)
+        assert world.services.parsers.finished == 0
 
     world.services.parsers.delays.append(take_long)
     world.drain()
