@@ -19,6 +19,7 @@ from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.job.engines import Engine, choose_engine
 from domain.job.local_only import own_mode
+from domain.job.polling import MANY_JOBS, max_doublings
 from domain.ratelimit.bulkhead import Bulkheads
 from domain.ratelimit.parser_bulkhead import MAX_PERMITS, ParserBulkhead
 from domain.ratelimit.policy import EndpointGroup
@@ -29,6 +30,7 @@ from llamaparse.file_names import upload_name
 from llamaparse.provider import Provider
 from models.admin.runtime_settings import Cached, Exhausted, Flags, read_flags
 from models.db.database import after_commit
+from models.jobs.schedule import count_parsing
 from models.leases import LEASE as LEASE
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.breakers import EndpointStatus, list_breakers
@@ -64,6 +66,7 @@ class Context:
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         flags: the quota state and the freeze after a database restore, cached likewise.
+        poll_doublings: how often the delay between polls may double without webhooks, cached likewise.
     """
 
     settings: Settings
@@ -85,9 +88,15 @@ class Context:
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))
+    poll_doublings: Cached[int] = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "endpoints", Cached(lambda: list_breakers(self.clock())))
+        object.__setattr__(self, "poll_doublings", Cached(self.read_poll_doublings))
+
+    def read_poll_doublings(self) -> int:
+        """Read `poll_doublings` without the cache."""
+        return max_doublings(count_parsing(MANY_JOBS), self.limiter.polls_per_s())
 
     @property
     def events(self) -> ServiceEvents:

@@ -41,15 +41,20 @@ def is_overdue(context: Context, attempt: Attempt, margin_s: float = 0.0) -> boo
 def schedule_poll(
     context: Context, job: Job, attempt: Attempt, message: str | None, *, due_at: datetime | None = None
 ) -> None:
-    """Schedule the attempt's next poll: at `due_at`, or after a backoff."""
+    """Schedule the attempt's next poll: at `due_at`, or after a backoff. `message` says what has gone wrong."""
     if attempt.state != AttemptState.SENT:
         return  # A webhook triggered this poll. The in-doubt search has its own schedule.
-    if job.due_at is not None:
-        records.postpone(
-            job, due_at or next_poll_at(context.settings, context.clock(), attempt, job.tries + 1), message=message
-        )
-    elif attempt.due_at is not None:
-        attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
+    if job.due_at is None:
+        if attempt.due_at is not None:
+            attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
+        return
+    settings, now = context.settings, context.clock()
+    awaits_result_by_poll = settings.public_url is None and message is None and due_at is None
+    if awaits_result_by_poll and job.tries >= (doublings := context.poll_doublings()):
+        # `tries` stops growing too, or a single failed poll of a long job would be retried after minutes.
+        records.postpone_with_tries(job, next_poll_at(settings, now, attempt, doublings, align=True), doublings)
+    else:
+        records.postpone(job, due_at or next_poll_at(settings, now, attempt, job.tries + 1), message=message)
 
 
 def running_timeout_s(job: Job, stuck_after_s: int, page_limit: int | None = None) -> float:

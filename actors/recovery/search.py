@@ -22,6 +22,8 @@ MAX_CREATE_CALL_S: Final = 150.0
 """Seconds after which an unanswered create request is in doubt. Longer than the client's own deadline."""
 LIST_MARGIN: Final = timedelta(hours=1)
 """Added to both ends of the searched period, for clock skew."""
+POLL_MARGIN: Final = timedelta(seconds=10)
+"""Replaces it at the start for a known provider job, which is polled by its id if the list lacks it."""
 ONE_DAY: Final = timedelta(days=1)
 LONG_LIST: Final = 200
 """Rows from which a search needs a lease."""
@@ -104,7 +106,8 @@ def search_start(attempt: Attempt) -> datetime:
     # Use the provider's clock unless it is ahead of ours, when the filter would hide the job. That clock was read at
     # the upload, which may be long ago.
     provider_time = max(attempt.provider_date or attempt.submitted_at, attempt.submitted_at - ONE_DAY)
-    return min(provider_time, attempt.submitted_at) - LIST_MARGIN
+    margin = POLL_MARGIN if attempt.state == AttemptState.SENT else LIST_MARGIN
+    return min(provider_time, attempt.submitted_at) - margin
 
 
 def _likely_end(context: Context, attempt: Attempt) -> datetime:

@@ -14,6 +14,10 @@ from domain.settings import Rate
 SHARED: Final = "hourly"
 """The name of the limit over all groups together."""
 ONE_AT_A_TIME: Final = Rate(1, 60)
+POLL_SHARE_OF_READS: Final = 2 / 3
+"""The rest of the read limit is left for results, bills and searches."""
+POLL_SHARE_OF_ALL_CALLS: Final = 1 / 5
+"""Under a limit over all groups, every poll uses a permit that an upload or a create call could have had."""
 
 
 @dataclass(frozen=True)
@@ -66,6 +70,13 @@ class Account:
             group, self.limits.groups[group], self.published[group], learned.proven, explicit=is_explicit
         )
         return learned.safe_rate(now, trusted=trusted)
+
+    def polls_per_s(self, now: datetime) -> float:
+        """The rate that frequent polls may use. After a 429, only what is known to be safe counts."""
+        reads = (*self.limits.groups[EndpointGroup.READ], self.learned[EndpointGroup.READ].safe_rate(now, trusted=True))
+        all_calls = (*self.limits.hourly, self.learned[SHARED].safe_rate(now, trusted=True))
+        shares = ((POLL_SHARE_OF_READS, reads), (POLL_SHARE_OF_ALL_CALLS, all_calls))
+        return min(share * rate.count / rate.seconds for share, rates in shares for rate in rates if rate is not None)
 
     def expects_429(self, group: EndpointGroup, now: datetime) -> bool:
         """Whether a group was refused before, and has no reduced rate now. See `Gate`."""

@@ -343,6 +343,12 @@ def postpone(job: Job, due_at: datetime, *, message: str | None = None, counts: 
         _IN_STATE.run(columns, job.job_id, job.state)
 
 
+def postpone_with_tries(job: Job, due_at: datetime, tries: int) -> None:
+    """Like `postpone`, but set `tries`, which may shorten the next backoff."""
+    with writing():
+        _IN_STATE.run({"due_at": due_at, "tries": tries}, job.job_id, job.state)
+
+
 def history(job_id: UUID, after: int = 0) -> Sequence[History]:
     """A job's transitions after the entry with the id `after`, oldest first."""
     with reading():

@@ -92,6 +92,12 @@ def has_due_polls(now: datetime, minimum: int) -> bool:
         return len(_POLLS.rows(now, minimum)) >= minimum
 
 
+def count_parsing(limit: int) -> int:
+    """Count the jobs at the provider, up to `limit`."""
+    with reading():
+        return int(Job.select(Job.state).where(Job.state == JobState.PARSING).limit(limit).count())
+
+
 def claim_polls(now: datetime, until: datetime, limit: int) -> Sequence[UUID]:
     """Claim up to `limit` jobs that are due for polling; see `claim_due`."""
     with transaction():

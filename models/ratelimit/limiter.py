@@ -227,6 +227,11 @@ class RateLimiter:
             self._announce(breakers.close(rows, groups, now), rows)
             self._replan(waiters.groups_with_waiters(), rows, now)
 
+    def polls_per_s(self) -> float:
+        """The rate that frequent polls may use."""
+        with reading():
+            return self._account(read_rows()).polls_per_s(self._clock())
+
     def seconds_until(self, at: datetime) -> float:
         """The time left until a scheduled permit, by the limiter's clock. Negative once it has passed."""
         return (at - self._clock()).total_seconds()

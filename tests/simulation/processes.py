@@ -122,6 +122,7 @@ class SharedEnvironment:
         )
         breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)
         object.__setattr__(services, "endpoints", breakers)
+        object.__setattr__(services, "poll_doublings", Cached(services.read_poll_doublings, fibers.monotonic))
         return services
 
 

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import groupby
 from typing import Final
 from uuid import UUID
 
 from domain.config.servers import redact_query
 from domain.money.budgets import parse_budget_key
-from domain.ratelimit.policy import EndpointGroup
+from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from domain.wire.messages import ACTORS
 from gateway.dashboard.money import Formatter
 from gateway.dashboard.words.labels import words
@@ -23,6 +24,7 @@ from models.money.ledger import entries
 from models.outbox.deliveries import EVENTS, events_of_job
 from models.outbox.job_webhooks import urls_of
 from models.ratelimit.call_log import LATE_WEBHOOK, list_calls
+from models.service_tables import Permit
 from models.tables import Attempt, Delivery, LedgerEntry
 
 
@@ -46,6 +48,8 @@ CALL_LABELS: Final = {
     EndpointGroup.CREATE: "Parse request (billable)",
     EndpointGroup.READ: "Status or result request",
 }
+MAX_READS_IN_A_ROW: Final = 10
+"""More are summed up, except for the last: a job may be polled every two seconds."""
 OUTCOME_LABELS: Final[dict[str, str]] = {
     MessageOutcome.DONE: "processed",
     MessageOutcome.POSTPONED: "delayed by the rate limit",
@@ -99,16 +103,23 @@ def _history_entries(job_id: UUID, attempts: Sequence[Attempt]) -> Iterator[Time
 
 
 def _call_entries(job_id: UUID) -> Iterator[TimelineEntry]:
-    for call in list_calls(job_id):
-        assert call.used_at is not None
-        if call.group == LATE_WEBHOOK:
-            yield TimelineEntry(call.used_at, "event", f"Webhook received: {call.outcome} (already known)")
-            continue
-        outcome = "no response yet"
-        if call.done_at is not None:
-            duration_s = (call.done_at - call.used_at).total_seconds()
-            outcome = f"{words(call.outcome or 'ok', 'call')} after {duration_s:.2f} s"
-        yield TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.group)]}: {outcome}")
+    for (group, outcome), alike in groupby(list_calls(job_id), key=lambda call: (call.group, call.outcome)):
+        timeline = [_call_entry(call) for call in alike]
+        if (group, outcome) == (EndpointGroup.READ, CallOutcome.OK) and len(timeline) > MAX_READS_IN_A_ROW:
+            summary = f"{CALL_LABELS[EndpointGroup.READ]}: ok ({len(timeline) - 1:,} times)"
+            timeline = [replace(timeline[0], description=summary), timeline[-1]]
+        yield from timeline
+
+
+def _call_entry(call: Permit) -> TimelineEntry:
+    assert call.used_at is not None
+    if call.group == LATE_WEBHOOK:
+        return TimelineEntry(call.used_at, "event", f"Webhook received: {call.outcome} (already known)")
+    outcome = "no response yet"
+    if call.done_at is not None:
+        duration_s = (call.done_at - call.used_at).total_seconds()
+        outcome = f"{words(call.outcome or 'ok', 'call')} after {duration_s:.2f} s"
+    return TimelineEntry(call.used_at, "call", f"{CALL_LABELS[EndpointGroup(call.group)]}: {outcome}")
 
 
 def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:

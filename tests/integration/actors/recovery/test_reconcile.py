@@ -77,7 +77,7 @@ def test_many_pending_jobs_are_polled_with_one_listing(world: World) -> None:
     assert pass_time(world, 30) == ["reconcile"]
     assert world.stats()["requests"] == before + 1
     waits = {records.get_job(job.job_id).due_at for job in submitted}
-    assert min(due_at for due_at in waits if due_at is not None) > world.now() + timedelta(seconds=2), "it grows"
+    assert max(waits) <= world.now() + timedelta(seconds=2), "each is polled again soon, not when its claim ends"
 
 
 def test_jobs_finished_at_the_provider_are_ingested(world: World) -> None:

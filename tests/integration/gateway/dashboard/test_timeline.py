@@ -103,3 +103,16 @@ def test_timeline_shows_pending_calls_and_delivery_outcomes(tmp_path: Path) -> N
     assert {value: sum(value in line for line in events) for value in lines} == lines
     assert len(events) == 5
     assert "hush" not in str(events)
+
+
+def test_frequent_polls_share_an_entry(tmp_path: Path) -> None:
+    now, settings = host_now(), settings_of()
+    with state_of("sqlite", tmp_path):
+        job = create_job(now)
+        limiter = RateLimiter(configured_limits(settings), server_now)
+        for outcome in [CallOutcome.OK] * 30 + [CallOutcome.FAILED, CallOutcome.OK]:
+            limiter.finish(limiter.acquire(EndpointGroup.READ, uuid4(), job.job_id).permit_id, outcome)
+        timeline = load_timeline(job.job_id, Formatter.at(now, settings), is_admin=False)
+    summary, *others = [moment.description for moment in timeline if moment.kind == "call"]
+    assert "29 times" in summary
+    assert len(others) == 3
