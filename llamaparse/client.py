@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from datetime import datetime
 from functools import partial
 from typing import Any, BinaryIO, Final, Self
@@ -56,6 +57,7 @@ class LlamaParseClient:
         proxies: by default, those of the process environment.
         max_result_bytes: the size limit of a decoded `get_job` response.
         max_answer_bytes: the size limit of other decoded responses.
+        permit: surrounds every request to the API, and may delay it.
 
     Raises:
         BadSetting: the URL, the key or the proxy is invalid.
@@ -72,10 +74,17 @@ class LlamaParseClient:
         max_result_bytes: int = 256 * MIB,
         max_answer_bytes: int = 8 * MIB,
         expected: ExpectedProvider | None = None,
+        permit: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
         self._proxies = proxies or Proxies(os.environ)
         self._session = ApiSession(
-            base_url, api_key, timeouts=timeouts, transport=transport, proxies=self._proxies, expected=expected
+            base_url,
+            api_key,
+            timeouts=timeouts,
+            transport=transport,
+            proxies=self._proxies,
+            expected=expected,
+            permit=permit,
         )
         self._timeouts = timeouts
         self._transport = transport

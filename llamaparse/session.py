@@ -5,7 +5,8 @@ from __future__ import annotations
 import io
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import BinaryIO, Final, cast
@@ -160,6 +161,7 @@ class ApiSession:
         transport: httpx.BaseTransport | None,
         proxies: Proxies,
         expected: ExpectedProvider | None = None,
+        permit: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
         if not _KEY.fullmatch(api_key):
             # The message must not quote the key.
@@ -167,7 +169,7 @@ class ApiSession:
         self.base_url = _checked_base_url(base_url)
         proxies.for_url(self.base_url)  # An invalid proxy stops the start, not every call.
         self._key, self._host = api_key, httpx.URL(self.base_url).host
-        self._expected = expected
+        self._expected, self._permit = expected, permit
         self.key_id = sha256(api_key.encode()).hexdigest()[:12]
         self._timeout = httpx.Timeout(
             connect=timeouts.connect_s, read=timeouts.read_s, write=timeouts.write_s, pool=timeouts.pool_s
@@ -202,7 +204,8 @@ class ApiSession:
         with tracer.start_as_current_span(
             name, kind=SpanKind.CLIENT, attributes=attributes, record_exception=False, set_status_on_exception=False
         ) as span:
-            outcome = self._try_send(call, self.policy(call))
+            with self._permit():
+                outcome = self._try_send(call, self.policy(call))
             if isinstance(outcome, ParsegateError):
                 # Only the type: the message may quote the provider's text about a document.
                 span.set_status(Status(StatusCode.ERROR, type(outcome).__name__))

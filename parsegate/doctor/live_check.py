@@ -130,7 +130,7 @@ class LiveCheck:
         return "the provider accepts the key"
 
     def _check_wrong_key(self) -> str:
-        with LlamaParseClient(self._settings.base_url, WRONG_KEY) as client:
+        with LlamaParseClient(self._settings.base_url, WRONG_KEY, permit=self._session.limit.permit) as client:
             try:
                 self._session.call(lambda: client.list_jobs(page_size=1))
             except CredentialRefused:

@@ -24,6 +24,7 @@ from llamaparse.client import LlamaParseClient
 from llamaparse.provider import JobRequest
 from llamaparse.schemas import Job, ParseRequest, ParseResult
 from models import tables
+from parsegate.doctor.live_limit import CallLimit
 
 TIER: Final = "fast"
 TAG: Final = TAG_KEYS["attempt_id"]
@@ -87,6 +88,7 @@ class LiveRun:
     Args:
         prices: those that Parsegate expects.
         wait_s: the longest wait for any one thing.
+        limit: the one that `provider` keeps.
 
     Attributes:
         billed: millicredits by job id; None until the provider reports them.
@@ -98,6 +100,7 @@ class LiveRun:
     provider: LlamaParseProvider
     prices: Prices
     wait_s: float
+    limit: CallLimit
     check_id: UUID = field(default_factory=uuid4)
     instance: str = field(default_factory=lambda: uuid4().hex)
     billed: dict[str, int | None] = field(default_factory=dict)
@@ -117,13 +120,19 @@ class LiveRun:
         """True if a job cost more than all its pages should."""
         return any((self.billed[job_id] or 0) > amount for job_id, amount in self._max_costs.items())
 
+    @property
+    def _first_pause_s(self) -> float:
+        """Under a rate limit, quick repeats would only use up the calls that later checks need."""
+        spacings_s = [rate.seconds / rate.count for rate in self.settings.hourly_limit or ()]
+        return min(max([FIRST_PAUSE_S, *spacings_s]), MAX_PAUSE_S)
+
     def terms(self, tier: str = TIER) -> Terms:
         """The prices that Parsegate expects on a tier."""
         return pricing_terms(tier, {}, self.prices)
 
     def call(self, request: Callable[[], _T], retry_on: type[ParsegateError] = Transient) -> _T:
         """Make a call, repeating it after `retry_on` for up to `wait_s`."""
-        deadline, pause_s = time.monotonic() + self.wait_s, FIRST_PAUSE_S
+        deadline, pause_s = time.monotonic() + self.wait_s, self._first_pause_s
         while True:
             try:
                 return request()
@@ -134,7 +143,7 @@ class LiveRun:
 
     def poll(self, fetch: Callable[[], _T | None], seconds: float) -> _T | None:
         """The first value that is not None, or None after `seconds`."""
-        deadline, pause_s = time.monotonic() + seconds, FIRST_PAUSE_S
+        deadline, pause_s = time.monotonic() + seconds, self._first_pause_s
         while (value := self.call(fetch)) is None and time.monotonic() < deadline:
             pause_s = _pause(pause_s, deadline)
         return value

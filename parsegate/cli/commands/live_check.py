@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from parsegate.doctor.live_check import LiveFinding
 
 REGIONS: Final = {DEFAULT_BASE_URL: "LlamaCloud US", "https://api.cloud.eu.llamaindex.ai": "LlamaCloud EU"}
+SIMULATOR_NOTE: Final = "This check ran against the simulator, so it says nothing about LlamaParse."
+SHARING_NOTE: Final = "This report contains no keys, links or ids. You can paste it into a bug report."
 
 
 @click.command("live-check")
@@ -39,13 +41,16 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     download link and Parsegate's metadata. Its requests are built as a worker builds them.
 
     It states its maximum cost and asks before it pays; no budget counts that cost. With PARSEGATE_PUBLIC_URL, start
-    the gateway and a worker first: the event must reach them. Exit status 1 means that a check differs.
+    the gateway and a worker first: the event must reach them. It keeps within PARSEGATE_HOURLY_LIMIT, but does not
+    count a running server's calls. Exit status 1 means that a check differs.
 
     Example: parsegate live-check
     """
     from llamaparse.adapter import LlamaParseProvider
     from llamaparse.client import LlamaParseClient
+    from llamaparse.identity import probe_is_simulator
     from parsegate.doctor.live_check import LiveCheck, max_cost
+    from parsegate.doctor.live_limit import CallLimit
     from parsegate.doctor.live_session import LiveRun
 
     configure_logs(logging.CRITICAL)
@@ -58,17 +63,19 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     if not yes:
         question = f"This check costs at most {cost} at {redact_url(settings.base_url)}. Continue?"
         click.confirm(question, abort=True, err=True)
+    is_simulator = bool(probe_is_simulator(settings.base_url, settings.proxies))
     environment = {
         "parsegate": version("parsegate"),
         "python": platform.python_version(),
-        "provider": REGIONS.get(settings.base_url.rstrip("/"), "a custom address"),
+        "provider": "the simulator" if is_simulator else REGIONS.get(settings.base_url.rstrip("/"), "a custom address"),
         "date": now.date().isoformat(),
     }
     title = "Parsegate {parsegate} (Python {python}): live check of {provider} on {date}".format_map(environment)
     if (proxy := settings.proxies.for_url(settings.base_url)) is not None:
         environment["proxy"] = proxy.variable  # not its address: the report is meant to be shared
         title += f", through the proxy in {proxy.variable}"
-    click.echo(f"{title}\nIt costs at most {cost} at the configured prices.\n", err=as_json)
+    waits = " It waits as needed for PARSEGATE_HOURLY_LIMIT, which can take minutes." if settings.hourly_limit else ""
+    click.echo(f"{title}\nIt costs at most {cost} at the configured prices.{waits}\n", err=as_json)
     findings = []
     api_key = settings.api_key.get_secret_value()
     if settings.public_url is not None and not settings.secret_key:
@@ -77,9 +84,10 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
     with ExitStack() as stack:
         if settings.public_url is not None:
             stack.enter_context(existing_database(settings))
-        client = LlamaParseClient(settings.base_url, api_key, proxies=settings.proxies)
+        limit = CallLimit(settings.hourly_limit or ())
+        client = LlamaParseClient(settings.base_url, api_key, proxies=settings.proxies, permit=limit.permit)
         provider = stack.enter_context(closing(LlamaParseProvider(client, private_hosts=settings.private_hosts)))
-        session = LiveRun(settings, provider, prices, wait_s)
+        session = LiveRun(settings, provider, prices, wait_s, limit)
         for finding in LiveCheck(session).run():
             findings.append(finding)
             if not as_json:
@@ -97,7 +105,7 @@ def live_check(yes: bool, wait_s: float, as_json: bool) -> None:
         click.echo(
             f"\nChecks that differ: {differing} of {len(findings)}. Usage reported: {format_credits_with_unit(billed)}."
         )
-        click.echo("This report contains no keys, links or ids. You can paste it into a bug report.")
+        click.echo(SIMULATOR_NOTE if is_simulator else SHARING_NOTE)
     if differing:
         raise click.exceptions.Exit(1)
 

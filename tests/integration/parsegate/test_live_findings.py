@@ -29,9 +29,9 @@ def run(provider, tmp_path, monkeypatch):
     monkeypatch.setattr("parsegate.cli.commands.live_check.configure_logs", lambda *_: None)
     monkeypatch.setattr("parsegate.cli.commands.doctor.configure_logs", lambda *_: None)
 
-    def invoke(*arguments, url=provider.base_url, key=KEY, what=command):
+    def invoke(*arguments, url=provider.base_url, key=KEY, what=command, **settings):
         environment = {"LLAMA_CLOUD_BASE_URL": url, "LLAMA_CLOUD_API_KEY": key, "PARSEGATE_DAILY_BUDGET_USD": "1"}
-        return CliRunner().invoke(what, arguments, env=environment, catch_exceptions=False)
+        return CliRunner().invoke(what, arguments, env=environment | settings, catch_exceptions=False)
 
     return invoke
 
@@ -292,6 +292,25 @@ def test_rate_limits_are_waited_out(run, provider):
     stats = provider.stats()
     assert stats["answers_429"] > 0
     assert (stats["jobs_created"], stats["files"]) == (6, 0)
+
+
+def test_hourly_limit_is_kept(run, start):
+    provider = start(total_limit="12/1")
+    found = report(run, url=provider.base_url, PARSEGATE_HOURLY_LIMIT="1000/60,12/1")
+    assert differing(found) == []
+    assert provider.stats()["answers_429"] == 0
+
+
+def test_report_says_whether_the_simulator_answered(run, provider):
+    provider.faults(unauthorized=1)
+    assert report(run)["provider"] == "the simulator"
+    assert "ran against the simulator" in run("--yes").stdout
+
+
+def test_another_provider_is_not_called_the_simulator(run, provider, monkeypatch):
+    provider.faults(unauthorized=1)
+    monkeypatch.setattr("llamaparse.identity.SIMULATOR_HEADER", "Not-Sent")
+    assert "simulator" not in run("--yes").output
 
 
 def test_a_job_that_never_ends_is_cancelled(run, provider):
