@@ -1,35 +1,36 @@
 """Latency from the provider finishing a job to the result being stored and published, or returned by the SDK.
 
-Parsegate is notified by webhook; the SDK polls about once a second. Finish times come from the provider's clock.
-Measured with one document at a time, then at half of Parsegate's maximum throughput.
+With webhooks, it is measured with one document at a time, then at half of Parsegate's maximum throughput.
+`bench.polled` has the rows without webhooks. Finish times come from the provider's clock.
 """
 
 from __future__ import annotations
 
-import asyncio
 import json
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from statistics import median
+from statistics import mean, median
 from typing import Final
 from uuid import uuid4
 
 import pika
-from llama_cloud import AsyncLlamaCloud
 
-from bench.kit import Spread, Table, interleaved
+from bench import polled
+from bench.kit import Spread, Table, interleaved, is_full
 from bench.path import PACE, Message, Subject, installed, parse_all
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from llamaparse.simulator.provider.job import Job
 from tests.support.system.servers import Postgres, RabbitMQ
 
-IDLE, LOADED, SDK = "Parsegate, idle", "Parsegate, at half load", "SDK, polling"
+IDLE, LOADED, SDK = "Parsegate with webhooks, idle", "Parsegate with webhooks, at half load", "SDK, jobs of 0.3 s"
 PARSE_S: Final = 0.3
 PAUSE_S: Final = 0.1
 LIMIT_S: Final = 60.0
+TARGET_MEAN_MS: Final = 2000
+TARGET_SLOWEST_MS: Final = 6000
 
 
 def ended_at(simulator: RunningSimulator, is_it: Callable[[Job], bool]) -> float:
@@ -45,7 +46,7 @@ def is_of(document_id: str, job: Job) -> bool:
 
 
 def noted(delays_ms: list[float], measure: Callable[[], Sequence[float]]) -> Mapping[str, float]:
-    """A round's middle delay in milliseconds; all of them are kept, since a round has too few for a p99."""
+    """A round's middle delay in milliseconds; all of them are kept, for the mean and the slowest."""
     found = [delay_s * 1000 for delay_s in measure()]
     delays_ms += found
     return {"p50_ms": median(found), "slowest_ms": max(found)}
@@ -91,23 +92,6 @@ def by_parsegate(
     return delays
 
 
-def by_sdk(simulator: RunningSimulator, folder: Path, count: int) -> list[float]:
-    """Seconds from a job's end to what the SDK's own call returns, in its default settings."""
-
-    async def parse(sdk: AsyncLlamaCloud) -> float:
-        path = folder / f"{uuid4()}.txt"
-        path.write_text(f"Letter {path.stem}\n")
-        file = await sdk.files.create(file=path, purpose="parse")
-        answer = await sdk.parsing.parse(file_id=file.id, tier="fast", version="latest", expand=["text"])
-        return time.monotonic() - ended_at(simulator, lambda job: job.id == answer.job.id)
-
-    async def parse_all() -> list[float]:
-        async with AsyncLlamaCloud(api_key="llx-test", base_url=simulator.base_url) as sdk:
-            return await asyncio.gather(*(parse(sdk) for _ in range(count)))
-
-    return asyncio.run(parse_all())
-
-
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
     """The comparison."""
     documents, count = folder / "documents", max(5, round(6 * seconds))
@@ -126,28 +110,44 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
         subjects: dict[str, Callable[[], Sequence[float]]] = {
             IDLE: partial(ours, count, None),
             LOADED: partial(ours, count, half_load),
-            SDK: partial(by_sdk, simulator, documents, count),
+            SDK: partial(polled.by_sdk, simulator, count),
         }
         every: dict[str, list[float]] = {label: [] for label in subjects}
         measured = {label: partial(noted, every[label], subject) for label, subject in subjects.items()}
-        return table(interleaved(rounds, measured, say), every, half_load)
+        found = interleaved(rounds, measured, say)
+    say("measuring without webhooks")
+    return table(found, every, polled.measure(folder, is_full=is_full(seconds)), half_load)
 
 
 def table(
-    found: Mapping[str, Mapping[str, Sequence[float]]], every: Mapping[str, Sequence[float]], half_load: float
+    found: Mapping[str, Mapping[str, Sequence[float]]],
+    every: Mapping[str, Sequence[float]],
+    without_webhooks: Mapping[str, Sequence[float]],
+    half_load: float,
 ) -> Table:
-    """What it says.
+    """Build the table. All delays are in milliseconds.
 
     Args:
-        every: the delays of all rounds, milliseconds.
+        every: the delays of all rounds.
+        without_webhooks: the delays of the rows that run once.
         half_load: documents a second.
     """
-    middle = {label: Spread.of(each["p50_ms"]) for label, each in found.items()}
-    late = {label: sorted(delays)[len(delays) * 99 // 100] for label, delays in every.items()}
-    rows = [(label, spread.shown(), f"{late[label]:,.0f}") for label, spread in middle.items()]
+    medians = {label: Spread.of(each["p50_ms"]).shown() for label, each in found.items()}
+    medians |= {label: f"{median(delays):,.0f}" for label, delays in without_webhooks.items()}
+    rows = [
+        (label, medians[label], f"{mean(delays):,.0f}", f"{max(delays):,.0f}")
+        for label, delays in {**every, **without_webhooks}.items()
+    ]
+    ours = [delays for label, delays in without_webhooks.items() if label.startswith(polled.PARSEGATE)]
+    worst_mean, slowest = max(map(mean, ours)), max(map(max, ours))
+    summary = {label: {"mean_ms": mean(each), "slowest_ms": max(each)} for label, each in without_webhooks.items()}
     return Table(
         name="latency",
-        columns=("client", "p50 ms", "p99 ms, all rounds"),
+        columns=("client", "p50 ms", "mean ms", "slowest ms"),
         rows=rows,
-        data={"delays": found, "half_load": half_load},
+        data={"delays": found, "half_load": half_load, "without_webhooks": summary},
+        targets=[
+            (f"without webhooks, within 2 s on average: {worst_mean:,.0f} ms", worst_mean <= TARGET_MEAN_MS),
+            (f"and within 6 s at most: {slowest:,.0f} ms", slowest <= TARGET_SLOWEST_MS),
+        ],
     )

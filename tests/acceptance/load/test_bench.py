@@ -19,7 +19,12 @@ EXPECTED_OUTPUT = {
     "webhooks": ["| webhooks/s | p99 ms |"],
     "path": ["| Parsegate |", "| plain Dramatiq, PostgreSQL |"],
     "pace": ["- Reached: no answer of 429: 0", "- Reached: nothing paid twice: 0"],
-    "latency": ["| Parsegate, idle |", "| Parsegate, at half load |", "| SDK, polling |"],
+    "latency": [
+        "| Parsegate with webhooks, idle |",
+        "| Parsegate with webhooks, at half load |",
+        "| Parsegate without webhooks, jobs of 3 s |",
+        "| SDK, jobs of 3 s |",
+    ],
     "scale": ["| 1 worker |", "| 2 gateways |", "jobs in flight cost no thread"],
     "ceilings": [
         "| commits of one row |",

@@ -1,0 +1,103 @@
+"""The rows of the latency benchmark without webhooks: `parsegate up` and the SDK, each with a hundred jobs.
+
+Each duration of a job has its own simulator and server, so that the rows can run at the same time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+from unittest import mock
+from uuid import uuid4
+
+import httpx
+from llama_cloud import AsyncLlamaCloud
+
+from domain.job.polling import FEW_JOBS
+from domain.settings import SIMULATOR_KEY
+from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
+from llamaparse.simulator.provider import jobs as simulated_jobs
+from tests.support.system.processes import Program
+
+PARSEGATE, SDK = "Parsegate without webhooks", "SDK"
+STARTS_S: Final = {3: 110.0, 30: 40.0, 180: 0.0}
+"""When each row begins, by the duration of its jobs: no row sends its documents while another one does, or finishes."""
+QUICK_STARTS_S: Final = {3: 0.0}
+QUICK_JOBS: Final = 4
+SPREAD: Final = 0.05
+"""Of a job's duration. With the simulator's own, the slowest of the long jobs would take twice as long."""
+SUBMIT_PAUSE_S: Final = 0.1
+LIMIT_S: Final = 300.0
+"""How long after the last submission and the usual duration a job may end."""
+
+
+def by_parsegate(http: httpx.Client, simulator: RunningSimulator, count: int, job_s: float) -> list[float]:
+    """Seconds from the end of each provider job until its result is stored."""
+    job_ids = []
+    for _ in range(count):
+        file = ("letter.txt", f"Letter {uuid4()}\n")
+        response = http.post("/v1/documents", files={"file": file}, data={"tier": "fast"})
+        job_ids.append(response.raise_for_status().json()["job_id"])
+        time.sleep(SUBMIT_PAUSE_S)
+    time.sleep(job_s)
+    deadline, stored_at = time.monotonic() + LIMIT_S, {}
+    for job_id in job_ids:
+        while (job := http.get(f"/v1/documents/{job_id}").raise_for_status().json())["state"] != "completed":
+            assert time.monotonic() < deadline, f"{job_id} is {job['state']}"
+            time.sleep(1)
+        stored_at[job_id] = datetime.fromisoformat(job["finished_at"])
+    ended_at = {job.metadata.get("parsegate_job"): job.updated_at for job in list(simulator.simulator.jobs)}
+    return [(stored_at[job_id] - ended_at[job_id]).total_seconds() for job_id in job_ids]
+
+
+def by_sdk(simulator: RunningSimulator, count: int, pause_s: float = 0.0) -> list[float]:
+    """Seconds from the end of each provider job until the SDK's own call returns, in its default settings."""
+
+    async def parse(sdk: AsyncLlamaCloud, number: int) -> float:
+        await asyncio.sleep(number * pause_s)
+        file = await sdk.files.create(file=("letter.txt", f"Letter {uuid4()}\n".encode()), purpose="parse")
+        answer = await sdk.parsing.parse(file_id=file.id, tier="fast", version="latest", expand=["text"])
+        job = simulator.simulator.jobs.find(answer.job.id)
+        assert job is not None
+        assert job.ended_at is not None
+        return time.monotonic() - job.ended_at
+
+    async def parse_all() -> list[float]:
+        async with AsyncLlamaCloud(api_key="llx-test", base_url=simulator.base_url) as sdk:
+            return await asyncio.gather(*(parse(sdk, number) for number in range(count)))
+
+    return asyncio.run(parse_all())
+
+
+def compare(folder: Path, count: int, job_s: int, start_s: float) -> dict[str, list[float]]:
+    """Both clients at once, with jobs of one duration."""
+    time.sleep(start_s)
+    folder.mkdir()
+    with serve(SimulatorSettings(latency_s=job_s)) as simulator:
+        environment = {
+            "LLAMA_CLOUD_BASE_URL": simulator.base_url,
+            "LLAMA_CLOUD_API_KEY": SIMULATOR_KEY,
+            "PARSEGATE_DATA_DIR": str(folder),
+            "PARSEGATE_DAILY_BUDGET_USD": "unlimited",
+        }
+        with Program("up", "--port", "0", folder=folder, environment=environment) as server:
+            url = server.ready_url()
+            headers = {"Authorization": f"Bearer {(folder / 'admin-token').read_text().strip()}"}
+            with httpx.Client(base_url=url, headers=headers, timeout=LIMIT_S) as http, ThreadPoolExecutor() as pool:
+                theirs = pool.submit(by_sdk, simulator, count, SUBMIT_PAUSE_S)
+                ours = by_parsegate(http, simulator, count, job_s)
+                return {f"{PARSEGATE}, jobs of {job_s} s": ours, f"{SDK}, jobs of {job_s} s": theirs.result()}
+
+
+def measure(folder: Path, *, is_full: bool) -> Mapping[str, Sequence[float]]:
+    """The delays of each row, in milliseconds."""
+    count, starts_s = (FEW_JOBS, STARTS_S) if is_full else (QUICK_JOBS, QUICK_STARTS_S)
+    with mock.patch.object(simulated_jobs, "LATENCY_SPREAD", SPREAD), ThreadPoolExecutor() as pool:
+        running = [pool.submit(compare, folder / f"{job_s} s", count, job_s, at) for job_s, at in starts_s.items()]
+        rows = [row for future in running for row in future.result().items()]
+    return {label: [round(delay_s * 1000) for delay_s in delays] for label, delays in rows}
