@@ -25,10 +25,9 @@ from parsegate.cli.parse.price import (
     FileQuote,
     Price,
     Quotes,
-    depends_on_content,
-    estimate_price,
+    distinct_documents,
+    price_with_routing,
     price_without_routing,
-    without_duplicates,
 )
 from parsegate.cli.parse.records import Job, JobPrice
 from parsegate.cli.parse.report import Report, count, format_time
@@ -85,18 +84,18 @@ def quote_lines(
     with report.progress("Pricing"):
         quotes = {} if is_free else _quote_without_routing(server.client, billable, fields)
     earlier = [price for price in continued if price is not None]
-    unpriced = continued.count(None) + (0 if is_free else len(billable) - len(quotes))
-    if quotes:
-        files = without_duplicates(quotes, fields.get("options", {}))
+    files, duplicates = distinct_documents(quotes, fields.get("options", {}))
+    unpriced = continued.count(None) + (0 if is_free else len(billable) - len(files) - duplicates)
+    if files:
         price = _price(server.client, files, fields, sample, dry_run=dry_run)
-        unpriced += len(price.left_out)
-        files = {item: file for item, file in files.items() if item not in price.left_out}
-        yield _describe_price(price, len(quotes) - len(price.left_out), list(files.values()), earlier, sample)
+        yield _describe_price(price, list(files.values()), earlier, sample)
+        if duplicates:
+            yield f"Not counted: {count(duplicates, 'duplicate file')}, at no cost."
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
         bound = "at most" if all(price.is_upper_bound for price in earlier) else "about"
-        yield f"Quote: {_count_earlier(earlier)}, {bound} {format_usd(_earlier_usd(earlier, sample))}."
+        yield f"Quote: {_count_earlier(earlier)}, {bound} {_describe_earlier_usd(earlier, sample)}."
     if unpriced:
         yield (
             f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
@@ -130,10 +129,9 @@ def _is_routed(sample: Mapping[str, Any]) -> bool:
 def _price(
     client: Client, files: Quotes, fields: Mapping[str, Any], sample: Mapping[str, Any], *, dry_run: bool
 ) -> Price:
-    options = fields.get("options", {})
-    if dry_run and (_is_routed(sample) or depends_on_content(files, options)):
+    if dry_run and _is_routed(sample):
         prices = server_prices(client, read_settings(), sample["tier"])
-        return estimate_price(files, sample["tier"], options, prices, is_routed=_is_routed(sample))
+        return price_with_routing(files, sample["tier"], fields.get("options", {}), prices)
     return price_without_routing(files.values(), read_rate(sample))
 
 
@@ -145,20 +143,23 @@ def _earlier_usd(earlier: Sequence[JobPrice], sample: Mapping[str, Any]) -> Deci
     return to_usd(sum(price.amount for price in earlier), read_rate(sample).usd_per_credit)
 
 
+def _describe_earlier_usd(earlier: Sequence[JobPrice], sample: Mapping[str, Any]) -> str:
+    return format_usd(_earlier_usd(earlier, sample)) + (" without routing" if _is_routed(sample) else "")
+
+
 def _describe_price(
-    price: Price, documents: int, files: Sequence[FileQuote], earlier: Sequence[JobPrice], sample: Mapping[str, Any]
+    price: Price, files: Sequence[FileQuote], earlier: Sequence[JobPrice], sample: Mapping[str, Any]
 ) -> str:
     has_guessed_pages = any(file["pages_guessed"] for file in files)
-    is_upper_bound = all(file["is_upper_bound"] for file in files) and not has_guessed_pages and not price.is_estimate
-    is_upper_bound &= all(job.is_upper_bound for job in earlier)
-    earlier_usd = _earlier_usd(earlier, sample)
+    is_upper_bound = all(file["is_upper_bound"] for file in files) and not has_guessed_pages
+    is_upper_bound &= price.local_pages is None and all(job.is_upper_bound for job in earlier)
     pages = f"{'about' if has_guessed_pages else 'up to'} {count(price.pages, 'page')}"
-    amount = f"{'at most' if is_upper_bound else 'about'} {format_usd(price.usd + earlier_usd)}"
+    amount = f"{'at most' if is_upper_bound else 'about'} {format_usd(price.usd + _earlier_usd(earlier, sample))}"
     if _is_routed(sample) and price.local_pages is None:
         amount += " without routing"
-    line = f"Quote: {count(documents, 'document')}, {pages} on {sample['tier']}, {amount}."
+    line = f"Quote: {count(len(files), 'document')}, {pages} on {sample['tier']}, {amount}."
     if earlier:
-        line += f" That includes {format_usd(earlier_usd)} for {_count_earlier(earlier)}."
+        line += f" That includes {_describe_earlier_usd(earlier, sample)} for {_count_earlier(earlier)}."
     notes = {file.get("price_note") for file in files}
     if causes := [cause for note, cause in _COST_CAUSES.items() if note in notes]:
         return f"{line} It can be more for {' and '.join(causes)}."

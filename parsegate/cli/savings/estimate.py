@@ -17,7 +17,7 @@ from domain.settings import Settings
 from parsegate.cli.parse.inputs import Finder, Input
 from parsegate.cli.savings.files import Inventory, count_files
 from parsegate.cli.savings.margins import Observation, total_margin
-from parsegate.cli.savings.pages import LOCAL, SURPLUS, Division, divide_pages
+from parsegate.cli.savings.pages import LOCAL, LOCAL_CELLS, Division, divide_pages
 from parsegate.cli.savings.prices import Saving, price_saving
 from parsegate.cli.savings.readers import Readers
 
@@ -57,7 +57,7 @@ class Estimate:
     def paid_pages(self) -> dict[str, int]:
         """The number of paid pages for each reason, largest first. They add up to the pages that are not local."""
         total = self.division.total()
-        verdicts = {reason: pages for reason, pages in total.items() if reason not in {LOCAL, SURPLUS}}
+        verdicts = {reason: pages for reason, pages in total.items() if reason not in {LOCAL, LOCAL_CELLS}}
         rounded = {reason: int(pages) for reason, pages in verdicts.items()}
         missing = self.total.pages - self.total.local_pages - sum(rounded.values())
         for reason in sorted(verdicts, key=lambda reason: rounded[reason] - verdicts[reason])[: max(missing, 0)]:

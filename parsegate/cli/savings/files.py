@@ -15,9 +15,10 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.documents import PageCount
+from domain.job.duplicates import work_key
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
-from llamaparse.file_names import has_document_extension
+from llamaparse.file_names import has_document_extension, upload_name
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.savings.readers import Readers
 from parsegate_local.pool import ParserInternalError, ParserPool
@@ -52,7 +53,8 @@ class Inventory:
     """What became of each input.
 
     Args:
-        copies: for the name of each file that is identical to an earlier one, that one's name.
+        copies: for the name of each file that is the same work as an earlier one, that one's name.
+        lookalikes: the files with an earlier one's bytes, but not its work. They may be billed, or come from a cache.
         left_out: for the name of each file that cannot be priced, the reason.
         other_types: the files in a folder that were skipped, because neither parser reads their type.
         unread: how many files there was no time for. The weights of `files` make up for them.
@@ -60,6 +62,7 @@ class Inventory:
 
     files: list[CountedFile] = field(default_factory=list)
     copies: dict[str, str] = field(default_factory=dict)
+    lookalikes: set[Input] = field(default_factory=set)
     left_out: dict[str, str] = field(default_factory=dict)
     other_types: Sequence[str] = ()
     unread: int = 0
@@ -74,7 +77,7 @@ def count_files(
     tend to come first, because they have most of the pages.
     """
     inventory = Inventory()
-    sizes = _distinct_sizes(readers, _usable_sizes(inputs, max_bytes, inventory), inventory)
+    sizes = _distinct_sizes(readers, _usable_sizes(inputs, max_bytes, inventory), options, inventory)
     lots = random.Random(0)  # noqa: S311 - the same files get the same answer
     priorities = {item: _importance(size) / (1 - lots.random()) for item, size in sizes.items()}
     ordered = sorted(sizes, key=priorities.__getitem__, reverse=True)
@@ -84,10 +87,18 @@ def count_files(
     for item, size in sizes.items():
         match read.get(item):
             case CountedFile() as file:
-                inventory.files.append(replace(file, weight=max(1.0, threshold / _importance(size))))
+                unrouted = Unrouted.DUPLICATE if item in inventory.lookalikes else file.unrouted
+                inventory.files.append(replace(file, unrouted=unrouted, weight=max(1.0, threshold / _importance(size))))
             case str() as problem:
                 inventory.left_out[item.shown] = problem
     return inventory
+
+
+def name_for_provider(parsers: ParserPool, item: Input) -> str:
+    """Return the name under which a file is uploaded. Its extension decides the type, and so the work."""
+    with suppress(OSError, ParserInternalError), open(item.location, "rb") as content:
+        return upload_name(item.filename, lambda: parsers.detect_extension(content))
+    return item.filename
 
 
 def describe_read_error(error: OSError) -> str:
@@ -123,7 +134,9 @@ def _usable_sizes(inputs: Sequence[Input], max_bytes: int, inventory: Inventory)
     return sizes
 
 
-def _distinct_sizes(readers: Readers, sizes: Mapping[Input, int], inventory: Inventory) -> dict[Input, int]:
+def _distinct_sizes(
+    readers: Readers, sizes: Mapping[Input, int], options: Mapping[str, Any], inventory: Inventory
+) -> dict[Input, int]:
     """Record the copies, and return the sizes of the other files."""
     keys: dict[Input, object] = dict(sizes)
     for fingerprint in (_probe, _digest):
@@ -137,9 +150,12 @@ def _distinct_sizes(readers: Readers, sizes: Mapping[Input, int], inventory: Inv
                     keys[item] = fingerprint(content)
                 advance(1)
     originals: dict[object, Input] = {}
-    for item, key in keys.items():
-        if (original := originals.setdefault(key, item)) is not item:
+    for item, digest in keys.items():
+        work = work_key(str(digest), name_for_provider(readers.parsers, item), "", options, base_url="", tenant=None)
+        if (original := originals.setdefault(work or item, item)) is not item:
             inventory.copies[item.shown] = original.shown
+        elif originals.setdefault(digest, item) is not item:
+            inventory.lookalikes.add(item)
     return {item: size for item, size in sizes.items() if item.shown not in inventory.copies}
 
 
@@ -160,7 +176,7 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> Coun
             count = parsers.count(content, item.filename)
             if count.kind == "pdf" and count.guessed:
                 return _why_unreadable(parsers, content, item.filename)
-            if not has_document_extension(item.filename) and parsers.detect_extension(content) is None:
+            if not has_document_extension(name_for_provider(parsers, item)):
                 return "LlamaParse does not read this type of file."
     except OSError as error:
         return describe_read_error(error)
@@ -169,7 +185,9 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> Coun
         return "Audio and video are billed by the minute, not by the page." if is_media else str(error)
     except ParserInternalError as error:
         return f"Its pages could not be counted: {error}"
-    selected = PageSet.selected_by(options).up_to(count.pages)
+    wanted = PageSet.selected_by(options)
+    # As on the server, a selection beyond an estimated end counts as one page.
+    selected = wanted.up_to(count.pages) or wanted.first(1 if count.guessed else 0)
     if not selected:
         return "It has none of the selected pages."
     return CountedFile(item, count, selected, why_unrouted(count, options))

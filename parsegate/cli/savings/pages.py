@@ -30,12 +30,12 @@ RUN_PAGES: Final = 2
 """Pages are sampled with a neighbour, because a logo is decoration only if another page has it too."""
 
 LOCAL: Final = "local"
-SURPLUS: Final = "surplus"
-"""Estimated pages of a local file beyond those that it has here. They may not exist, so no figure includes them."""
+LOCAL_CELLS: Final = "local_cells"
+"""A local spreadsheet's estimated pages beyond its filled sheets. Their rate is unknown, so no saving counts them."""
 UNCHECKED: Final = "unchecked"
 """Pages that there was no time to sample. They count as paid."""
 Verdicts = Mapping[str, float]
-"""The number of pages that are `LOCAL`, `SURPLUS` or `UNCHECKED`, and of the others by `PageReason` or `Unrouted`."""
+"""The number of pages that are `LOCAL`, `LOCAL_CELLS` or `UNCHECKED`, and the others by `PageReason` or `Unrouted`."""
 
 
 @dataclass(frozen=True)
@@ -122,8 +122,8 @@ def verdicts_of(file: CountedFile, classified: ClassifiedPages) -> Verdicts:
     if (reason := why_not_kept(classified)) is not None:
         return {reason: file.pages}
     if classified.is_whole_file:
-        local = min(classified.saved_pages, file.pages)
-        return {LOCAL: local, SURPLUS: file.pages - local}
+        local = min(classified.saved_pages, file.pages) if file.count.sheets else file.pages
+        return {LOCAL: local, LOCAL_CELLS: file.pages - local}
     verdicts: defaultdict[str, float] = defaultdict(float)
     for page in classified.classes:
         verdicts[LOCAL if page.is_easy else page.reason] += 1
@@ -184,5 +184,5 @@ def _weighted_sum(parts: Iterable[tuple[CountedFile, Verdicts]]) -> Verdicts:
 
 
 def _observe(file: CountedFile, verdicts: Verdicts) -> Observation:
-    pages = sum(verdicts.values()) - verdicts.get(SURPLUS, 0)
+    pages = sum(verdicts.values()) - verdicts.get(LOCAL_CELLS, 0)
     return Observation(pages=pages, local_pages=verdicts.get(LOCAL, 0), weight=file.weight)

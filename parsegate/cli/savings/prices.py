@@ -6,32 +6,42 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 
-from domain.money.amounts import Millicredits, to_usd
+from domain.money.amounts import to_usd
 from domain.money.page_limits import plan_pages
 from domain.money.prices import CreditRate
 from domain.money.pricing import Terms
 from domain.money.savings import lowest_price
 from parsegate.cli.savings.files import CountedFile
-from parsegate.cli.savings.pages import LOCAL, SURPLUS, Verdicts
+from parsegate.cli.savings.pages import LOCAL, LOCAL_CELLS, Verdicts
 
 
 @dataclass(frozen=True)
 class Saving:
-    """The price of some pages at LlamaParse, and how much of it routing saves."""
+    """The price of some pages at LlamaParse and with routing, and how much routing saves, in millicredits.
+
+    Args:
+        saved: less than the difference between the two prices if options make a page's price variable.
+        spreadsheet_extra: how much more than their part of `full` the local spreadsheets can cost at LlamaParse.
+    """
 
     pages: int
     local_pages: int
-    full: Millicredits
-    saved: Millicredits
+    full: int
+    routed: int
+    saved: int
+    spreadsheet_extra: int
     rate: CreditRate
+
+    def usd(self, amount: int) -> Decimal:
+        return to_usd(amount, self.rate.usd_per_credit)
 
     @property
     def full_usd(self) -> Decimal:
-        return to_usd(self.full, self.rate.usd_per_credit)
+        return self.usd(self.full)
 
     @property
     def saved_usd(self) -> Decimal:
-        return to_usd(self.saved, self.rate.usd_per_credit)
+        return self.usd(self.saved)
 
     @property
     def share(self) -> float:
@@ -39,18 +49,21 @@ class Saving:
 
 
 def price_saving(verdicts: Mapping[CountedFile, Verdicts], terms: Terms, rate: CreditRate) -> Saving:
-    """Price the files together. A file whose pages are estimated counts at its expected price, without headroom.
-
-    Local pages count at the lowest price, as in a job's saving.
-    """
-    pages = local_pages = full = saved = 0.0
+    """Price the files together, by the server's estimate. Local pages save the lowest price that they can have."""
+    pages = local_pages = full = routed = saved = spreadsheet_extra = 0.0
     for file, file_verdicts in verdicts.items():
-        local = file_verdicts.get(LOCAL, 0)
         plan = plan_pages(file.count, terms)
-        counted = file.pages - file_verdicts.get(SURPLUS, 0)
-        pages += file.weight * counted
+        local = file_verdicts.get(LOCAL, 0) + file_verdicts.get(LOCAL_CELLS, 0)
+        local_price = round(plan.estimate * local / plan.estimated)
+        paid_price = round(plan.estimate * file.pages / plan.estimated) - local_price
+        lowest = min(local_price, lowest_price(file_verdicts.get(LOCAL, 0), file.count, terms))
+        extra = local_price - lowest if file.count.sheets else 0
+        pages += file.weight * file.pages
         local_pages += file.weight * local
-        local_price = lowest_price(local, file.count, terms)
-        full += file.weight * (local_price + plan.estimate * (counted - local) / plan.estimated)
-        saved += file.weight * local_price
-    return Saving(round(pages), round(local_pages), Millicredits(round(full)), Millicredits(round(saved)), rate)
+        full += file.weight * (paid_price + local_price - extra)
+        routed += file.weight * paid_price
+        saved += file.weight * lowest
+        spreadsheet_extra += file.weight * extra
+    return Saving(
+        round(pages), round(local_pages), round(full), round(routed), round(saved), round(spreadsheet_extra), rate
+    )

@@ -16,12 +16,12 @@ import click
 
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
-from domain.money.amounts import CENT, to_credits
+from domain.money.amounts import CENT, format_usd_estimate, to_credits
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.parse.inputs import OTHER_TYPE
 from parsegate.cli.savings.estimate import Estimate
 from parsegate.cli.savings.files import Inventory
-from parsegate.cli.savings.pages import UNCHECKED, Division
+from parsegate.cli.savings.pages import LOCAL, UNCHECKED, Division
 from parsegate.cli.savings.prices import Saving
 from parsegate.cli.tables import printable
 
@@ -46,6 +46,7 @@ REASONS: Final[Mapping[str, str]] = {
     PageReason.UNKNOWN_CONTENT: "Content of an unknown kind",
     Unrouted.NOT_PDF: "File types that are not routed",
     Unrouted.PROVIDER_OPTION: "An option that needs LlamaParse",
+    Unrouted.DUPLICATE: "Copies that may be billed again",
     UNCHECKED: "Not checked in time",
 }
 
@@ -113,11 +114,12 @@ def _tier_json(tier: str, saving: Saving) -> dict[str, Any]:
         "tier": tier,
         "credits": float(to_credits(saving.full)),
         "usd": float(saving.full_usd),
-        "routed_credits": float(to_credits(saving.full - saving.saved)),
-        "routed_usd": float(saving.full_usd - saving.saved_usd),
+        "routed_credits": float(to_credits(saving.routed)),
+        "routed_usd": float(saving.usd(saving.routed)),
         "saved_credits": float(to_credits(saving.saved)),
         "saved_usd": float(saving.saved_usd),
         "saved_percent": round(100 * saving.share, 1),
+        "spreadsheet_extra_credits": float(to_credits(saving.spreadsheet_extra)),
     }
 
 
@@ -151,11 +153,11 @@ def _price_table(estimate: Estimate) -> Iterator[str]:
 
 
 def round_dollars(estimate: Estimate, saving: Saving) -> tuple[Decimal, Decimal, Decimal]:
-    """Return the price at LlamaParse, the price with routing and the saving, so that they add up as shown."""
+    """Return the price at LlamaParse, the price with routing and the saving, rounded so that their sum holds."""
     step = _dollar_step(estimate)
     full = saving.full_usd.quantize(step, ROUND_HALF_UP)
-    saved = saving.saved_usd.quantize(step, ROUND_HALF_UP)
-    return full, full - saved, saved
+    avoided = saving.usd(saving.full - saving.routed).quantize(step, ROUND_HALF_UP)
+    return full, full - avoided, saving.saved_usd.quantize(step, ROUND_HALF_UP)
 
 
 def _dollar_step(estimate: Estimate) -> Decimal:
@@ -166,9 +168,8 @@ def _dollar_step(estimate: Estimate) -> Decimal:
         return CENT
     if is_sampled:
         return min(CENT, *(Decimal(1).scaleb(saving.full_usd.adjusted() - 1) for saving in savings))  # two digits
-    exponents = (
-        usd.normalize().as_tuple().exponent for saving in savings for usd in (saving.full_usd, saving.saved_usd)
-    )
+    amounts = (saving.usd(amount) for saving in savings for amount in (saving.full, saving.routed, saving.saved))
+    exponents = (usd.normalize().as_tuple().exponent for usd in amounts)
     return min(CENT, Decimal(1).scaleb(min(map(int, exponents))))
 
 
@@ -192,6 +193,19 @@ def describe_sample(estimate: Estimate) -> Iterator[str]:
         )
 
 
+def describe_saving(estimate: Estimate) -> Iterator[str]:
+    """Yield why the real saving, or the one that jobs report, can differ from the one shown."""
+    savings = estimate.savings
+    verdicts = estimate.division.verdicts
+    if any(file.count.guessed and not file.count.sheets and verdicts[file].get(LOCAL) for file in verdicts):
+        yield "A saving on estimated pages can be too high. Jobs count it cautiously, and may report far less."
+    if any(saving.full - saving.routed - saving.saved > 1 for saving in savings.values()):  # 1 is from rounding
+        yield "The options make a page's price variable. The prices count the highest, and the saving the lowest."
+    extras = {tier: saving.usd(saving.spreadsheet_extra) for tier, saving in savings.items()}
+    if more := ", ".join(f"{format_usd_estimate(usd)} more on {tier}" for tier, usd in extras.items() if usd):
+        yield f"Local spreadsheets count at their lowest price. At LlamaParse they can cost about {more}."
+
+
 def _describe_checked_pages(division: Division) -> str:
     if not division.sampled_pages or not division.counted_pages:
         return f"a random sample of {pluralize(division.sampled_pages + division.counted_pages, 'page')}"
@@ -205,6 +219,7 @@ def _method(estimate: Estimate) -> Iterator[str]:
     if guessed := sum(file.count.guessed for file in inventory.files):
         files = "some files" if inventory.unread else pluralize(guessed, "file")
         yield _wrap(f"The pages of {files} are estimated, because only PDFs and images have a fixed number.")
+    yield from map(_wrap, describe_saving(estimate))
 
 
 def _reason_table(estimate: Estimate) -> Iterator[str]:

@@ -13,7 +13,9 @@ import pytest
 from gateway.v1.money import local_pages
 from parsegate.cli.savings import pages
 from parsegate_local.pool import ParserPool
+from tests.support.samples import local_parsing
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.routed_files import paragraph, run, word_file, workbook
 
 ROUTED = ("--routing", "auto")
 PAGE_USD = Decimal("0.00375")
@@ -54,7 +56,8 @@ def test_the_headroom_of_estimated_files_is_not_in_the_price(site):
         shutil.copy(files("parsegate") / "samples" / name, "in")
     (full, routed, saved), _ = quoted(site)
 
-    assert usd("Quote:", parse(site, "--dry-run")) == full
+    unknown_rate = 2 * PAGE_USD - PAGE_USD / 3  # `quote` counts the workbook at 1 credit.
+    assert usd("Quote:", parse(site, "--dry-run")) == full + unknown_rate
     dry_run = parse(site, "--dry-run", *ROUTED)
     assert (usd("Quote:", dry_run), usd("saves", dry_run)) == (routed, saved)
     output = parse(site)
@@ -155,6 +158,79 @@ def test_a_stopped_split_job_is_priced_for_all_of_its_missing_pages(site):
     before = site.billed()
     parse(site, "--split")
     assert usd("Quote:", dry_run) == (site.billed() - before) / 3 * PAGE_USD == 18 * PAGE_USD
+
+
+def long_file(kind):
+    lines = [f"Clause {number} says that the tenant pays {uuid4().hex} each month." for number in range(400)]
+    match kind:
+        case "txt":
+            return "\n".join(lines).encode()
+        case "html":
+            return "".join(f"<p>{line}</p>" for line in lines).encode()
+        case "docx":
+            return word_file(*(paragraph(run(line)) for line in lines))
+        case _:
+            return local_parsing.saved(workbook(*([line, 1, 2, 3, 4, 5] for line in lines)))
+
+
+@pytest.mark.parametrize("kind", ["txt", "html", "docx", "xlsx"])
+def test_a_long_file_has_one_estimate_that_is_near_its_bill(site, kind):
+    Path("in", f"long.{kind}").write_bytes(long_file(kind))
+    [tier] = json.loads(site.run("quote", "in", "--tier", "cost_effective", "--json").output)["tiers"]
+    dry_run = site.run("parse", "in", "-o", "out", "--dry-run")
+    before = site.billed()
+    real_run = site.run("parse", "in", "-o", "out")
+
+    assert dry_run.price >= (site.billed() - before) * 2 / 3 > 0
+    assert dry_run.output.splitlines()[0] == real_run.output.splitlines()[0]
+    assert tier["credits"] + tier["spreadsheet_extra_credits"] == dry_run.price
+
+
+@pytest.mark.parametrize(
+    ("arguments", "documents"),
+    [((), 4), (("--options", json.dumps({"disable_cache": True})), 6), (("--pages", "2"), 4)],
+    ids=["plain", "no cache", "selection"],
+)
+def test_quote_a_dry_run_and_a_real_run_count_and_price_the_same_documents(site, arguments, documents):
+    write("a.pdf", "pT")
+    write(".hidden.pdf", "T")
+    shutil.copy("in/a.pdf", "in/copy.pdf")
+    shutil.copy("in/a.pdf", "in/copy.pdf.bak")
+    text = uuid4().hex.encode()
+    others = {"b.txt": text, "b.md": text, "empty.pdf": b"", "broken.pdf": b"%PDF-1.7", "broken.docx": b"PK\3\4"}
+    for name, content in {**others, "skipped.exe": b"MZ\0\1" * 50, "named.exe": b"MZ\0\2" * 50}.items():
+        Path("in", name).write_bytes(content)
+    arguments = ("in", "in/named.exe", "--tier", "cost_effective", *arguments)
+
+    answer = json.loads(site.run("quote", *arguments, "--json").output)
+    routed, dry_run, real_run = (
+        site.run("parse", *arguments, "-o", "out", *flags) for flags in (("--dry-run", *ROUTED), ("--dry-run",), ())
+    )
+    assert answer["documents"] == documents
+    for outcome in (routed, dry_run, real_run):
+        assert f"Quote: {documents} documents, about {answer['pages']} pages" in outcome.output
+        assert "No quote for 2 documents" in outcome.output
+    assert dry_run.price == real_run.price == answer["tiers"][0]["credits"]
+    assert routed.price == answer["tiers"][0]["routed_credits"]
+
+
+def test_the_same_bytes_under_another_type_save_only_once(site):
+    text = uuid4().hex
+    Path("in/a.txt").write_text(text)
+    Path("in/a.md").write_text(text)
+    (_, _, saving), _ = quoted(site)
+    assert saving == usd("Saved:", parse(site, *ROUTED)) == PAGE_USD
+
+
+def test_a_resumed_routed_run_says_that_its_price_is_without_routing(site):
+    write("a.pdf", "pTT")
+    write("b.pdf", "pTT")
+    with site.budget(6):
+        assert site.run("parse", "in", "-o", "out", *ROUTED).status == 1
+        write("new.pdf", "p")
+        assert re.search(r"without routing for 1 unfinished job", parse(site, *ROUTED, "--dry-run"))
+        Path("in/new.pdf").unlink()
+    assert re.search(r"Quote: 1 unfinished job.* without routing", parse(site, *ROUTED))
 
 
 def test_no_rejection_is_announced_for_a_file_that_fits_the_budget_with_routing(site):

@@ -17,7 +17,9 @@ from parsegate.cli.savings import estimate, pages
 from parsegate.cli.savings.readers import Readers
 from parsegate.cli.savings.report import REASONS
 from tests.support.samples.documents import new_pdf
+from tests.support.samples.local_parsing import saved
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.routed_files import workbook
 
 
 @pytest.fixture(autouse=True)
@@ -39,6 +41,12 @@ def run(*arguments, status=0):
 
 def quote(*arguments, status=0):
     return json.loads(run("quote", *arguments, "--json", status=status))
+
+
+def prices(answer):
+    """The credits at LlamaParse, with routing and saved, on the only tier."""
+    [tier] = answer["tiers"]
+    return tier["credits"], tier["routed_credits"], tier["saved_credits"]
 
 
 def protected_pdf():
@@ -81,13 +89,33 @@ def test_copies_are_no_saving_and_files_without_a_price_are_named():
     assert len(set(reasons.values())) == len(unusable) - 1, "only the two skipped types share a reason"
 
 
-def test_a_file_that_stays_local_counts_at_the_lower_figure_in_both_prices():
+def test_a_file_that_stays_local_counts_at_its_estimated_pages():
     Path("texts").mkdir()
     Path("texts/long.txt").write_text("A line of a note that is estimated at ten pages.\n" * 500)
     Path("texts/page.html").write_text("<p>The rent</p><script>more()</script>")
     answer = quote("texts", "--tier", "agentic")
-    assert (answer["pages"], answer["local_pages"], answer["paid_reasons"]) == (2, 1, {"script": 1})
-    assert [(tier["routed_credits"], tier["saved_credits"]) for tier in answer["tiers"]] == [(10, 10)]
+    assert (answer["pages"], answer["local_pages"], answer["paid_reasons"]) == (11, 10, {"script": 1})
+    assert prices(answer) == (110, 10, 100)
+    assert "can be too high" in run("quote", "texts")
+    assert "can be too high" not in run("quote", "in")
+
+
+def test_a_local_spreadsheet_counts_at_its_lowest_price_and_the_rest_is_named():
+    Path("sheets").mkdir()
+    book = workbook(["Region", "Sales"], *(["North", number] for number in range(1200)))
+    book.create_sheet("Empty")
+    Path("sheets/big.xlsx").write_bytes(saved(book))
+    answer = quote("sheets", "--tier", "agentic")
+    assert (answer["pages"], answer["local_pages"], prices(answer)) == (5, 5, (1, 0, 1))
+    assert answer["tiers"][0]["spreadsheet_extra_credits"] == 49
+    assert "$0.07 more on agentic" in run("quote", "sheets")
+
+
+def test_a_variable_price_counts_at_its_highest_in_the_prices_and_its_lowest_in_the_saving():
+    options = json.dumps({"processing_options": {"cost_optimizer": {"enable": True}}})
+    arguments = ("in", "--tier", "agentic", "--options", options)
+    assert prices(quote(*arguments)) == (60, 20, 12)
+    assert re.search(r"agentic +\$0\.090* +\$0\.030* +\$0\.018 ", run("quote", *arguments))
 
 
 def test_a_named_file_without_a_price_fails_the_command():
@@ -158,4 +186,4 @@ def test_a_dry_run_of_compare_needs_no_key_and_no_report():
 
 def test_every_reason_to_pay_for_a_page_has_words():
     paid = {reason for reason in PageReason if not PageClass(1, reason).is_easy}
-    assert paid | set(Unrouted) - {Unrouted.DUPLICATE} <= REASONS.keys()
+    assert paid | set(Unrouted) <= REASONS.keys()
