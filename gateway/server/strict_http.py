@@ -7,7 +7,7 @@
 - Headers, trailers and chunk metadata have a size limit, which uvicorn and its parser lack.
 - Pipelined requests are limited in number and size, because uvicorn buffers them all.
 - An offer to `Upgrade` is ignored. Nothing after that request is read, because a proxy may no longer check it.
-- A connection that ends with a response stays open for the rest of the request's body.
+- A connection that ends with a response stays open for the rest of an authenticated body.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from uuid import uuid4
 import httptools
 import structlog
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
+from gateway.http.middleware import MAX_DRAINED_BYTES
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
 
@@ -52,6 +54,7 @@ class StrictProtocol(HttpToolsProtocol):
 
     _in_body = False
     _stopped_reading = False
+    _offered_upgrade = False
     _closes_after_body = False
     _unparsed_bytes = 0
     """Bytes received since the last complete head, body chunk or request."""
@@ -147,6 +150,7 @@ class StrictProtocol(HttpToolsProtocol):
         The parser has ended the request at its head, but the application has not seen that yet. A second parser gets
         only the headers that frame the body, so it applies the usual checks. It has no callback that starts a request.
         """
+        self._offered_upgrade = True
         self._in_body = self.cycle.more_body = True
         self.cycle.message_event.clear()
         self.cycle.keep_alive = False
@@ -174,7 +178,9 @@ class StrictProtocol(HttpToolsProtocol):
         """Keep uvicorn from closing while the body arrives. That would reset the connection, and lose the response."""
 
         def close() -> None:
-            if self._in_body and self.cycle.response_complete:
+            # A client that only offered an upgrade did not ask to close, so it gets the time that others get.
+            may_finish = MAX_DRAINED_BYTES in self.scope or self._offered_upgrade
+            if may_finish and self._in_body and self.cycle.response_complete:
                 self._closes_after_body = True
             else:
                 self.transport.close()

@@ -140,14 +140,19 @@ def test_a_last_request_is_closed_at_the_end_of_its_refused_body(start):
     "head",
     [
         POST + LONGEST,
-        *(start + LONGEST for start in LAST_REQUESTS.values()),
+        LAST_REQUESTS["upgrade offer"] + LONGEST,
         POST + TOKEN + b"\r\n" + POST + LONGEST,
         POST + TOKEN + b"Content-Length: %d\r\n\r\n" % (MAX_BYTES + 1),
     ],
-    ids=["stranger", *LAST_REQUESTS, "stranger after a token", "too large"],
+    ids=["stranger", "upgrade offer", "stranger after a token", "too large"],
 )
 def test_other_refused_bodies_get_only_the_drain_time(head):
     assert refused(head, [SECOND] * 30)[0] == 6
+
+
+@pytest.mark.parametrize("start", ["close", "HTTP/1.0"])
+def test_a_stranger_that_asked_to_close_gets_no_time_after_its_refusal(start):
+    assert refused(LAST_REQUESTS[start] + LONGEST, [SECOND] * 30)[0] == 0
 
 
 @pytest.mark.parametrize("pieces", [[b"x"] * 30, [SECOND * 20] + [b""] * 30], ids=["slow", "silent"])
