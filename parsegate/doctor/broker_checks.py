@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
@@ -28,6 +29,18 @@ TIMEOUT_S: Final = 5.0
 MIN_VERSION: Final = (3, 10)
 """The first version whose quorum queues dead-letter at least once, reject when full and accept policies."""
 _ALL_QUEUES: Final = (*QUEUES, *(f"{name}.XQ" for name in QUEUES))
+_ANY_QUEUE: Final = f"({'|'.join(QUEUES)})"
+POLICIES: Final = {
+    "work-is-refused-when-a-queue-is-full": (
+        rf"^{_ANY_QUEUE}(\.DQ)?$",
+        '{"max-length": 1000000, "max-length-bytes": 1073741824, "overflow": "reject-publish"}',
+    ),
+    "dead-letters-are-never-deleted": (
+        rf"^{_ANY_QUEUE}\.XQ$",
+        '{"overflow": "reject-publish", "delivery-limit": 2147483647}',
+    ),
+}
+"""The pattern and definition of each policy in definitions.json, which is not installed with the package."""
 
 
 def check_broker(url: str) -> str:
@@ -111,10 +124,22 @@ def check_policies(management_url: str, amqp_url: str) -> str:
         policies = {queue["name"]: queue.get("policy") for queue in response.json()}
     except (ValueError, TypeError, KeyError, AttributeError):
         raise BadSetting(f"{display_url} is not RabbitMQ's management API. Check --management.") from None
-    if without_policy := [name for name in _ALL_QUEUES if not policies.get(name)]:
-        message = "These queues have no policy and can fill the disk"
-        raise BadSetting(f"{message}: {', '.join(without_policy)}. Import definitions.json; see docs/deploy.md.")
+    if without_policy := [name for name in _ALL_QUEUES if name in policies and not policies[name]]:
+        message = f"These queues have no policy and can fill the disk: {', '.join(without_policy)}."
+        commands = _policy_commands(without_policy, vhost=unquote(broker.path[1:]))
+        raise BadSetting(f"{message} Run `{commands}`, or enter these values under Admin > Policies.")
+    if not policies.keys() >= set(_ALL_QUEUES):
+        return "not checked; a gateway or worker must create the queues first"
     return f"every queue has a policy: {', '.join(sorted({str(policies[name]) for name in _ALL_QUEUES}))}"
+
+
+def _policy_commands(queues: list[str], vhost: str) -> str:
+    """The commands that add the policies of these queues. Importing definitions.json would also clear passwords."""
+    return " && ".join(
+        shlex.join(["rabbitmqctl", "set_policy", "-p", vhost, "--apply-to", "queues", name, pattern, definition])
+        for name, (pattern, definition) in POLICIES.items()
+        if any(re.match(pattern, queue) for queue in queues)
+    )
 
 
 def _check_version(connection: Any) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import secrets
+import shlex
 import textwrap
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -195,8 +196,12 @@ def test_the_doctor_sees_rights_and_policies(rabbit: NodeWithUsers) -> None:
     try:
         until(lambda: httpx.get(f"{policies}/{name}").status_code == 404, what="it is gone")
         # The management API updates each queue separately.
-        with pytest.raises(BadSetting, match=r"\.XQ"):
+        with pytest.raises(BadSetting, match=r"\.XQ") as missing:
             until(lambda: check_policies(pages, rabbit.node.url) == "", what="the doctor sees it")
+        command = str(missing.value).split("`")[1]
+        rabbit.node.control(*shlex.split(command.removeprefix("rabbitmqctl")))
+        assert httpx.get(f"{policies}/{name}").json() == policy
+        assert can_connect(rabbit.url("admin"))
     finally:
         httpx.put(f"{policies}/{name}", json=policy).raise_for_status()
 

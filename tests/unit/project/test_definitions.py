@@ -12,6 +12,7 @@ import pytest
 
 from domain.wire.messages import DELIVERY_LIMIT, EVENTS_EXCHANGE, MAX_BODY_BYTES, QUEUES, SUBMIT_EXCHANGE, declarations
 from models.admin.dead_letters import LOCK_QUEUE
+from parsegate.doctor.broker_checks import POLICIES
 
 ROOT = Path(__file__).parents[3]
 DEFINITIONS: Final[dict[str, list[dict[str, Any]]]] = json.loads((ROOT / "definitions.json").read_text())
@@ -132,3 +133,8 @@ def test_max_message_size_allows_reencoded_dead_letters() -> None:
     found = re.search(r"^max_message_size = (\d+)$", (ROOT / "rabbitmq.conf").read_text(), re.MULTILINE)
     assert found is not None
     assert 3 * MAX_BODY_BYTES <= int(found[1]) <= 4 * MAX_BODY_BYTES
+
+
+def test_doctor_advises_the_shipped_policies() -> None:
+    shipped = {policy["name"]: (policy["pattern"], policy["definition"]) for policy in DEFINITIONS["policies"]}
+    assert {name: (pattern, json.loads(definition)) for name, (pattern, definition) in POLICIES.items()} == shipped
