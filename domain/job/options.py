@@ -9,7 +9,7 @@ bill would break the budget.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, get_args
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, WithJsonSchema
 from pydantic_core import ErrorDetails
@@ -302,6 +302,18 @@ def normalize_options(options: Mapping[str, Any]) -> dict[str, Any] | None:
         return _Options.model_validate(dict(options)).model_dump(exclude_none=True)
     except ValidationError:
         return None
+
+
+def restore_empty_sections(options: Any, section: type[_Section] = _Options) -> Any:
+    """A copy of unchecked options with `{}` for each section that is `[]`, as PHP writes an empty object."""
+    if not isinstance(options, dict):
+        return {} if options == [] else options
+    restored = dict(options)
+    for name in options.keys() & section.model_fields.keys():
+        for kind in get_args(section.model_fields[name].annotation):
+            if isinstance(kind, type) and issubclass(kind, _Section):
+                restored[name] = restore_empty_sections(options[name], kind)
+    return restored
 
 
 def check_tier(tier: str, tiers: Collection[str]) -> None:

@@ -17,6 +17,7 @@ from uuid import UUID, uuid4
 from pydantic import BaseModel, ConfigDict, StringConstraints, ValidationError
 
 from domain.errors import RequestRejected
+from domain.job.options import restore_empty_sections
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission
 from domain.ratelimit.policy import EndpointGroup
@@ -253,7 +254,7 @@ def validate_message(body: bytes, queue: str, exchange: str = "") -> Message:
     Raises:
         MessageRefused: the message is invalid.
     """
-    fields = _decode(body)
+    fields = normalize_fields(_decode(body))
     queue = queue.removesuffix(".DQ")
     # The exchange cannot decide this: a replayed dead letter arrives through the default one.
     if queue == ACTORS["submit_document"].queue and ENVELOPE_FIELDS.isdisjoint(fields):
@@ -312,7 +313,7 @@ def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -
     if not isinstance(kwargs, dict):
         raise MessageRefused("kwargs must be an object")
     try:
-        payload = spec.payload.model_validate(kwargs)
+        payload = read_submission(kwargs) if spec.payload is Submission else spec.payload.model_validate(kwargs)
     except ValidationError as error:
         raise MessageRefused(describe_validation_error(error)) from None
     if isinstance(payload, Submission) and payload.source is None:
@@ -323,6 +324,21 @@ def check_payload(spec: ActorSpec, kwargs: object, *, prefix: str = "kwargs.") -
         return payload.model_dump(mode="json", exclude_unset=True)
     except (ValueError, RecursionError, OverflowError) as error:
         raise MessageRefused(f"kwargs cannot be serialized as JSON: {type(error).__name__}") from None
+
+
+def read_submission(fields: Mapping[str, Any]) -> Submission:
+    """Build a submission from the JSON values of a request or a message. Raises `ValidationError`."""
+    return Submission.model_validate(normalize_fields(fields))
+
+
+def normalize_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Drop the nulls that Go and Java write for unset fields, and read PHP's `[]` as an empty object."""
+    values = {name: value for name, value in fields.items() if value is not None}
+    if "options" in values:
+        values["options"] = restore_empty_sections(values["options"])
+    if values.get("metadata") == []:
+        values["metadata"] = {}
+    return values
 
 
 def describe_validation_error(error: ValidationError) -> str:

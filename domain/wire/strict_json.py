@@ -23,7 +23,7 @@ def parse_json(body: bytes | str) -> Any:
     """Parse JSON that is safe to store and forward.
 
     Rejects NaN, infinity, integers beyond 64 bits, NUL, unpaired surrogates, more than 64 levels of nesting, duplicate
-    keys (parsers disagree on which wins), a byte order mark, and encodings other than UTF-8.
+    keys (parsers disagree on which wins), and encodings other than UTF-8. Ignores a byte order mark (RFC 8259, 8.1).
 
     Raises:
         ValueError: the body is not JSON or breaks one of these rules.
@@ -31,7 +31,7 @@ def parse_json(body: bytes | str) -> Any:
     try:
         # `json.loads` would guess the encoding of bytes.
         text = body if isinstance(body, str) else body.decode()
-        value = _DECODER.decode(text)
+        value = _DECODER.decode(text.removeprefix("\ufeff"))
     except RecursionError:
         raise ValueError("it is nested too deeply") from None
     except UnicodeDecodeError:

@@ -17,7 +17,7 @@ from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission, UrlText
 from domain.money.pricing import check_options
 from domain.settings import Settings
-from domain.wire.messages import describe_validation_error
+from domain.wire.messages import describe_validation_error, normalize_fields, read_submission
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, parse_json, parse_json_body
 from gateway.http.idempotency import derived_id
@@ -122,7 +122,7 @@ class SubmissionValidator:
             RequestRejected: a field is unknown or invalid, or the query has one that would change the price.
             Problem: 403, the token may not use this tenant, user or mode.
         """
-        values = {name: value for name, value in fields.items() if value is not None}
+        values = normalize_fields(fields)
         unknown = sorted(set(values) - FIELDS - {"source_url"})
         if unknown:
             raise RequestRejected(f"Unknown field {unknown[0][:80]!r}. Valid fields: {', '.join(sorted(FIELDS))}.")
@@ -138,7 +138,7 @@ class SubmissionValidator:
         if "source_url" in values:
             values["source"] = values.pop("source_url")
         try:
-            submission = Submission.model_validate(values).with_default_routing(self._settings.routing)
+            submission = read_submission(values).with_default_routing(self._settings.routing)
         except ValidationError as error:
             raise RequestRejected(describe_validation_error(error)) from None
         if bearer.user_id not in (None, submission.user_uuid):

@@ -79,7 +79,7 @@ def test_invalid_messages_are_dead_lettered_without_blocking_others(system: Inst
     good = json.loads(submit_message(document, "fast", uuid4()))
     wrong = [
         b"not json",
-        json.dumps(good | {"options": None}).encode(),
+        json.dumps(good | {"options": 7}).encode(),
         json.dumps(good | {"actor_name": "start_parse"}).encode(),
         json.dumps(good | {"queue_name": "nowhere"}).encode(),
         json.dumps(good | {"kwargs": {"document_id": "", "source": "x"}}).encode(),

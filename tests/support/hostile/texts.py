@@ -207,7 +207,6 @@ _JSON: Final[dict[str, bytes]] = {
     "overlong UTF-8": b'{"a": "\xc0\xaf"}',
     "a surrogate in UTF-8": b'{"a": "\xed\xa0\x80"}',
     "Latin-1": '{"a": "é"}'.encode("latin-1"),
-    "a BOM": b'\xef\xbb\xbf{"mode": "mock"}',
     "UTF-16 with a BOM": '{"mode": "mock"}'.encode("utf-16"),
     "UTF-16": '{"mode": "mock"}'.encode("utf-16-le"),
     "UTF-32": '{"mode": "mock"}'.encode("utf-32"),

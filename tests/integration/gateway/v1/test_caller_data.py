@@ -9,8 +9,9 @@ from click.testing import CliRunner
 
 from actors.recovery.dead_letters import fail_dead_submission
 from domain.ids import internal_id
+from domain.job.submission import Submission
 from domain.wire.dead_letters import DeadLetter
-from domain.wire.messages import Message
+from domain.wire.messages import Message, validate_message
 from domain.wire.signatures import signature_003
 from gateway.v1.admin.dead_letters import LetterSummary, estimate_replay
 from models.admin.tokens import TokenScope, create_token
@@ -237,3 +238,18 @@ def test_003_webhook_may_name_the_document_by_either_id(gateway, pdf):
         headers = {"X-Webhook-Signature": signature_003(SECRET_003, body)}
         response = gateway.http.post("/api/v1/webhooks/llamaparse", content=body, headers=headers)
         assert (response.status_code, "Inv 7" in response.text) == (status, False)
+
+
+@pytest.mark.parametrize("start", [b"", b"\xef\xbb\xbf"], ids=["plain", "byte order mark"])
+@pytest.mark.parametrize("empty", [None, []], ids=["null", "PHP"])
+def test_request_and_message_read_empty_fields_alike(gateway, start, empty):
+    url, fields = "https://example.org/a.pdf", {"document_id": "a", "options": empty, "metadata": empty, "tags": empty}
+    http, headers = gateway.client(), {"Content-Type": "application/json"}
+    request = fields | {"source_url": url}
+    batch = {"documents": [request | {"document_id": "b"}], "options": empty, "metadata": empty}
+    for path, body in (("/v1/documents", request), ("/v1/batches", batch)):
+        http.post(path, content=start + json.dumps(body).encode(), headers=headers).raise_for_status()
+    message = validate_message(start + json.dumps(fields | {"source": url}).encode(), "submit")
+    fingerprint = Submission(document_id="a", source=url).fingerprint()
+    assert Submission.model_validate(message.kwargs).fingerprint() == fingerprint
+    assert [job.document.request_sha256 for job in Job.select()] == [fingerprint] * 2

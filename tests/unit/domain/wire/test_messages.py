@@ -71,7 +71,7 @@ ARGUMENTS = {"document_id": DOCUMENT, "source": "file:///a"}
 @pytest.mark.parametrize(
     ("changes", "named"),
     [
-        *[({"options": options}, ["options"]) for options in (None, [1])],
+        *[({"options": options}, ["options"]) for options in ("", [1])],
         *[
             ({"actor_name": name}, ["actor_name", repr(name), "'submit'"])
             for name in ("start_parse", "os.system", None, ["submit_document"])
@@ -86,7 +86,7 @@ ARGUMENTS = {"document_id": DOCUMENT, "source": "file:///a"}
         ({"kwargs": ARGUMENTS | {"shell": "rm"}}, ["shell"]),
         ({"kwargs": ARGUMENTS | {"priority": 1e9}}, ["priority"]),
         ({"kwargs": ARGUMENTS | {"tags": ["a", ""]}}, ["tags.1"]),
-        *[({"message_id": value}, ["message_id", "200"]) for value in (7, None, "x" * 201)],
+        *[({"message_id": value}, ["message_id", "200"]) for value in (7, "x" * 201)],
         *[({"message_timestamp": value}, ["message_timestamp"]) for value in ("now", True, 1.5)],
     ],
 )

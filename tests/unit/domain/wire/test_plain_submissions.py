@@ -51,3 +51,22 @@ def test_other_queues_refuse_a_body_without_an_envelope(queue):
 def test_invalid_plain_submission_is_refused_by_the_name_of_its_field(changes, field):
     with pytest.raises(MessageRefused, match=f"^{field}"):
         validate_message(body(**changes), "submit", SUBMIT_EXCHANGE)
+
+
+@pytest.mark.parametrize("empty", [None, []])
+def test_envelope_may_have_null_or_an_empty_list_for_what_is_empty(empty):
+    envelope = {"queue_name": "submit", "actor_name": "submit_document", "args": empty, "options": empty}
+    sent = envelope | {"message_id": None, "message_timestamp": None, "kwargs": FIELDS | {"tags": None}}
+    assert validate_message(json.dumps(sent).encode(), "submit").kwargs == FIELDS
+
+
+def test_empty_list_becomes_an_object_only_where_an_option_is_one():
+    options = {"page_ranges": [], "output_options": {"markdown": {"tables": []}, "images_to_save": []}}
+    read = {"page_ranges": {}, "output_options": {"markdown": {"tables": {}}, "images_to_save": []}}
+    assert validate_message(body(options=options), "submit").kwargs["options"] == read
+
+
+@pytest.mark.parametrize("field", FIELDS)
+def test_required_field_may_not_be_null(field):
+    with pytest.raises(MessageRefused, match=f"^{field}.* required"):
+        validate_message(json.dumps(FIELDS | {field: None}).encode(), "submit")

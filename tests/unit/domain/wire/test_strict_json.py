@@ -23,7 +23,7 @@ def nested(levels: int) -> str:
         ("[1,", "character 3"),
         (b"\xff", "UTF-8"),
         ('"a"'.encode("utf-16"), "UTF-8"),
-        (b"\xef\xbb\xbf{}", "character 0"),
+        (b"\xef\xbb\xbf" * 2 + b"{}", "character 0"),
         (nested(MAX_DEPTH + 1), "nested"),
         (nested(100_000), "nested"),
         ('{"a": 1, "a": 2}', "object"),
