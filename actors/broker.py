@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from copy import copy
+from functools import partial
 from itertools import chain, islice
 from random import Random
 from typing import Any, Final
@@ -28,7 +29,7 @@ from actors.consumer_status import ConsumerStatus
 from domain.backoff import backoff_s
 from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
 from domain.errors import EventQueueFull, StoreUnavailable
-from domain.wire.dead_letters import DATA_HEADER, REASON_HEADER, string_headers
+from domain.wire.dead_letters import DATA_HEADER, REASON_HEADER, DeadLetter, read_dead_letter, string_headers
 from domain.wire.messages import (
     EVENTS_EXCHANGE,
     MAX_BODY_BYTES,
@@ -60,7 +61,8 @@ class _ConnectAttempts(threading.local):
 class RabbitBroker(RabbitmqBroker):
     """The RabbitMQ broker. Creating it does no I/O; call `connect_to` before first use.
 
-    `stopping` is set at shutdown to interrupt reconnect backoffs.
+    `stopping` is set at shutdown to interrupt reconnect backoffs. `on_dead_letter` is called with each message
+    that a consumer has dead-lettered.
 
     Args:
         labels_of: returns informational headers (correlation id, tenant) for a message's kwargs.
@@ -73,6 +75,7 @@ class RabbitBroker(RabbitmqBroker):
         self._labels_of = labels_of
         self._pool = ChannelPool(lambda: self.parameters)
         self.stopping = threading.Event()
+        self.on_dead_letter: Callable[[DeadLetter], None] = lambda letter: None
         self.consumer_status = ConsumerStatus()
         self._connect_attempts = _ConnectAttempts()
         self._random = Random()  # noqa: S311 - scatters waits, guards nothing
@@ -168,11 +171,12 @@ class RabbitBroker(RabbitmqBroker):
             message_id=event_id,
         )
 
-    def dead_letter(self, queue: str, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
+    def dead_letter(self, queue: str, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> DeadLetter:
         """Publish a message to a queue's dead letters. Raises `StoreUnavailable` unless RabbitMQ confirms it."""
         kept = {name: value for name, value in string_headers(headers or {}).items() if not name.startswith("x-death")}
         headers_with_reason = {**kept, REASON_HEADER: reason[:1000], DATA_HEADER: open_data_set().value}
         self.publish("", f"{queue}.XQ", body, headers_with_reason, timestamp=int(time.time()))
+        return read_dead_letter(queue, body, headers_with_reason)
 
     def publish(
         self, exchange: str, routing_key: str, body: bytes, headers: Mapping[str, Any], **properties: Any
@@ -307,8 +311,8 @@ class ValidatingConsumer(_RabbitmqConsumer):
         except MessageRefused as error:
             log.warning("message rejected", queue=self.queue_name, reason=str(error))
             # Truncate oversized bodies: dead-letter queues have no size limit.
-            self._dead_letter(body[:MAX_BODY_BYTES], properties.headers, str(error))
-            self.channel.basic_ack(method.delivery_tag)
+            acknowledge = partial(self.channel.basic_ack, method.delivery_tag)
+            self._dead_letter(body[:MAX_BODY_BYTES], properties.headers, str(error), acknowledge)
             return None
         self.known_tags.add(method.delivery_tag)
         return DeliveredMessage(
@@ -326,8 +330,7 @@ class ValidatingConsumer(_RabbitmqConsumer):
         if not isinstance(message, DeliveredMessage) or not self._is_unacked(message):
             return
         if not message.requeue:
-            self._dead_letter(message.encode(), message.headers, message.reason)
-            self.ack(message)
+            self._dead_letter(message.encode(), message.headers, message.reason, partial(self.ack, message))
             return
         tag = self._pop_tag(message)
         if tag is not None:
@@ -350,11 +353,15 @@ class ValidatingConsumer(_RabbitmqConsumer):
             # RabbitMQ requeued the message when the connection closed.
             log.info("connection closed before the message was acknowledged", queue=self.queue_name)
 
-    def _dead_letter(self, body: bytes, headers: Mapping[str, Any] | None, reason: str) -> None:
+    def _dead_letter(
+        self, body: bytes, headers: Mapping[str, Any] | None, reason: str, ack: Callable[[], None]
+    ) -> None:
         try:
-            self.broker.dead_letter(self.queue_name.removesuffix(".DQ"), body, headers, reason)
+            letter = self.broker.dead_letter(self.queue_name.removesuffix(".DQ"), body, headers, reason)
         except StoreUnavailable as error:
             raise ConnectionClosed(error) from None  # type: ignore[no-untyped-call]
+        ack()  # first, so that a slow database cannot cause a second dead letter
+        self.broker.on_dead_letter(letter)
 
 
 class EmbeddedBroker(StubBroker):

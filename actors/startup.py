@@ -23,6 +23,7 @@ from actors.broker import WORKER_CONNECTION, EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
 from actors.data_set import ProviderOfOpenData, open_shared_data
 from actors.permits import limited_call
+from actors.recovery.dead_letters import report_dead_letter
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
 from domain.ratelimit.policy import configured_limits
@@ -211,6 +212,7 @@ class Startup(Middleware):
         broker.connect_to(url, connection_name)
         wait_for(f"RabbitMQ at {display_address(url)}", broker.declare_topology, settings.start_wait_seconds)
         self._context = build_context(settings, broker)
+        broker.on_dead_letter = partial(report_dead_letter, self._context)
         return self._context
 
     def after_process_boot(self, broker: Broker) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from threading import Event
 from typing import Final
@@ -14,22 +15,24 @@ from actors.transitions import apply
 from domain.errors import Permanent, RequestConflict, StoreUnavailable
 from domain.job.events import Failed
 from domain.job.submission import Submission
-from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter, read_malformed
+from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION, DeadLetter, read_refused
 from domain.wire.messages import MessageRefused, validate_message
 from models.admin.dead_letters import open_dead_letters
-from models.db.database import transaction
+from models.db.database import close_connection, transaction
 from models.jobs import records
 from models.jobs.corrections import Corrects
 from models.leases import LEASE
+from models.tables import Job
 
 INITIATOR: Final = "dead letters"
 INTERVAL_S: Final = 60.0
 RESCAN_AFTER: Final = timedelta(minutes=5)
 """While the count is unchanged, the queue is reread only this often: other letters may have replaced the old ones."""
+TIMESTAMP_PRECISION: Final = timedelta(seconds=1)
 
 
 class DeadLetterMonitor:
-    """Scans the dead letters of the `submit` queue without removing them."""
+    """Scans the dead letters of the `submit` queue, without removing them, for those that no worker reported."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -67,25 +70,51 @@ class DeadLetterMonitor:
             self._last_count, self._rescan_at = count, now + RESCAN_AFTER
 
 
+def report_dead_letter(context: Context, letter: DeadLetter) -> None:
+    """Notify the sender of a submission that this worker has just dead-lettered. If that fails, the monitor does it."""
+    if letter.queue != "submit":
+        return
+    try:
+        fail_dead_submission(context, replace(letter, at=context.clock()))
+    except (StoreUnavailable, DatabaseError, ValueError) as error:
+        log.warning("could not report a dead letter, the scheduler will retry", error=repr(error))
+    finally:
+        close_connection()  # A consumer's thread has no other use for it.
+
+
 def fail_dead_submission(context: Context, letter: DeadLetter) -> bool:
     """Record a dead-lettered submission as a failed job and notify its sender. Return False if none was created."""
+    if records.find_document(letter.placeholder_id) is not None:
+        return False
     try:
         message = validate_message(letter.body, letter.queue)
     except MessageRefused as refusal:
-        malformed = read_malformed(letter, refusal)
-        # The sender has since resubmitted or deleted the document, so reporting a failure would mislead.
-        if malformed.document_id is not None and records.latest_job(malformed.document_id) is not None:
-            return False
-        error = Permanent(malformed.message, reason=MALFORMED_SUBMISSION)
-        return _fail(context, malformed.placeholder, error, letter.placeholder_id)
-    # Only the reason code is shown to the sender: the error text may contain paths and values.
-    kind = letter.reason.partition(":")[0]
-    # A conflicting message has another submission's id, even if a restored database does not know that one yet.
-    if message.actor_name != "submit_document" or kind == RequestConflict.reason:
+        return _fail_refused(context, letter, MALFORMED_SUBMISSION, str(refusal))
+    if message.actor_name != "submit_document":
         return False
+    kind, _, cause = letter.reason.partition(":")
+    if kind == RequestConflict.reason:
+        return _fail_refused(context, letter, kind, cause.strip())
+    # Only the reason code is shown to the sender: the error text may contain paths and values.
     text = f"The submit message could not be processed ({kind}). An operator can replay it from the dead letters."
     error = Permanent(text, reason=DEAD_SUBMISSION)
     return _fail(context, Submission.model_validate(message.kwargs), error)
+
+
+def _fail_refused(context: Context, letter: DeadLetter, reason: str, cause: str) -> bool:
+    refused = read_refused(letter)
+    job = None if refused.document_id is None else records.latest_job(refused.document_id)
+    if job is not None and _is_outdated(letter, job):
+        return False
+    # A conflicting message has another submission's id, even if a restored database does not know that one yet.
+    placeholder = refused.placeholder(is_id_taken=job is not None or reason == RequestConflict.reason)
+    return _fail(context, placeholder, Permanent(refused.describe(cause), reason=reason), letter.placeholder_id)
+
+
+def _is_outdated(letter: DeadLetter, job: Job) -> bool:
+    """Whether the sender has since resubmitted or deleted the document, so that reporting a failure would mislead."""
+    changed_at = job.document.deleted_at or job.created_at
+    return letter.at is None or changed_at > letter.at + TIMESTAMP_PRECISION
 
 
 def _fail(context: Context, submission: Submission, error: Permanent, placeholder_id: UUID | None = None) -> bool:

@@ -19,7 +19,7 @@ from uuid import NAMESPACE_OID, UUID, uuid5
 from pydantic import ValidationError
 
 from domain.config.sources import redact_url
-from domain.errors import NotFound
+from domain.errors import NotFound, RequestConflict
 from domain.ids import DEFAULT_TENANT, external_id, internal_id, is_plain_text
 from domain.job.submission import Submission
 from domain.wire.messages import QUEUES, Message, MessageRefused, validate_message
@@ -32,7 +32,11 @@ DEAD_SUBMISSION: Final = "dead_letter"
 """The reason code of a failed job that represents a submission dead-lettered before it was accepted."""
 MALFORMED_SUBMISSION: Final = MessageRefused.reason
 """The same for an invalid submission, which would be rejected again on replay."""
+REFUSED_SUBMISSIONS: Final = frozenset({MALFORMED_SUBMISSION, RequestConflict.reason})
+"""The reason codes of jobs that only report a refusal. They have no source, so they cannot be retried."""
 MAX_SHOWN_CHARS: Final = 64 * 1024
+MAX_CAUSE_CHARS: Final = 350
+"""Enough for a conflict and its advice."""
 MAX_HEADERS: Final = 20
 MAX_HEADER_CHARS: Final = 255
 
@@ -71,7 +75,7 @@ class DeadLetter:
 
     @property
     def placeholder_id(self) -> UUID:
-        """The document id for a malformed submission's failed job. The original id stays free for a corrected one."""
+        """The document id for a refused submission's failed job. The original id stays free for a corrected one."""
         return uuid5(NAMESPACE_OID, f"{self.queue} {sha256(self.body).hexdigest()}")
 
     def message(self) -> Message | None:
@@ -92,40 +96,51 @@ class DeadLetter:
 
 
 @dataclass(frozen=True)
-class MalformedSubmission:
-    """The recoverable parts of an invalid `submit` message.
+class RefusedSubmission:
+    """The recoverable parts of a refused `submit` message.
 
     Args:
-        placeholder: a submission without a source, for the failed job that reports the error. It is stored under the
-            letter's `placeholder_id`, and shows the given document id if that is not a UUID.
-        document_id: the internal id of the document that the message names, if any.
-        message: the error description.
+        owner: the valid ones among the fields that identify the sender, its document and its callback URL.
     """
 
-    placeholder: Submission
-    document_id: UUID | None
-    message: str
+    letter: DeadLetter
+    owner: Mapping[str, Any]
+
+    @property
+    def document_id(self) -> UUID | None:
+        """The internal id of the document that the message names, if any."""
+        given_id = self.owner.get("document_id")
+        return None if given_id is None else internal_id(self.owner.get("tenant", DEFAULT_TENANT), given_id)
+
+    def placeholder(self, *, is_id_taken: bool) -> Submission:
+        """A submission without a source, for the failed job that is stored under the letter's `placeholder_id`.
+
+        It shows the given document id if that is not a UUID, and defaults to that document's correlation id. If the id
+        is taken it does neither, so that its event cannot be mistaken for that document's.
+        """
+        fields = {**self.owner, "document_id": self.letter.placeholder_id, "filename": "refused submission"}
+        if not is_id_taken:
+            fields["document_id"] = external_id(self.owner.get("document_id")) or self.letter.placeholder_id
+            fields["correlation_id"] = self.owner.get("correlation_id") or self.document_id
+        return Submission.model_validate(fields)
+
+    def describe(self, cause: str) -> str:
+        """The failed job's message."""
+        given_id = self.owner.get("document_id")
+        subject = "A submission" if given_id is None else f"A submission for document {given_id}"
+        # A URL truncated before its "@" makes the password look like a port, so hide whole URLs.
+        detail = re.sub(r"://[^']*", "://...", cause[:MAX_CAUSE_CHARS])
+        return f"{subject} was refused (dead letter {self.letter.letter_id}): {detail}"
 
 
-def read_malformed(letter: DeadLetter, error: MessageRefused) -> MalformedSubmission:
-    """Recover the owner and callback URL of a malformed submission from its valid fields."""
-    overrides: dict[str, Any] = {"document_id": letter.placeholder_id, "filename": "malformed submission"}
-    fields, valid = _readable_fields(letter.body), dict[str, Any]()
+def read_refused(letter: DeadLetter) -> RefusedSubmission:
+    """Recover the owner and callback URL of a refused submission from its valid fields."""
+    fields, owner = _readable_fields(letter.body), dict[str, Any]()
     for name in fields.keys() & _OWNER_FIELDS:
         with suppress(ValidationError):
-            valid[name] = getattr(Submission.model_validate(overrides | {name: fields[name]}), name)
-    given_id = valid.get("document_id")
-    document_id = None if given_id is None else internal_id(valid.get("tenant", DEFAULT_TENANT), given_id)
-    overrides["document_id"] = external_id(given_id) or letter.placeholder_id
-    valid["correlation_id"] = valid.get("correlation_id") or document_id
-    subject = "A submission" if given_id is None else f"The submission for document {given_id}"
-    # A URL truncated before its "@" makes the password look like a port, so hide whole URLs.
-    detail = re.sub(r"://[^']*", "://...", str(error)[:MAX_HEADER_CHARS])
-    return MalformedSubmission(
-        Submission.model_validate(valid | overrides),
-        document_id,
-        f"{subject} is malformed (dead letter {letter.letter_id}): {detail}",
-    )
+            alone = Submission.model_validate({"document_id": letter.placeholder_id, name: fields[name]})
+            owner[name] = getattr(alone, name)
+    return RefusedSubmission(letter, owner)
 
 
 def _readable_fields(body: bytes) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from domain.job.options import check_options
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
 from domain.settings import Mode
-from domain.wire.dead_letters import MALFORMED_SUBMISSION
+from domain.wire.dead_letters import REFUSED_SUBMISSIONS
 from models.admin.tokens import is_private_token
 from models.db.database import reading, transaction
 from models.jobs.attempts import active_attempt
@@ -166,7 +166,7 @@ def create_retry(
 
 
 def check_retryable(job: Job) -> None:
-    """Raise `RequestConflict` if the job is running, has every page, was malformed or was replaced."""
+    """Raise `RequestConflict` if the job is running, has every page, was refused or was replaced."""
     if job.replaced_by is not None:
         raise RequestConflict(
             f"A corrected submission replaced this job. Use its job, {job.replaced_by}.", reason="nothing_to_retry"
@@ -175,9 +175,9 @@ def check_retryable(job: Job) -> None:
     if job.state not in WITHOUT_RESULT and not can_improve:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise RequestConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")
-    if job.reason == MALFORMED_SUBMISSION:
+    if job.reason in REFUSED_SUBMISSIONS:
         raise RequestConflict(
-            "The submit message was malformed and cannot be retried. Fix it and submit it again.",
+            "The submit message was refused and cannot be retried. Fix it and submit it again.",
             reason="nothing_to_retry",
         )
 

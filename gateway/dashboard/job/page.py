@@ -17,7 +17,7 @@ from domain.job.coverage import has_readable_result, parsed_at_of, remaining_pag
 from domain.job.states import FINAL, JobState
 from domain.job.submission import NO_USER
 from domain.ratelimit.policy import configured_limits
-from domain.wire.dead_letters import MALFORMED_SUBMISSION
+from domain.wire.dead_letters import REFUSED_SUBMISSIONS
 from gateway.dashboard.frame import Page, redirect, single_param
 from gateway.dashboard.html import HEADERS
 from gateway.dashboard.job.renderer import Renderer
@@ -135,7 +135,7 @@ class JobPage(Page):
             and is_own
             and (state in WITHOUT_RESULT or has_gaps)
             and job.replaced_by is None
-            and job.reason != MALFORMED_SUBMISSION,
+            and job.reason not in REFUSED_SUBMISSIONS,
         }
 
 

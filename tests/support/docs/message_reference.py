@@ -16,7 +16,8 @@ from tests.support.docs.reference_tables import NOTE, table
 
 EVENTS: Final[Mapping[EventType, str]] = {
     EventType.PARSED: "A result was stored. `parsed_path` is its location and `parsed_sha256` its checksum.",
-    EventType.FAILED: "A job ended without a result or was cancelled. See `state`, `reason` and `message`.",
+    EventType.FAILED: "A job ended without a result or was cancelled, or a message was refused. "
+    "See `state`, `reason` and `message`.",
     EventType.DEFERRED: "A job is waiting for budget. `message` says until when.",
     EventType.THRESHOLD: "A budget reached one of `PARSEGATE_BUDGET_THRESHOLDS`, given in `percent`.",
     EventType.EXHAUSTED: "A document did not fit a budget, for the first time in the budget's window. Also sent, "
@@ -76,7 +77,8 @@ def request_fields_page() -> str:
     return (
         f"{NOTE}# Request fields\n\nThese fields are the JSON of a message to the `{SUBMIT_EXCHANGE}` exchange, "
         "or the JSON body or form of `POST /v1/documents`. Over HTTP, `document_id` is optional, and `source` is "
-        "replaced by `source_url` or a `file` part. A message requires a `source`.\n\n"
+        "replaced by `source_url` or a `file` part. A message requires a `source`. "
+        "In JSON, `null` means that a field is not set, and `[]` may stand for an empty object.\n\n"
         f"{table(('Field', 'Type', 'Default', 'Description'), *rows)}"
     )
 

@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from pathlib import Path
 from threading import Event
 from typing import Any
@@ -347,7 +348,10 @@ def test_arbitrary_dead_submissions_are_recorded_without_secrets(world: World, d
     assert all(job.message and "secret" not in job.message and len(job.message) < 500 for job in Job.select())
 
 
-def test_dead_submission_for_an_existing_document_is_ignored(world: World, dead_queues: DeadLetterQueues) -> None:
+def test_dead_submission_is_ignored_if_its_document_was_submitted_since(
+    world: World, dead_queues: DeadLetterQueues
+) -> None:
+    world.ahead += timedelta(minutes=1)
     job = world.submit_sample()
     dead_queues.add_dead_letter("submit", submission_message(job.document_id, tier="fast"), "order_conflict: r")
     dead_queues.add_dead_letter("submit", malformed(job.document_id, priority="high"), "message_refused: r")

@@ -307,5 +307,5 @@ def test_conflicting_dead_letter_does_not_take_the_id_of_a_lost_submission(copie
             world.handle(other)
         restore_backup(world, copy)
         reason = {REASON_HEADER: f"{refused.value.reason}: {refused.value}"}
-        assert not fail_dead_submission(world.services, read_dead_letter("submit", other.encode(), reason))
+        assert fail_dead_submission(world.services, read_dead_letter("submit", other.encode(), reason))
         assert submit(world, document_id).state == JobState.RECEIVED
