@@ -23,7 +23,6 @@ REQUIRED, OPTIONAL = (
         [line for extra, lines in EXTRAS.items() if extra not in {"test", "bench"} for line in lines],
     )
 )
-LOADED_INDIRECTLY = {"httptools"}  # by uvicorn's HTTP protocol
 PRIVATE_APIS_USED = ("dramatiq", "peewee", "pika", "uvicorn")
 
 
@@ -45,7 +44,7 @@ def imported_distributions():
 def test_imports_and_declarations_agree():
     imported = imported_distributions()
     assert [name for name, providers in imported.items() if not providers & {*REQUIRED, *OPTIONAL}] == []
-    assert set(REQUIRED) - set().union(*imported.values()) == LOADED_INDIRECTLY
+    assert set(REQUIRED) - set().union(*imported.values()) == set()
 
 
 def test_every_dependency_has_a_lower_bound():
