@@ -71,12 +71,12 @@ class Account:
         )
         return learned.safe_rate(now, trusted=trusted)
 
-    def polls_per_s(self, now: datetime) -> float:
-        """The rate that frequent polls may use. After a 429, only what is known to be safe counts."""
-        reads = (*self.limits.groups[EndpointGroup.READ], self.learned[EndpointGroup.READ].safe_rate(now, trusted=True))
-        all_calls = (*self.limits.hourly, self.learned[SHARED].safe_rate(now, trusted=True))
+    def polls_per_s(self) -> float:
+        """The rate that frequent polls may use. A learned limit counts also while it is lifted as a test."""
+        reads = [*self.limits.groups[EndpointGroup.READ], *self.learned[EndpointGroup.READ].limits]
+        all_calls = [*self.limits.hourly, *self.learned[SHARED].limits]
         shares = ((POLL_SHARE_OF_READS, reads), (POLL_SHARE_OF_ALL_CALLS, all_calls))
-        return min(share * rate.count / rate.seconds for share, rates in shares for rate in rates if rate is not None)
+        return min(share * rate.count / rate.seconds for share, rates in shares for rate in rates)
 
     def expects_429(self, group: EndpointGroup, now: datetime) -> bool:
         """Whether a group was refused before, and has no reduced rate now. See `Gate`."""

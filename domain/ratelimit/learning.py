@@ -128,6 +128,11 @@ class Learned:
         """Whether a limit was learned, and no test has exceeded it."""
         return self.ceiling is not None and self.proven <= self.ceiling
 
+    @property
+    def limits(self) -> list[Rate]:
+        """The learned limit, unless there is none or a test has exceeded it."""
+        return [Rate(self.ceiling, self.window_s)] if self.ceiling and self.is_limited else []
+
     def safe_rate(self, now: datetime, *, trusted: bool) -> Rate | None:
         """The rate known to be safe, or None if the configured limit is trusted and has drawn no 429 lately."""
         if trusted and self.ceiling is None and self.refused_at is None:

@@ -230,7 +230,7 @@ class RateLimiter:
     def polls_per_s(self) -> float:
         """The rate that frequent polls may use."""
         with reading():
-            return self._account(read_rows()).polls_per_s(self._clock())
+            return self._account(read_rows()).polls_per_s()
 
     def seconds_until(self, at: datetime) -> float:
         """The time left until a scheduled permit, by the limiter's clock. Negative once it has passed."""

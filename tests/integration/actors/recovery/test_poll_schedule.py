@@ -83,13 +83,15 @@ def test_jobs_share_the_rate_for_polls(stuck_world, kind):
         assert 2 * 2 ** world.services.read_poll_doublings() == 64
 
 
-def test_429_slows_the_polls_down(stuck_world):
+def test_polls_slow_down_once_429s_have_confirmed_a_limit(stuck_world):
     with stuck_world() as world:
         submit_documents(world, 3)
-        assert world.services.read_poll_doublings() == 0
-        limiter = world.services.limiter
-        limiter.finish(limiter.acquire(EndpointGroup.READ, uuid4()).permit_id, CallOutcome.BUSY)
-        assert world.services.read_poll_doublings() > 0
+        limiter, doublings = world.services.limiter, []
+        for outcome in (CallOutcome.BUSY, CallOutcome.OK, CallOutcome.BUSY):
+            limiter.finish(limiter.acquire(EndpointGroup.READ, uuid4()).permit_id, outcome, retry_after_s=0)
+            doublings.append(world.services.read_poll_doublings())
+        assert doublings[:2] == [0, 0]
+        assert doublings[2] > 0
 
 
 def test_jobs_sent_at_different_times_share_a_listing(stuck_world):
