@@ -35,6 +35,8 @@ CRASH: Final = "unexpected"
 """The `initiator` of the history entries that count a job's crashes."""
 JOINED: Final = "another caller"
 """The `initiator` of the history entries which show that a job's first caller is not the only one to wait for it."""
+WAS_UPLOADED: Final = "Its file was already uploaded to LlamaParse, which keeps uploads for 48 hours."
+"""Ends the message of a job that was cancelled after its upload, but before it was sent."""
 _SOON: Final = timedelta(seconds=1)
 
 
@@ -532,6 +534,8 @@ def _cancelled(event: events.Cancelled, change: Change) -> None:
     _stop(change, why)
     change.move_job(JobState.CANCELLED, event.initiator, why, None)
     change.job |= {"reason": "cancelled", "message": why}
+    if event.only_if_unsent and any(attempt.base_url for attempt in change.snapshot.recent):
+        change.job["message"] = f"{why}. {WAS_UPLOADED}"
     change.publishes = EventType.FAILED
     change.wakes_queue = True  # The job had a reservation, or was ahead of others.
 

@@ -82,6 +82,15 @@ def is_settled(job_id: UUID) -> bool:
         return _FIRST_UNSETTLED.first(job_id) is None
 
 
+def find_settled(jobs: Sequence[Job]) -> set[UUID]:
+    """The ids of the jobs whose `cost` covers every attempt. It does not if one was settled after the row was read."""
+    costs = {job.job_id: job.cost for job in jobs}
+    unsettled = Attempt.select(Attempt.number).where(Attempt.job == Job.job_id, Attempt.settled_at.is_null())
+    query = Job.select(Job.job_id, Job.cost).where(Job.job_id.in_(list(costs)), ~fn.EXISTS(unsettled))
+    with reading():
+        return {row.job_id for row in query if row.cost == costs[row.job_id]}
+
+
 def billed_below_reservation(job_id: UUID) -> bool:
     """True if an attempt of the job cost less than it reserved."""
     with reading():

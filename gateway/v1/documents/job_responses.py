@@ -41,6 +41,7 @@ from gateway.http.responses import (
     UsdSoFar,
     Warnings,
 )
+from models.jobs.attempts import find_settled
 from models.jobs.visibility import hidden_jobs, without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.money.price_history import past_prices
@@ -99,10 +100,11 @@ class JobResponse(ResponseModel):
     )
     estimate_credits: Number | None = Field(
         description="The quoted cost in credits, or null until the job is priced. "
-        "For an unfinished split job, that of all its missing pages."
+        "For an unfinished job that is split, or whose pages are estimated, the expected cost of all its missing pages."
     )
     credits: CreditsSoFar
     usd: UsdSoFar
+    settled: bool = Field(description="False while the job has a reservation, for example until its bill is reported.")
     provenance: Provenance | None = Field(description=PROVENANCE)
     is_fallback: bool = Field(
         description="True if the local parser stood in for pages that were meant for the provider, as in an outage."
@@ -137,7 +139,7 @@ class JobResponse(ResponseModel):
     batch_id: Id | None = Field(description="The batch that the job belongs to.")
 
     @classmethod
-    def from_job(cls, job: Job, settings: Settings, completeness: Completeness, saved: int) -> Self:
+    def from_job(cls, job: Job, settings: Settings, completeness: Completeness, saved: int, *, settled: bool) -> Self:
         """Describe a job.
 
         Dollars use the price at the time that it finished or was last updated. `saved` is in millicredits.
@@ -171,6 +173,7 @@ class JobResponse(ResponseModel):
             estimate_credits=_estimate_credits(job, prices),
             credits=to_credits(job.cost),
             usd=to_usd(job.cost, prices.usd_per_credit),
+            settled=settled,
             provenance=job.provenance if has_result else None,
             is_fallback=has_result and is_fallback(job),
             simulated=is_simulated(job),
@@ -200,7 +203,7 @@ class JobResponse(ResponseModel):
 def _estimate_credits(job: Job, prices: Prices) -> Decimal | None:
     if job.estimate is None:
         return None
-    if job.split and job.state not in FINAL:
+    if (job.split or job.pages_guessed) and job.state not in FINAL:
         with suppress(RequestRejected):  # Its tier has no price any more.
             return to_credits(plan_missing_pages(job, prices).estimate)
     return to_credits(job.estimate)
@@ -243,7 +246,8 @@ class JobListResponse(ResponseModel):
 
 def job_response(job: Job, settings: Settings, reach: Reach) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
-    response = JobResponse.from_job(job, settings, completeness_of(job), saved_by_job([job], reach)[job.job_id].total)
+    saved = saved_by_job([job], reach)[job.job_id].total
+    response = JobResponse.from_job(job, settings, completeness_of(job), saved, settled=bool(find_settled([job])))
     _remove_hidden_jobs([response], reach)
     return response
 
@@ -252,7 +256,13 @@ def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list
     """Describe several jobs, with no more queries than for one. Call it in a thread."""
     completeness = completeness_by_job(jobs)
     saved = saved_by_job(jobs, reach)
-    responses = [JobResponse.from_job(job, settings, completeness[job.job_id], saved[job.job_id].total) for job in jobs]
+    settled = find_settled(jobs)
+    responses = [
+        JobResponse.from_job(
+            job, settings, completeness[job.job_id], saved[job.job_id].total, settled=job.job_id in settled
+        )
+        for job in jobs
+    ]
     _remove_hidden_jobs(responses, reach)
     return responses
 

@@ -560,6 +560,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "simulated": False,
         "saved_credits": 0,
         "estimate_credits": None,
+        "settled": True,
         "credits": 0,
         "usd": 0,
         "provenance": None,
