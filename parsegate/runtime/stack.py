@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -56,7 +57,6 @@ def running_up(
     provider: ProviderOverride | None = None,
     *,
     is_idle: bool = False,
-    is_shared: bool = True,
     keeps_mode: bool = False,
     before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
@@ -66,7 +66,7 @@ def running_up(
 
     Args:
         is_idle: an embedded stack answers requests but runs no job until its `start_work` is called.
-        is_shared: an embedded stack offers itself to other commands.
+            Other commands cannot join it until then.
         keeps_mode: an embedded stack leaves the installation's mode as it is.
         before_work: called once the data is open, before any job runs.
 
@@ -104,9 +104,18 @@ def running_up(
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
         _ensure_admin_token(settings.data_dir, DatabaseClock()())
         write_private(settings.data_dir / URL_FILE, running.url)
-        if lock is not None and is_shared:
-            print(running.url, file=lock, flush=True)
-        yield running
+
+        def share() -> None:
+            if lock is not None:
+                print(running.url, file=lock, flush=True)
+
+        def start_work() -> None:
+            running.start_work()
+            share()
+
+        if not is_idle:
+            share()
+        yield replace(running, start_work=start_work) if is_idle else running
 
 
 def _warn_if_key_was_lost() -> None:

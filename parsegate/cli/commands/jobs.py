@@ -127,7 +127,7 @@ def wait_for_jobs(job_ids: Sequence[str], timeout: float | None, as_json: bool) 
     "--folder",
     metavar="DIR",
     type=click.Path(path_type=Path),
-    help="Cancel the jobs that this output folder of 'parse' waits for. Implies --unsent.",
+    help="Cancel the jobs that only this output folder of 'parse' waits for. Implies --unsent.",
 )
 @json_option
 @reads_data
@@ -138,7 +138,8 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
 
     Example: parsegate jobs cancel 0b9f6c1e
     """
-    from parsegate.cli.parse.cancelling import cancel_if_unsent, jobs_of_folder
+    from parsegate.cli.parse.cancelling import cancel_if_unsent, describe_upload, jobs_of_folder
+    from parsegate.cli.tables import printable
 
     if bool(job_ids) == (folder is not None):
         raise click.UsageError("Give either job ids or --folder.")
@@ -149,9 +150,12 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
     with connect(None if unsent else read_settings()) as client:
         try:
             for job_id in resolve_job_ids(client, job_ids) if folder is None else jobs_of_folder(client, folder):
-                cancelled.append(cancel(client, job_id).raw)
+                job = cancel(client, job_id)
+                cancelled.append(job.raw)
                 if not as_json:
-                    click.echo(f"{job_id}  {cancelled[-1]['state']}")
+                    click.echo(f"{job_id}  {job.state}")
+                    if warning := describe_upload(job):
+                        click.echo(printable(warning), err=True)
         finally:
             if as_json:
                 print_json(cancelled)

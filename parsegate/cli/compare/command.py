@@ -22,17 +22,20 @@ from domain.money.pricing import DEFAULT_TIER, TIERS, pricing_terms
 from domain.settings import Settings, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.compare.page import check_writable, compare_page, write_report
-from parsegate.cli.compare.provider import parse_sample
+from parsegate.cli.compare.provider import PageJobs
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
+from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.inputs import OTHER_TYPE, Finder, Input
 from parsegate.cli.parse.local_only import describe_deletion, find_tagged_jobs
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
-from parsegate.cli.parse.plan import read_input
+from parsegate.cli.parse.plan import Plan, read_input
+from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts, server_prices
+from parsegate.cli.parse.records import JobPrice
 from parsegate.cli.parse.report import Report, count
-from parsegate.cli.parse.server import Server, open_server
+from parsegate.cli.parse.server import Server
 from parsegate.cli.savings.files import CountedFile, count_files
 from parsegate.cli.savings.pages import Verdicts
 from parsegate.cli.savings.prices import Saving, price_saving
@@ -103,18 +106,20 @@ def compare(
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="parsegate-compare-"))
             manifest = stack.enter_context(open_manifest(Path(scratch), console.note))
             survey = Survey(stack.enter_context(contextlib.closing(Readers())), size, seed)
-            run = _Run(settings, console, manifest, survey, fields)
-            inputs = run.find(paths, exclude, output)
-            server = None
-            if not dry_run or simulator or _has_budget(settings):
-                opening = open_server(settings, simulator=simulator, dry_run=dry_run, note=console.note)
-                server = stack.enter_context(opening)
-                _check_server(server, fields, dry_run=dry_run)
-                inputs = run.without_local_only(inputs, server)
-            run.read(inputs)
-            prices = run.quote(server)
-            if not dry_run and server is not None and output is not None:
-                is_complete = run.compare(server, prices, output)
+            steps = _Steps(settings, console, manifest, survey, fields, dry_run)
+            excluded = steps.find(paths, exclude, output)
+            if dry_run and not simulator and not _has_budget(settings):
+                steps.read()
+                steps.show_price(None, [])
+            else:
+                planning = plan_run(
+                    steps.plan, settings, manifest, console, excluded, simulator=simulator, dry_run=dry_run
+                )
+                run = stack.enter_context(planning)
+                prices = steps.show_price(run.server, run.earlier.prices())
+                if not dry_run and output is not None:
+                    run.start_work()
+                    is_complete = steps.compare(run, prices, output)
     except KeyboardInterrupt:
         advice = "" if dry_run else " Submitted pages stay queued. Run the same command to resume; none is paid twice."
         console.note(f"Interrupted.{advice}")
@@ -154,18 +159,22 @@ def _check_server(server: Server, fields: Mapping[str, Any], *, dry_run: bool) -
     check_fields(server.client, fields)
 
 
-@dataclass(frozen=True)
-class _Run:
-    """The steps of one run. `skipped` has the name of each file that is left out, and why."""
+@dataclass
+class _Steps:
+    """The steps of one run, in order. `skipped` has the name of each file that is left out, and why."""
 
     settings: Settings
     console: Report
     manifest: Manifest
     survey: Survey
     fields: Mapping[str, Any]
+    dry_run: bool
+    inputs: Sequence[Input] = ()
     skipped: dict[str, str] = field(default_factory=dict)
+    jobs: PageJobs = field(init=False)
 
-    def find(self, paths: Sequence[str], exclude: Sequence[str], output: Path | None) -> list[Input]:
+    def find(self, paths: Sequence[str], exclude: Sequence[str], output: Path | None) -> set[str]:
+        """Find the inputs, and return `Finder.excluded`."""
         finder = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note, exclude)
         inputs = finder.find(paths)
         self.skipped.update(dict.fromkeys(finder.other_types, OTHER_TYPE))
@@ -174,9 +183,18 @@ class _Run:
             raise click.BadParameter("That file is one of the documents.", param_hint="--output")
         if not inputs:
             raise RequestRejected("Found no documents to compare. Hidden files and earlier results are skipped.")
-        return inputs
+        self.inputs = inputs
+        return finder.excluded
 
-    def without_local_only(self, inputs: Sequence[Input], server: Server) -> list[Input]:
+    def plan(self, server: Server, _: EarlierJobs) -> Plan:
+        """Draw the sample from the files that may be uploaded, and plan a job for each of its pages."""
+        _check_server(server, self.fields, dry_run=self.dry_run)
+        self.inputs = self._without_local_only(self.inputs, server)
+        self.read()
+        self.jobs = PageJobs(self.survey.sample, server, self.manifest, self.fields)
+        return self.jobs.plan(self.inputs)
+
+    def _without_local_only(self, inputs: Sequence[Input], server: Server) -> list[Input]:
         """Leave out the files whose content has the tag on the server."""
         contents = {}
         for item in inputs:
@@ -192,9 +210,9 @@ class _Run:
             raise RequestRejected("Every document is local-only, so there is nothing to compare.")
         return [item for item in inputs if item.shown not in self.skipped]
 
-    def read(self, inputs: Sequence[Input]) -> None:
+    def read(self) -> None:
         """Count and classify the files' pages, and draw the sample."""
-        inventory = count_files(self.survey.readers, inputs, {}, self.settings.max_file_bytes)
+        inventory = count_files(self.survey.readers, self.inputs, {}, self.settings.max_file_bytes)
         problems = inventory.left_out | self.survey.read(inventory.files)
         for name, problem in sorted(problems.items()):
             self._skip(name, problem)
@@ -202,8 +220,8 @@ class _Run:
         if not self.survey.verdicts:
             raise RequestRejected("None of the files could be read, so there is nothing to compare.")
 
-    def quote(self, server: Server | None) -> Prices:
-        """Show what routing would save, and what the comparison costs. Return the prices that apply."""
+    def show_price(self, server: Server | None, continued: Sequence[JobPrice | None]) -> Prices:
+        """Show what routing would save, and what the run costs. Return the prices that apply."""
         prices = self._prices(server)
         total = self._saving(self.survey.verdicts, prices)
         tier = self.fields["tier"]
@@ -216,37 +234,45 @@ class _Run:
         )
         sample = self.survey.sample
         sampled = sum(page.paid_pages for page in sample)
-        if not sampled:
+        if not sampled and not continued:
             say("There is no page to compare, and nothing to pay.")
             return prices
         terms = pricing_terms(tier, {}, prices)
         price = sum(
             plan_pages(page.file.count, terms).estimate if page.is_whole_file else terms.page_price for page in sample
         )
-        usd = to_usd(price, prices.usd_per_credit)
-        bound = "about" if any(page.is_whole_file for page in sample) else "at most"
+        earlier = [one for one in continued if one is not None]
+        earlier_usd = to_usd(sum(one.amount for one in earlier), prices.usd_per_credit)
+        usd = to_usd(price, prices.usd_per_credit) + earlier_usd
+        is_upper_bound = all(one.is_upper_bound for one in earlier) and not any(page.is_whole_file for page in sample)
         say(
-            f"Quote: {count(sampled, 'sampled page')} on {tier}, {bound} {format_usd(usd)}. "
-            "Pages that were compared before are free."
+            f"Quote: {count(sampled, 'sampled page')} on {tier}, {'at most' if is_upper_bound else 'about'} "
+            f"{format_usd(usd)}. Pages that were compared before are free."
         )
+        if earlier:
+            say(f"That includes {format_usd(earlier_usd)} for {count(len(earlier), 'unfinished job')} of earlier runs.")
+        if unpriced := continued.count(None):
+            say(f"No quote for {count(unpriced, 'unfinished job')} whose pages could not be counted.")
         say(f"Dollars assume {prices.rate}.")
         if server is None or server.origin == Origin.LOCAL_PARSER:
             say("To compare them, set LLAMA_CLOUD_API_KEY and PARSEGATE_DAILY_BUDGET_USD, and pass -o REPORT.html.")
             return prices
-        for line in budget_lines(price_counts(server.client, [{"pages": 1}] * sampled, self.fields)):
-            say(line)
+        if sampled:
+            for line in budget_lines(price_counts(server.client, [{"pages": 1}] * sampled, self.fields)):
+                say(line)
         say(f"Pages are parsed by {server.parser}.")
         return prices
 
-    def compare(self, server: Server, prices: Prices, output: Path) -> bool:
+    def compare(self, run: PlannedRun, prices: Prices, output: Path) -> bool:
         """Parse the sample and write the report. Return whether every page was compared."""
         sample = self.survey.sample
-        results = parse_sample(sample, server, self.manifest, self.fields)
+        results = self.jobs.carry_out(run)
+        usd = to_usd(results.cost, prices.usd_per_credit)
         parsers = self.survey.readers.parsers
         with self.console.progress("Comparing"):
             pages = [compare_page(parsers, *pair) for pair in zip(sample, results.pages, strict=True)]
         verdicts = Counter(page.verdict for page in pages)
-        is_simulated = server.origin == Origin.SIMULATOR
+        is_simulated = run.server.origin == Origin.SIMULATOR
         files = sorted(self.survey.verdicts.items(), key=lambda pair: pair[0].input.shown)
         values = {
             "pages": pages,
@@ -257,14 +283,14 @@ class _Run:
             "is_estimate": self._is_estimate,
             "skipped": sorted(self.skipped.items()),
             "seed": self.survey.seed,
-            "cost": results.usd,
+            "cost": usd,
             "is_simulated": is_simulated,
-            "is_stand_in": server.origin == Origin.LOOPBACK_PROVIDER,
+            "is_stand_in": run.server.origin == Origin.LOOPBACK_PROVIDER,
             "created": datetime.now(UTC),
         }
         write_report(output, values)
         outcomes = ", ".join(f"{verdicts[name]:,} {label}" for name, label in _VERDICTS.items() if verdicts[name])
-        cost = format_usd(results.usd) + (" (simulated)" if is_simulated else "")
+        cost = format_usd(usd) + (" (simulated)" if is_simulated else "")
         self.console.say(f"{outcomes or 'No pages compared'}. Cost: {cost}. The report is in {output}.")
         if is_simulated:
             self.console.note("The simulator stood in for LlamaParse, so the differences say nothing about quality.")

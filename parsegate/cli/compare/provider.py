@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from decimal import Decimal
 from typing import Any, Final
 
 from domain.job.documents import ParsedPage
@@ -19,14 +17,16 @@ from domain.job.states import JobState
 from domain.result.margins import with_margins
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
+from parsegate.cli.parse.decision import Action, Decision, Reason
 from parsegate.cli.parse.fingerprints import Fingerprints
+from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import Writer
-from parsegate.cli.parse.plan import Task
+from parsegate.cli.parse.plan import Plan, Task
+from parsegate.cli.parse.planned_run import PlannedRun
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report
-from parsegate.cli.parse.runner import Runner
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError
 
@@ -45,34 +45,54 @@ class ProviderPage:
 
 @dataclass(frozen=True)
 class ProviderResults:
-    """The outcome for each sampled page, in their order, and what this run paid."""
+    """The outcome for each sampled page, in their order, and the millicredits that this run paid."""
 
     pages: Sequence[ProviderPage]
-    usd: Decimal
+    cost: int
 
 
-def parse_sample(
-    sample: Sequence[SampledPage], server: Server, manifest: Manifest, fields: Mapping[str, Any]
-) -> ProviderResults:
-    """Run a job for each page. Raises the client's error if the server is lost."""
-    writer = Writer(manifest, server.client, FORMATS)
-    by_task = {}
-    for page in sample:
-        selection = {} if page.is_whole_file else {"options": {"page_ranges": {"target_pages": str(page.number)}}}
-        page_fields = {**fields, **selection}
-        by_task[_task(page, page_fields)] = Jobs(
-            server, manifest, writer, page_fields, retry_all=False, is_routed=False
-        )
-    jobs = _PageJobs(by_task)
-    outcomes = _Outcomes(manifest, sample)
-    with outcomes.progress("Parsing", len(sample)):
-        Runner(server.client, jobs, outcomes).run(deque(by_task))
-    for task in by_task:
-        if task.entry.state == JobState.DEFERRED and task.entry.job_id is not None:
-            # It would be paid for when there is budget, with no report to show it.
-            with contextlib.suppress(APIError):
-                server.client.cancel(task.entry.job_id)
-    return ProviderResults([outcomes.pages[page.name] for page in sample], outcomes.usd)
+class PageJobs:
+    """Has a task for each sampled page, and gives it the steps that have its page selection."""
+
+    def __init__(
+        self, sample: Sequence[SampledPage], server: Server, manifest: Manifest, fields: Mapping[str, Any]
+    ) -> None:
+        self._sample = sample
+        self._manifest = manifest
+        self._by_task: dict[Task, Jobs] = {}
+        writer = Writer(manifest, server.client, FORMATS)
+        for page in sample:
+            selection = {} if page.is_whole_file else {"options": {"page_ranges": {"target_pages": str(page.number)}}}
+            page_fields = {**fields, **selection}
+            jobs = Jobs(server, manifest, writer, page_fields, retry_all=False, is_routed=False)
+            self._by_task[_task(page, page_fields)] = jobs
+
+    def plan(self, inputs: Sequence[Input]) -> Plan:
+        """Every page is submitted, and its key brings back any earlier job."""
+        decisions = dict.fromkeys(self._by_task, Decision(Action.SUBMIT, Reason.NO_JOB))
+        keys = [jobs.key(task) for task, jobs in self._by_task.items()]
+        return Plan({item.source for item in inputs}, decisions, keys)
+
+    def carry_out(self, run: PlannedRun) -> ProviderResults:
+        """Run a job for each page. Raises the client's error if the server is lost."""
+        outcomes = _Outcomes(self._manifest, self._sample)
+        cost = run.carry_out(self, outcomes)
+        for task in self._by_task:
+            if task.entry.state == JobState.DEFERRED and task.entry.job_id is not None:
+                # It would be paid for when there is budget, with no report to show it.
+                with contextlib.suppress(APIError):
+                    run.server.client.cancel(task.entry.job_id)
+        return ProviderResults([outcomes.pages[page.name] for page in self._sample], cost.total + cost.deferred)
+
+    def start(self, task: Task) -> Job:
+        job = self._by_task[task].start(task)
+        # An earlier run's job fell back to the local parser. Starting again replaces such a job.
+        while task.entry.origin == Origin.LOCAL_PARSER and not task.is_new:
+            job = self._by_task[task].start(task)
+        return job
+
+    def check(self, task: Task) -> Job:
+        return self._by_task[task].check(task)
 
 
 def _task(page: SampledPage, fields: Mapping[str, Any]) -> Task:
@@ -97,23 +117,6 @@ def _markdown(entries: Sequence[Mapping[str, Any]], sampled: SampledPage, origin
     return "\n\n".join(filter(None, [*headers, *(page.markdown or page.text for page in pages), *footers]))
 
 
-class _PageJobs:
-    """Gives each task the steps that have its page selection."""
-
-    def __init__(self, by_task: Mapping[Task, Jobs]) -> None:
-        self._by_task = by_task
-
-    def start(self, task: Task) -> Job:
-        job = self._by_task[task].start(task)
-        # An earlier run's job fell back to the local parser. Starting again replaces such a job.
-        while task.entry.origin == Origin.LOCAL_PARSER and not task.is_new:
-            job = self._by_task[task].start(task)
-        return job
-
-    def check(self, task: Task) -> Job:
-        return self._by_task[task].check(task)
-
-
 class _Outcomes(Report):
     """Collects each page's result instead of announcing its file."""
 
@@ -122,11 +125,8 @@ class _Outcomes(Report):
         self._sample = {page.name: page for page in sample}
         self._results = manifest.folder
         self.pages: dict[str, ProviderPage] = {}
-        self.usd = Decimal(0)
 
     def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
-        if is_new:
-            self.usd += Decimal(str(job.usd))
         if job.state != JobState.COMPLETED:
             self.failed(name, f"{sentence(job.message or job.state.value)} ({job.reason}, job {job.job_id})")
             return
@@ -150,5 +150,5 @@ class _Outcomes(Report):
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
         self.failed(name, f"The provider's result is incomplete. {why}".rstrip())
 
-    def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
+    def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
         self.failed(name, NO_BUDGET)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import shlex
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -12,6 +13,7 @@ import click
 
 from domain.errors import RequestRejected
 from domain.job.states import UNSENT, WAITING, JobState
+from domain.job.transitions import JOINED, WAS_UPLOADED
 from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import count
@@ -20,12 +22,13 @@ from parsegate_client import Client, Conflict, NotFound, ParsegateError
 from parsegate_client import Job as ClientJob
 
 
-def unfinished_jobs(client: Client) -> list[Job]:
+def unfinished_jobs(client: Client, limit: int | None = None) -> list[Job]:
     """List the server's unfinished jobs, newest first.
 
     That is the order to cancel them in, because a cancellation frees budget for the jobs behind it.
     """
-    return [Job.from_json(job.raw) for job in client.jobs(state=UNFINISHED_STATES, limit=1000)]
+    jobs = client.jobs(state=UNFINISHED_STATES, limit=limit or 1000)
+    return [Job.from_json(job.raw) for job in itertools.islice(jobs, limit)]
 
 
 def entries_by_job(manifest: Manifest, jobs: Iterable[Job]) -> dict[Job, list[Entry]]:
@@ -43,12 +46,30 @@ def entries_by_job(manifest: Manifest, jobs: Iterable[Job]) -> dict[Job, list[En
     return found
 
 
-def jobs_of_folder(client: Client, folder: Path) -> list[str]:
-    """Return the ids of an output folder's unfinished jobs. Raises `RequestRejected` for any other folder."""
+def later_callers(client: Client, job_id: str) -> list[str]:
+    """Return the correlation ids of the requests that got this job after the first one, and so wait for it too."""
+    return [step["why"].split()[-1] for step in client.job(job_id).raw["history"] if step["who"] == JOINED]
+
+
+def jobs_of_folder(client: Client, folder: Path) -> Iterator[str]:
+    """Yield the unfinished jobs that only this output folder waits for. Raises `RequestRejected` for another folder."""
     if not (folder / STATE_FOLDER).is_dir():
         raise RequestRejected(f"{folder} is not an output folder of 'parsegate parse'.")
-    with open_manifest(folder, partial(click.echo, err=True)) as manifest:
-        return [job.job_id for job in entries_by_job(manifest, unfinished_jobs(client))]
+    note = partial(click.echo, err=True)
+    with open_manifest(folder, note) as manifest:
+        jobs = entries_by_job(manifest, unfinished_jobs(client))
+    for job in jobs:
+        if later_callers(client, job.job_id):
+            note(f"{job.job_id} stays, because another output folder or caller waits for it.")
+        else:
+            yield job.job_id
+
+
+def describe_upload(job: ClientJob) -> str | None:
+    """Return a warning if the provider has the file of a job that was cancelled while it was unsent."""
+    if WAS_UPLOADED not in (job.message or ""):
+        return None
+    return f"warning   {job.filename}: {WAS_UPLOADED} 'parsegate jobs delete {job.job_id}' removes it sooner."
 
 
 def cancel_if_unsent(client: Client, job_id: str) -> ClientJob:

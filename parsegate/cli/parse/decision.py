@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Final
 
@@ -115,7 +115,7 @@ class Reason(Enum):
     UNPROTECTED_JOB = auto()
     """It is local-only, but its job lacks the tag and would go to the provider."""
     RETRY_NOT_FREE = auto()
-    """This run parses locally, and a retry of its failed or cancelled job would go to the provider."""
+    """This run parses locally, and its unsent job or a retry of its failed one would go to the provider."""
     HAS_JOB = auto()
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()
@@ -146,12 +146,21 @@ class Decision:
         """Whether the whole input is parsed, and so belongs in the quote."""
         return self.action is Action.SUBMIT or self.reason is Reason.FAILED
 
+    @property
+    def repeats_request(self) -> bool:
+        """Whether it submits the same request as before, whose idempotency key would bring back the same job."""
+        return self.action is Action.SUBMIT and self.reason not in {Reason.NO_JOB, Reason.NEEDS_SPLIT}
+
 
 def decide(entry: Entry, run: Run, facts: Facts) -> Decision:
     """Choose what to do with an input, given its entry in the output folder's record.
 
     A paid result in the output folder comes first: it is not bought again, and no free result takes its place.
     """
+    unsent = facts.jobs[0] if facts.jobs and facts.jobs[0].state in UNSENT else None
+    if unsent is not None and _is_needlessly_paid(unsent, entry, run) and not run.is_local_only:
+        # A job that the run does not collect is withdrawn, so decide as if that had happened.
+        facts = replace(facts, jobs=[replace(unsent, state=JobState.CANCELLED), *facts.jobs[1:]])
     decision = _decide_by_jobs(entry, run, facts)
     if decision.is_new_parse:
         is_free = run.origin <= Origin.SIMULATOR
@@ -193,7 +202,7 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
         return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, None if latest.has_ended else latest)
     if run.split and not latest.split and _is_stopped_by_budget(latest):
         return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
-    if _is_retryable(latest, run) and _is_retry_avoidable(latest, entry, run):
+    if _is_retryable(latest, run) and _is_needlessly_paid(latest, entry, run):
         return Decision(Action.SUBMIT, Reason.RETRY_NOT_FREE)
     if _is_retryable(latest, run):
         return Decision(Action.RETRY, Reason.FAILED, latest)
@@ -264,7 +273,8 @@ def _renew(entry: Entry, run: Run, facts: Facts) -> Decision | None:
     latest = facts.jobs[0]
     if not latest.has_ended:
         return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
-    if (run.retry_all or facts.is_renewal_free) and not _is_unprotected(latest, run):
+    may_pay = run.retry_all and not _is_needlessly_paid(latest, entry, run)
+    if (may_pay or facts.is_renewal_free) and not _is_unprotected(latest, run):
         return Decision(Action.RETRY, Reason.OUTDATED, latest, result)
     if facts.is_written:
         return Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE)
@@ -314,10 +324,10 @@ def _is_stopped_by_budget(job: Job) -> bool:
     return job.state in {JobState.DEFERRED, JobState.REJECTED, JobState.CANCELLED} and not job.parsed_pages
 
 
-def _is_retry_avoidable(job: Job, entry: Entry, run: Run) -> bool:
-    """Whether a retry would go to the provider, as the job did, although this run parses locally."""
-    is_for_provider = entry.origin > Origin.LOCAL_PARSER and not job.is_local_only
-    return is_for_provider and run.origin == Origin.LOCAL_PARSER
+def _is_needlessly_paid(job: Job, entry: Entry, run: Run) -> bool:
+    """Whether the job or its retry would go to the provider, although this run parses locally."""
+    is_for_provider = entry.origin > Origin.LOCAL_PARSER or job.mode == Mode.REAL
+    return is_for_provider and not job.is_local_only and run.origin == Origin.LOCAL_PARSER
 
 
 def _is_retryable(job: Job, run: Run) -> bool:

@@ -74,7 +74,8 @@ class Jobs:
     ) -> None:
         self._server = server
         self._manifest = manifest
-        self._writer = writer
+        self.writer = writer
+        self.is_routed = is_routed
         self._fields = fields
         self._run = Run(
             server.origin,
@@ -134,7 +135,7 @@ class Jobs:
             if other.origin <= Origin.SIMULATOR:
                 break
             is_good_enough = other.origin >= origin and task.fingerprints.is_served_by(other, origin)
-            if other.name != task.entry.name and other.is_paid and is_good_enough and self._writer.can_copy(other):
+            if other.name != task.entry.name and other.is_paid and is_good_enough and self.writer.can_copy(other):
                 return other
         return None
 
@@ -149,7 +150,7 @@ class Jobs:
         return replace(
             facts,
             jobs=self._server.jobs_of(entry.document_id),
-            is_written=self._writer.is_complete(entry),
+            is_written=self.writer.is_complete(entry),
             is_on_other_server=self._server.is_other(entry.server),
         )
 
@@ -176,10 +177,10 @@ class Jobs:
 
     def _submit(self, task: Task, decision: Decision) -> Job:
         entry = task.entry
-        if decision.reason not in {Reason.NO_JOB, Reason.NEEDS_SPLIT}:
-            entry.generation += 1  # The request is the same as before, so its key would bring back the same job.
+        if decision.repeats_request:
+            entry.generation += 1
         entry.forget_job()
-        self._writer.check(entry)
+        self.writer.check(entry)
         job = self._send_with_usable_key(task)
         if job.correlation_id == task.correlation_id:
             task.is_new = True
@@ -192,7 +193,7 @@ class Jobs:
     def _retry(self, task: Task, decision: Decision) -> Job:
         assert decision.job is not None
         keeps_result = decision.result is not None
-        self._writer.check(task.entry)
+        self.writer.check(task.entry)
         self._manifest.add_request(decision.job.job_id, task.entry)
         try:
             retry = self._server.client.retry(decision.job.job_id)
@@ -220,7 +221,7 @@ class Jobs:
             raise FileFailed("The result that it needs changed during this run. Run the command again.")
         if source.job_id != task.entry.job_id:
             task.entry = task.entry.with_job_of(source)
-        self._writer.copy(source, task.entry)
+        self.writer.copy(source, task.entry)
 
     def _record(self, task: Task, job: Job) -> Job:
         """Save the job's state in the entry, and write its result if it has completed."""
@@ -260,9 +261,11 @@ class Jobs:
             entry.selection = task.fingerprints.selection
         if entry.origin <= Origin.SIMULATOR and self._has_paid_files(task):
             raise FileFailed(PAID_RESULT_STAYS)  # The job was for the provider, but the server fell back.
-        self._writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
+        self.writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
 
     def _describe_other_server(self, entry: Entry) -> str:
+        if self._server.is_scratch:
+            return f"Its job {entry.job_id} was sent to LlamaParse. Run this without --mode local to get the result."
         if self._server.name == trial_name(entry.server):
             return (
                 f"Its job {entry.job_id} is live work, which the simulator never takes over. "

@@ -84,11 +84,6 @@ class LocalOnly:
         self._add([*known, *(item for item, entry in recorded.items() if entry.content in tagged)])
         self._protect([entry for entry in self._unprotected_entries() if entry.content not in checked], server)
 
-    def may_have_jobs_to_protect(self) -> bool:
-        """Whether an earlier job may need the tag, and so must get it before a server continues that job."""
-        has_unfinished_job = any(entry.is_unfinished for entry in self._recorded(self._contents).values())
-        return not self._dry_run and (self.has_tag or has_unfinished_job or bool(self._unprotected_entries()))
-
     def _unprotected_entries(self) -> list[Entry]:
         """Return the entries whose jobs are for local-only content, but are not known to have the tag."""
         entries = [] if self._dry_run else self._manifest.local_only_entries()
@@ -96,6 +91,8 @@ class LocalOnly:
 
     def protect_earlier_jobs(self, server: Server) -> None:
         """Tag the unprotected entries' documents. With this run's tag, check all documents of its inputs."""
+        if self._dry_run:
+            return
         contents = set(self._contents.values()) if self.has_tag else set()
         entries = self._manifest.local_only_entries()
         self._protect([one for one in entries if not one.is_local_only or one.content in contents], server, contents)

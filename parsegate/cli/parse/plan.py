@@ -10,12 +10,13 @@ from typing import Any
 from uuid import uuid4
 
 from domain.job.states import JobState
-from parsegate.cli.parse.decision import is_up_to_date
+from parsegate.cli.parse.decision import Decision, is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
+from parsegate.cli.parse.records import COMMAND_MARK
 from parsegate.cli.parse.report import Report
 
 
@@ -48,13 +49,27 @@ class Task:
     signature: tuple[int, int] | None
     fingerprints: Fingerprints
     is_local_only: bool = False
-    correlation_id: str = field(default_factory=lambda: str(uuid4()))
+    correlation_id: str = field(default_factory=lambda: COMMAND_MARK + str(uuid4())[len(COMMAND_MARK) :])
     is_new: bool = False
 
     @property
     def job_id(self) -> str | None:
         """The job to wait for."""
         return self.entry.rest_job_id or self.entry.job_id
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What a run is going to do.
+
+    Args:
+        named: the `Input.source` of each of its inputs, also of those that need no task.
+        keys: the idempotency keys of its submissions that may bring back an earlier job.
+    """
+
+    named: Collection[str] = ()
+    decisions: Mapping[Task, Decision] = field(default_factory=dict)
+    keys: Collection[str] = ()
 
 
 def file_signature(path: str) -> tuple[int, int]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
-from typing import Any, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self
 
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import LOCAL_VERSION
@@ -12,6 +12,9 @@ from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Routing
+
+COMMAND_MARK: Final = "70617273-6567-"
+"""Begins the correlation id of each job that ``parse`` or ``compare`` submits. A retry inherits the id."""
 
 
 class JobPrice(NamedTuple):
@@ -38,7 +41,7 @@ class Job:
     message: str | None = None
     estimate_credits: float | None = None
     credits: float = 0
-    usd: float = 0
+    settled: bool = True
     saved_credits: float = 0
     due_at: str | None = None
     expected_start_at: str | None = None
@@ -66,6 +69,8 @@ class Job:
         values["has_failed_pages"] = bool(body["failed_pages"])
         values["is_local_only"] = has_local_only_tag(body["tags"])
         values["is_routed"] = body.get("routing") == Routing.AUTO
+        is_bought = body["provenance"] in {Provenance.REAL, Provenance.MIXED} and not body.get("copied_from")
+        values.setdefault("settled", bool(body["credits"]) or not is_bought)  # An older server does not say.
         return cls(**values)
 
     @property
@@ -75,14 +80,19 @@ class Job:
 
     @property
     def price(self) -> JobPrice | None:
-        """The server's estimate, if it has one yet. For a split job, that covers only the next range."""
+        """The server's estimate, if it has one yet."""
         if self.estimate_credits is None:
             return None
-        return JobPrice(from_credits(str(self.estimate_credits)), is_upper_bound=not (self.split or self.pages_guessed))
+        return JobPrice(from_credits(str(self.estimate_credits)), is_upper_bound=not self.pages_guessed)
 
     @property
     def has_ended(self) -> bool:
         return self.state in FINAL
+
+    @property
+    def is_running(self) -> bool:
+        """Whether it has neither ended nor been deferred."""
+        return not self.has_ended and self.state != JobState.DEFERRED
 
     @property
     def is_completed(self) -> bool:

@@ -9,14 +9,14 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from pathlib import Path
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from domain.job.states import JobState
-from domain.money.amounts import format_usd, from_credits, to_usd
+from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
@@ -27,6 +27,14 @@ _STAND_INS: Final[Mapping[int, str]] = {
     Origin.LOCAL_PARSER: "the local parser",
     Origin.SIMULATOR: "the simulator",
 }
+
+
+class Cost(NamedTuple):
+    """What a run has cost and saved, in millicredits. `deferred` was paid for split jobs that `total` leaves out."""
+
+    total: int = 0
+    deferred: int = 0
+    saved: int = 0
 
 
 def count(number: int, noun: str) -> str:
@@ -58,9 +66,6 @@ class Report:
         self._stand_ins: Counter[str] = Counter()
         self._wait_messages: set[str] = set()
         self._local_only: set[str] = set()
-        self._usd_by_job: dict[str, Decimal] = {}
-        self._deferred_usd = Decimal(0)
-        self._saved_credits = Decimal(0)
         self._bar: Progress | None = None
 
     @property
@@ -94,10 +99,7 @@ class Report:
                 self._bar = None
 
     def finished(self, name: str, entry: Entry, job: Job, *, is_new: bool) -> None:
-        """Report a job in a final state. Its cost and its saving count if `is_new`."""
-        if is_new:
-            self.add_cost(job)
-            self._saved_credits += Decimal(str(job.saved_credits))
+        """Report a job in a final state. For `is_new`, see `Task`."""
         if job.state != JobState.COMPLETED:
             message = sentence(job.message or f"The job was {job.state}")
             message = f"{message} ({job.reason}, job {job.job_id})"
@@ -137,9 +139,8 @@ class Report:
         self.unprotected_names.add(name)
         self._counts["unprotected"] += is_failure
 
-    def deferred(self, name: str, starts_at: str | None, message: str | None, usd: float) -> None:
-        """Report a job that waits for budget. A split job has already paid `usd` for its first pages."""
-        self._deferred_usd += Decimal(str(usd))
+    def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
+        """Report a job that waits for budget."""
         self.note(f"deferred  {name}: {describe_wait(starts_at, message)}")
         self._count("deferred")
 
@@ -150,21 +151,14 @@ class Report:
             self._wait_messages.add(kind)
             self.note(f"waiting   {name}: {message}")
 
-    def add_cost(self, job: Job) -> None:
-        """Count what a job has cost, once however many inputs it serves."""
-        self._usd_by_job[job.job_id] = Decimal(str(job.usd))
-
-    def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool, billed: int | None = None) -> None:
-        """Count the outcomes. `billed` is the millicredits that were spent during the run, if the server can tell."""
-        usd = sum(self._usd_by_job.values(), Decimal(0)) if billed is None else to_usd(billed, usd_per_credit)
+    def summary(self, usd_per_credit: Decimal, *, is_server_temporary: bool, cost: Cost = Cost()) -> None:  # noqa: B008
+        """Count the outcomes, and show the cost."""
+        total, deferred, saved = (format_usd(to_usd(amount, usd_per_credit)) for amount in cost)
         order = ("parsed", "fetched", "copied", "unchanged", "incomplete", "deferred", "failed")
         counts = ", ".join(f"{self._counts[name]:,} {name}" for name in order if self._counts[name])
-        partial = ""
-        if self._deferred_usd and billed is None:
-            partial = f", plus {format_usd(self._deferred_usd)} so far for deferred documents"
+        partial = f", plus {deferred} so far for deferred documents" if cost.deferred else ""
         place = "" if self._folder is None else f" Results are in {self._folder}."
-        saved = format_usd(to_usd(from_credits(str(self._saved_credits)), usd_per_credit))
-        self.say(f"{counts}. Cost: {format_usd(usd)}{partial}. Saved: {saved}.{place}")
+        self.say(f"{counts}. Cost: {total}{partial}. Saved: {saved}.{place}")
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import math
 import queue
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterable, Set
-from dataclasses import dataclass
-from typing import Final, Protocol
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, replace
+from typing import Any, Final, Protocol
 
 from domain.errors import ProviderUnavailable
 from domain.job.states import FINAL, JobState
@@ -21,7 +20,8 @@ from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report, describe_wait
-from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError
+from parsegate.cli.parse.server import Server
+from parsegate_client import AuthenticationError, ConnectionFailed, ParsegateError
 
 THREADS: Final = 4
 MAX_IN_FLIGHT: Final = 500
@@ -32,6 +32,8 @@ POLL_S_PER_JOB: Final = 0.005
 MAX_CHECK_S: Final = 30.0
 DEFERRED_GRACE_S: Final = 2.0
 """How long the server gets to admit deferred jobs with the budget that the last running ones released."""
+BILL_WAIT_S: Final = 10.0
+"""The provider reports a job's cost a moment after its result."""
 PROVIDER_CHECK_S: Final = 3.0
 MAX_OUTAGE_S: Final = 600.0
 _RUNNING: Final = ",".join(state.value for state in JobState if state not in FINAL and state != JobState.DEFERRED)
@@ -58,51 +60,103 @@ class _Backoff:
 class Runner:
     """Takes each task to its result, its failure, or a wait for budget."""
 
-    def __init__(self, client: Client, jobs: Steps, report: Report) -> None:
-        self._client, self._jobs, self._report = client, jobs, report
+    def __init__(self, server: Server, jobs: Steps, report: Report) -> None:
+        self._server, self._client, self._jobs, self._report = server, server.client, jobs, report
         self._steps: queue.SimpleQueue[tuple[Step, Task] | None] = queue.SimpleQueue()
         self._outcomes: queue.SimpleQueue[tuple[Task, Job | Exception]] = queue.SimpleQueue()
         self._busy: set[Task] = set()
         self._running: dict[Task, _Backoff] = {}
-        self._deferred: dict[Task, tuple[str | None, str | None, float]] = {}
-        self._next_poll, self._deferred_check = 0.0, math.inf
+        self._deferred: list[Task] = []
+        self._counted: dict[str, Job] = {}
+        self._next_poll = 0.0
         self._provider_checked = self._provider_seen = time.monotonic()
         self._is_stopped = False
 
-    def run(self, waiting: deque[Task]) -> None:
-        """Consume the tasks. Raises the client's error if the server is lost or rejects the token."""
+    def run(self, tasks: Collection[Task], earlier: Iterable[Job]) -> Collection[Job]:
+        """Run the tasks, wait for the earlier jobs too, and return the last state of each job whose cost counts.
+
+        Raises the client's error if the server is lost or rejects the token.
+        """
+        self._counted = {job.job_id: job for job in earlier}
         for _ in range(THREADS):
             # Ctrl-C does not wait for an upload: every step is safe to interrupt and repeat.
             threading.Thread(target=self._work, name="parse", daemon=True).start()
         try:
-            while waiting or self._busy or self._running or (self._deferred and self._deferred_check < math.inf):
-                while waiting and len(self._busy) < 2 * THREADS and len(self._running) < MAX_IN_FLIGHT:
-                    self._begin(self._jobs.start, [waiting.popleft()])
-                self._poll()
-                self._collect()
+            self._complete(self._jobs.start, tasks)
+            # A task that failed may have a job all the same.
+            self._fetch({task.job_id for task in tasks if task.is_new and task.job_id} - self._counted.keys())
+            self._wait_for_rest()
         finally:
             self._is_stopped = True
             for _ in range(THREADS):
                 self._steps.put(None)
-        for task, (starts_at, message, usd) in self._deferred.items():
+        for task in self._deferred:
+            job = self._counted[str(task.job_id)]
+            starts_at = job.expected_start_at or job.due_at
             if task.entry.rest_job_id is None:
-                self._report.deferred(task.input.shown, starts_at, message, usd)
+                self._report.deferred(task.input.shown, starts_at, job.message)
             else:
-                self._report.unchanged(task.input.shown, task.entry, why=describe_wait(starts_at, message))
+                self._report.unchanged(task.input.shown, task.entry, why=describe_wait(starts_at, job.message))
+        return self._counted.values()
 
-    def wait_for(self, job_ids: Set[str]) -> Set[str]:
-        """Wait until jobs have ended or are deferred. Return those that made no progress for long."""
-        running, changed_at = job_ids, time.monotonic()
-        while True:
-            listed = job_ids & {job.job_id for job in self._client.jobs(state=_RUNNING, limit=1000)}
-            now = time.monotonic()
-            if listed != running:
-                running, changed_at = listed, now
-            if now >= changed_at + (MAX_OUTAGE_S if running else DEFERRED_GRACE_S):
-                return running
+    def _complete(self, step: Step, tasks: Iterable[Task]) -> None:
+        """Take a step for each task, and follow its job until that has ended or is deferred."""
+        waiting = deque(tasks)
+        while waiting or self._busy or self._running:
+            while waiting and len(self._busy) < 2 * THREADS and len(self._running) < MAX_IN_FLIGHT:
+                self._begin(step, [waiting.popleft()])
+            self._poll()
+            self._collect()
+
+    def _wait_for_rest(self) -> None:
+        """Wait for earlier jobs and late bills, and for the deferred jobs that start with the budget they release."""
+        progress = self._progress()
+        changed_at = time.monotonic()
+        while self._counted:
+            is_last_look = time.monotonic() >= changed_at + self._patience_s()
+            self._refresh(with_deferred=is_last_look)
+            started = {task for task in self._deferred if self._counted[str(task.job_id)].state != JobState.DEFERRED}
+            self._deferred = [task for task in self._deferred if task not in started]
+            self._complete(self._jobs.check, started)
+            if self._progress() != progress:
+                progress = self._progress()
+                changed_at = time.monotonic()
+            elif is_last_look:
+                return
+            running = sum(job.is_running for job in self._counted.values())
             if running:
-                self._check_provider(now)
-            time.sleep(MIN_POLL_S + POLL_S_PER_JOB * len(running))
+                self._check_provider()
+            time.sleep(MIN_POLL_S + POLL_S_PER_JOB * running)
+
+    def _progress(self) -> list[object]:
+        return [(job.state, job.credits, job.settled) for job in self._counted.values()]
+
+    def _patience_s(self) -> float:
+        """How long to wait while no job makes progress."""
+        jobs = self._counted.values()
+        if any(job.is_running for job in jobs):
+            return MAX_OUTAGE_S
+        if not all(job.settled for job in jobs):
+            return BILL_WAIT_S
+        return 0 if all(job.has_ended for job in jobs) else DEFERRED_GRACE_S
+
+    def _refresh(self, *, with_deferred: bool) -> None:
+        """Update the jobs that may have changed. A deferred one can start and end between two lists."""
+        listed, _ = self._list_running()
+        outdated = []
+        for job_id, job in self._counted.items():
+            if job_id in listed:
+                self._counted[job_id] = Job.from_json(listed[job_id])
+            elif job.is_running or not job.settled or (with_deferred and not job.has_ended):
+                outdated.append(job_id)
+        self._fetch(outdated)
+
+    def _fetch(self, job_ids: Iterable[str]) -> None:
+        for job_id in job_ids:
+            if (job := self._server.find_job(job_id)) is not None:
+                self._counted[job_id] = job
+            elif job_id in self._counted:  # It was deleted, so there is nothing to wait for.
+                self._counted[job_id] = replace(self._counted[job_id], state=JobState.CANCELLED, settled=True)
 
     def _work(self) -> None:
         while (work := self._steps.get()) is not None and not self._is_stopped:
@@ -118,17 +172,14 @@ class Runner:
             self._steps.put((step, task))
 
     def _poll(self) -> None:
-        now = time.monotonic()
-        if self._running and now >= self._next_poll:
-            self._begin(self._jobs.check, self._no_longer_running(now))
-            self._check_provider(now)
+        if self._running and time.monotonic() >= self._next_poll:
+            self._begin(self._jobs.check, self._no_longer_running())
+            self._check_provider()
             self._next_poll = time.monotonic() + MIN_POLL_S + POLL_S_PER_JOB * len(self._running)
-        elif not self._running and not self._busy and now >= self._deferred_check:
-            self._deferred_check = math.inf
-            self._begin(self._jobs.check, self._deferred)
 
-    def _check_provider(self, now: float) -> None:
+    def _check_provider(self) -> None:
         """End the run if the provider rejects the key or stays down, since jobs would wait for it indefinitely."""
+        now = time.monotonic()
         if now < self._provider_checked + PROVIDER_CHECK_S:
             return
         self._provider_checked, status = now, self._client.request("GET", "/v1/mode").json()
@@ -140,13 +191,19 @@ class Runner:
                 f"Parsing is paused: {sentence(causes[0])} Once that is fixed, run the same command to resume."
             )
 
-    def _no_longer_running(self, now: float) -> list[Task]:
+    def _list_running(self) -> tuple[dict[str, Any], bool]:
+        """Return the newest running jobs by their id, and whether the server has no others."""
         page = self._client.request("GET", "/v1/documents", params={"state": _RUNNING, "limit": 1000}).json()
-        listed, found = {job["job_id"]: job for job in page["items"]}, []
+        return {job["job_id"]: job for job in page["items"]}, page["next_cursor"] is None
+
+    def _no_longer_running(self) -> list[Task]:
+        now = time.monotonic()
+        listed, is_complete = self._list_running()
+        found = []
         for task, backoff in self._running.items():
-            if job := listed.get(task.job_id):
+            if job := listed.get(str(task.job_id)):
                 self._report.waiting(task.input.shown, job["message"])
-            elif task not in self._busy and (page["next_cursor"] is None or now >= backoff.due):
+            elif task not in self._busy and (is_complete or now >= backoff.due):
                 backoff.pause_s = min(2 * backoff.pause_s + 1, MAX_CHECK_S)
                 backoff.due = now + backoff.pause_s
                 found.append(task)
@@ -158,7 +215,9 @@ class Runner:
         except queue.Empty:
             return
         self._busy.discard(task)
-        backoff, was_deferred = self._running.pop(task, _Backoff()), self._deferred.pop(task, None) is not None
+        backoff = self._running.pop(task, _Backoff())
+        if isinstance(outcome, Job) and (task.is_new or not outcome.has_ended):
+            self._counted[outcome.job_id] = outcome
         if isinstance(outcome, Unchanged):
             self._report.unchanged(task.input.shown, task.entry, why=str(outcome))
         elif isinstance(outcome, Copied):
@@ -166,15 +225,12 @@ class Runner:
         elif isinstance(outcome, Exception):
             self._fail(task, outcome)
         elif outcome.state == JobState.DEFERRED:
-            starts_at = outcome.expected_start_at or outcome.due_at
-            self._deferred[task] = starts_at, outcome.message, outcome.usd
+            self._deferred.append(task)
         elif outcome.has_ended:
             self._provider_seen = time.monotonic()  # in hybrid mode, results arrive during an outage too
             self._report.finished(task.input.shown, task.entry, outcome, is_new=task.is_new)
         else:
             self._running[task] = backoff
-        if not (was_deferred and task in self._deferred):
-            self._deferred_check = time.monotonic() + DEFERRED_GRACE_S
 
     def _fail(self, task: Task, error: Exception) -> None:
         if isinstance(error, FileFailed):

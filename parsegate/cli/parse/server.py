@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import itertools
 import logging
 import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -129,21 +130,14 @@ class Server:
         return name != self.name and ("://" in name or os.path.isdir(name))
 
 
-class _ProviderWorkWaits(Exception):
-    """The data folder has work that a server without an API key must not touch."""
-
-
 @contextlib.contextmanager
-def open_server(
-    settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None = None, is_idle: bool = False
-) -> Iterator[Server]:
-    """Use the configured server, or the one that runs on the data folder, or else start one there.
+def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note: Note) -> Iterator[Server]:
+    """Use the configured server, or the one that runs on the data folder, or else start an idle one there.
 
     A configured server is never replaced, because a second ledger could pay for the same documents again.
 
     Args:
         mode: the mode that the caller gives its jobs. For the local parser, a started server calls no provider.
-        is_idle: a started server runs no job until the caller starts its work. In a dry run, it never does.
 
     Raises:
         BadSetting: a setting is missing, or `simulator` was asked for and the server does not use it.
@@ -152,19 +146,11 @@ def open_server(
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
         own = None
-        is_scratch = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
-            start = partial(_embedded_stack, simulator=simulator, dry_run=dry_run, note=note, mode=mode)
-            try:
-                own = stack.enter_context(_local_server(settings, start, dry_run, note))
-            except _ProviderWorkWaits:
-                note(f"{settings.data_dir} has unfinished work for LlamaParse, so this run keeps no jobs there.")
-                settings = stack.enter_context(_scratch_settings(settings))
-                name = str(settings.data_dir)
-                is_scratch = True
-                own = stack.enter_context(_local_server(settings, start, dry_run, note))
+            start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=mode)
+            own = stack.enter_context(_local_server(settings.data_dir, start, note))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = client.request("GET", "/v1/mode").json()
         origin, parser = _describe_parser(status, mode)
@@ -173,17 +159,13 @@ def open_server(
                 f"--simulator was given, but the server for {name} sends documents to {parser}. "
                 "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
             )
-        if own is not None and not is_idle and not dry_run:
-            own.start_work(is_quoted=False)
         is_trial = bool(status.get("simulator"))
-        name = trial_name(name) if is_trial else name
         yield Server(
             client,
-            name,
+            trial_name(name) if is_trial else name,
             origin=origin,
             parser=parser,
             is_trial=is_trial,
-            is_scratch=is_scratch,
             verifies_pages=own is not None and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),
             mode=Mode(status["mode"]),
@@ -198,9 +180,12 @@ def trial_name(name: str) -> str:
 
 
 @contextlib.contextmanager
-def _scratch_settings(settings: Settings) -> Iterator[Settings]:
+def open_scratch_server(settings: Settings, note: Note) -> Iterator[Server]:
+    """Start an idle server for the local parser, whose data is deleted when this command ends."""
     with tempfile.TemporaryDirectory(prefix="parsegate-local-") as folder:
-        yield settings.model_copy(update={"data_dir": Path(folder), "database_url": None, "results_url": None})
+        settings = settings.model_copy(update={"data_dir": Path(folder), "database_url": None, "results_url": None})
+        with open_server(settings, simulator=False, mode=Mode.MOCK, note=note) as server:
+            yield replace(server, is_scratch=True)
 
 
 def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Origin, str]:
@@ -217,11 +202,8 @@ def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Orig
 
 
 @contextlib.contextmanager
-def _local_server(
-    settings: Settings, start: Callable[[Settings], Stack], dry_run: bool, note: Note
-) -> Iterator[OwnServer | None]:
+def _local_server(folder: Path, start: Callable[[], Stack], note: Note) -> Iterator[OwnServer | None]:
     """Make sure that a server runs on the data folder. Yield it if this process runs it."""
-    folder = settings.data_dir
     with contextlib.ExitStack() as stack:
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -229,17 +211,17 @@ def _local_server(
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
         fcntl.flock(users, fcntl.LOCK_SH)
-        own = _start_unless_running(stack, settings, partial(start, settings))
+        own = _start_unless_running(stack, folder, start, note)
         yield own
-        if own is not None and not dry_run:
+        if own is not None and own.is_working:
             wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
 
 
 def _start_unless_running(
-    stack: contextlib.ExitStack, settings: Settings, start: Callable[[], Stack]
+    stack: contextlib.ExitStack, folder: Path, start: Callable[[], Stack], note: Note
 ) -> OwnServer | None:
-    folder, deadline = settings.data_dir, time.monotonic() + settings.start_wait_seconds
-    while True:
+    """Wait for as long as another process is starting: a command's server is ready only once its run is priced."""
+    for polls in itertools.count():
         if not is_locked(folder):
             try:
                 return stack.enter_context(start())
@@ -248,19 +230,18 @@ def _start_unless_running(
                     raise
         # The lock file gets the URL once the server is ready. The URL file may be left from an earlier one.
         if read_line(folder / LOCK_FILE):
-            return None
-        if time.monotonic() > deadline:
-            raise StoreUnavailable(f"Another Parsegate process is using {folder}, but it is not ready. See its log.")
+            break
+        if polls == 0:
+            note(f"Waiting for another Parsegate process that uses {folder}.")
         time.sleep(START_POLL_S)
+    return None
 
 
 @contextlib.contextmanager
-def _embedded_stack(
-    settings: Settings, *, simulator: bool, dry_run: bool, note: Note, mode: Mode | None
-) -> Iterator[OwnServer]:
+def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mode | None) -> Iterator[OwnServer]:
     with loading_modules():
         from models.db.startup import check_startup_settings
-        from parsegate.cli.parse.own_server import OwnServer, has_work_for_provider
+        from parsegate.cli.parse.own_server import OwnServer
         from parsegate.runtime.stack import running_up
 
     configure_logs(logging.INFO if os.environ.get("PARSEGATE_DEBUG") else logging.CRITICAL)
@@ -272,23 +253,10 @@ def _embedded_stack(
     elif mode is not None and not simulator:
         check_startup_settings(settings.model_copy(update={"mode": mode}))
 
-    def before_work() -> None:
-        if is_offline and not dry_run and has_work_for_provider():
-            raise _ProviderWorkWaits
-
     provider = None
     if simulator:
         from parsegate.runtime.simulator import running_simulator
 
         provider = running_simulator
-    with running_up(
-        settings,
-        "127.0.0.1",
-        0,
-        provider,
-        is_idle=True,
-        is_shared=not dry_run,
-        keeps_mode=is_offline,
-        before_work=before_work,
-    ) as running:
-        yield OwnServer(settings, running, note)
+    with running_up(settings, "127.0.0.1", 0, provider, is_idle=True, keeps_mode=is_offline) as running:
+        yield OwnServer(settings, running, note, is_offline)

@@ -468,7 +468,8 @@ def test_unfinished_jobs_of_another_output_folder_stay_with_their_provider(simul
     pdf("many/0.pdf")
     parse("many", "-o", "other", "--dry-run", environment=real(simulator) | zone)
     assert job_states() == states, "a dry run must not start waiting jobs"
-    assert "1 unfinished job" in parse("many", "-o", "other", environment=real(simulator) | zone)
+    assert "1 unsent job" in parse("many", "-o", "other", environment=real(simulator) | zone)
+    assert job_states() == ["cancelled", "completed", "completed"]
 
 
 def billed(simulator):
@@ -493,6 +494,38 @@ def test_the_cost_includes_a_bill_that_the_provider_reports_late():
     pdf("a.pdf")
     with serve_other_provider(usage_delay_s=1.5) as simulator:
         assert "Cost: $0.0045." in parse("a.pdf", "-o", "out", environment=real(simulator))
+
+
+def test_a_local_run_replaces_its_waiting_jobs_although_another_folder_has_some(simulator):
+    """The budget has room for one document."""
+    for name in ("other/a", "other/b", "in/c"):
+        pdf(f"{name}.pdf")
+    environment = real(simulator, "0.005") | at_noon()
+    parse("other", "-o", "other-out", environment=environment, status=1)
+    with Program("up", "--port", "0", folder=Path.cwd(), environment=environment) as up:
+        up.ready_url()
+        parse("in", "-o", "out", environment=environment, status=1)
+
+    assert "1 parsed" in parse("in", "-o", "out", "--mode", "local", environment=real(simulator) | at_noon())
+    assert (job_states(), billed(simulator)) == (["cancelled", "completed", "deferred"], 3)
+
+
+def test_two_commands_that_start_at_once_and_have_waiting_jobs_both_succeed(simulator, start_program):
+    """The first budget has room for one document."""
+    for name in ("one/a", "one/b", "two/c", "two/d"):
+        pdf(f"{name}.pdf")
+    environment = real(simulator, "0.005") | at_noon()
+    with Program("up", "--port", "0", folder=Path.cwd(), environment=environment) as up:
+        up.ready_url()
+        for name in ("one", "two"):
+            parse(name, "-o", f"{name}-out", environment=environment, status=1)
+    assert job_states() == ["completed"] + ["deferred"] * 3
+
+    environment = real(simulator) | at_noon()
+    runs = [start_program("parse", name, "-o", f"{name}-out", environment=environment) for name in ("one", "two")]
+
+    assert [run.wait(120) for run in runs] == [0, 0], [run.output for run in runs]
+    assert (len(results("one-out")), len(results("two-out")), billed(simulator)) == (2, 2, 12)
 
 
 @pytest.mark.parametrize("is_trial", [False, True])

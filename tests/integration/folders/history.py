@@ -1,17 +1,19 @@
-"""A user's steps with ``parse``. These invariants are checked after each step:
+"""A user's steps with ``parse`` and ``compare``. These invariants are checked after each step:
 
 1. After a successful run, each input's outputs are of its current bytes and the options in effect.
 2. No run destroys a user's edit, or a paid result unless its own input gets one that the user asked for.
 3. No page is billed while the server or the output folder has it.
 4. Bytes that the output folder or the server knows as local-only are never uploaded. No run lets an unsent job of
-   its output folder upload a file that it excludes.
-5. A run that has its server to itself prints, as its cost, everything that the provider billed during it. That is at
-   most the price that it showed first, and includes no unsent job that it replaced.
+   its output folder upload a file that it excludes or no longer finds. A run's own server sends only its inputs.
+5. A run that has a server to itself, its own or a running one, prints as its cost everything that the provider billed
+   during it, or says what it leaves out. That is at most the price that it showed first, and includes no unsent job
+   that it replaced.
 """
 
 import hashlib
 import json
 import shutil
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
@@ -48,10 +50,10 @@ def require(invariant, holds, detail):
 
 @dataclass(frozen=True)
 class Request:
-    """A command line. `setting` is PARSEGATE_ROUTING."""
+    """A command line. `setting` is PARSEGATE_ROUTING. Without an `output`, the command is ``compare``."""
 
     path: str = "in"
-    output: str = "out"
+    output: str | None = "out"
     tier: str = "cost_effective"
     options: str = "none"
     formats: tuple[str, ...] = ("markdown",)
@@ -59,18 +61,26 @@ class Request:
     setting: str = "provider"
     has_tag: bool = False
     exclude: str | None = None
+    is_local: bool = False
+
+    @property
+    def command(self):
+        return "compare" if self.output is None else "parse"
 
     @property
     def arguments(self):
+        exclusion = [] if self.exclude is None else ["--exclude", self.exclude]
+        if self.output is None:
+            return [self.path, "-o", "report.html", "--tier", self.tier, *exclusion]
         arguments = [self.path, "-o", self.output, "--tier", self.tier, "--options", json.dumps(OPTIONS[self.options])]
         arguments += [f"--format={kind}" for kind in self.formats]
         if self.routing is not None:
             arguments += ["--routing", self.routing]
         if self.has_tag:
             arguments += ["--tag", "local-only"]
-        if self.exclude is not None:
-            arguments += ["--exclude", self.exclude]
-        return arguments
+        if self.is_local:
+            arguments += ["--mode", "local"]
+        return arguments + exclusion
 
     def stamp(self, filename):
         has_rule = self.options == "rule" and filename.startswith("c")
@@ -111,9 +121,9 @@ class Run:
 class History:
     """Takes steps in the current directory. Each document has an easy page and a hard one."""
 
-    def __init__(self, site, *, is_own_server=False):
+    def __init__(self, site, *, is_own_server=False, has_late_bills=False):
         self.site = site
-        self.log = [f"is_own_server={is_own_server}"]
+        self.log = [f"is_own_server={is_own_server}, has_late_bills={has_late_bills}"]
         self._prefix = f"doc{uuid4().hex[:8]}"
         self._documents = {}
         self._runs = {}
@@ -121,14 +131,18 @@ class History:
         self._owners = {}
         self._tagged = set()
         self._sealed = set()
+        self._sent = set()
         self._interrupted = None
         self._folders = {}
         self._was_stopped = False
         site.is_own_server = is_own_server
+        site.has_late_bills = False
         site.set_key(True)
         site.delete(site.jobs())
         site.finish_jobs()
+        site.has_late_bills = has_late_bills
         self._seen = len(site.provider_jobs())
+        self._billed_at_start = site.billed()
 
     def inputs(self, path=None):
         """Return the document in each input file."""
@@ -161,11 +175,29 @@ class History:
         self._interrupted = None
         Path(path).unlink()
 
+    def remove_folder(self, folder):
+        """Delete an output folder with its record. A new one of that name is another folder."""
+        self.log.append(f"remove_folder({folder!r})")
+        self._interrupted = None
+        shutil.rmtree(folder, ignore_errors=True)
+        self._tagged = {pair for pair in self._tagged if pair[0] != folder}
+        self._owners = {target: paths for target, paths in self._owners.items() if target.parts[0] != folder}
+        for folders in self._folders.values():
+            if folder in folders:
+                folders.add("deleted")
+
     def edit_output(self, path):
         self.log.append(f"edit_output({str(path)!r})")
         self._interrupted = None
         with open(path, "ab") as file:
             file.write(EDIT)
+
+    @contextmanager
+    def running_server(self):
+        """Keep a server running for some steps."""
+        was_own, self.site.is_own_server = self.site.is_own_server, False
+        yield
+        self.site.is_own_server = was_own
 
     def set_key(self, has_key):
         self.log.append(f"set_key({has_key})")
@@ -196,32 +228,18 @@ class History:
         self._runs |= {job["job_id"]: None for job in self.site.jobs() if job["job_id"] not in self._runs}
         self.finish_jobs()
 
+    def compare(self, request=Request(), kill_at=None, budget=None):
+        """Run ``compare`` with a request's inputs and tier. It pays for each document's easy page."""
+        request = Request(request.path, output=None, tier=request.tier, exclude=request.exclude)
+        self.log.append(f"compare({request}, kill_at={kill_at}, budget={budget})")
+        return self._run(self._start(request, {}), kill_at, budget, expected=(RequestRejected,))
+
     def parse(self, request=Request(), kill_at=None, budget=None):
         """Run the command. `budget` is the credits that are left for it."""
         self.log.append(f"parse({request}, kill_at={kill_at}, budget={budget})")
         before = read_outputs(request.output)
         run = self._start(request, before)
-        waiting = [job for job in self.site.jobs() if job["state"] not in FINAL]
-        billed_before = self.site.billed() - self._unsettled(waiting)
-        expected = () if run.inputs else (RequestRejected,)
-        with self.site.budget(budget):
-            outcome = self.site.run(
-                "parse", *request.arguments, routing=Routing(request.setting), kill_at=kill_at, expected=expected
-            )
-        self.log += [f"    # {line}" for line in outcome.output.splitlines()]
-        run.price = outcome.price
-        jobs = self.site.jobs()
-        self._runs |= {job["job_id"]: run for job in jobs if job["job_id"] not in self._runs}
-        self._interrupted = run if outcome.status is None else None
-        if outcome.status is not None:
-            self._remember_tags(run, jobs)
-            self._check_plan(run, waiting)
-        self._check_bills()
-        if outcome.status is not None and (self.site.is_own_server or not self._was_stopped):
-            billed = self.site.billed() - billed_before - self._unsettled(waiting)
-            require(5, outcome.cost == billed, f"the cost is {outcome.cost} credits, and {billed} were billed")
-            require(5, billed <= outcome.price, f"the price is {outcome.price} credits, and {billed} were billed")
-        self._was_stopped |= outcome.status is None or budget is not None
+        outcome = self._run(run, kill_at, budget, expected=() if run.inputs else (RequestRejected,))
         after = read_outputs(request.output)
         self._check_nothing_is_destroyed(run, before, after)
         if outcome.status == 0:
@@ -229,9 +247,73 @@ class History:
         elif outcome.status is not None:
             has_edit = any(output.is_edited for output in before.values())
             is_local = any(self._is_local(request, path) for path in run.inputs)
+            may_lose_paid_result = is_local and not self._sent.isdisjoint(run.inputs.values())
             is_stopped = budget is not None or not run.inputs
-            require(1, has_edit or is_local or is_stopped, "the run failed without a cause")
+            require(1, has_edit or may_lose_paid_result or is_stopped, "the run failed without a cause")
         return outcome
+
+    def _run(self, run, kill_at, budget, expected):
+        request = run.request
+        waiting = [job for job in self.site.jobs() if job["state"] not in FINAL]
+        self.site.billed()
+        settled = self._settled()
+        sent_before = len(self.site.provider_jobs())
+        with self.site.budget(budget):
+            outcome = self.site.run(
+                request.command,
+                *request.arguments,
+                routing=Routing(request.setting),
+                kill_at=kill_at,
+                expected=expected,
+            )
+        self.log += [f"    # {line}" for line in outcome.output.splitlines()]
+        run.price = outcome.price
+        jobs = self.site.jobs()
+        self._runs |= {job["job_id"]: run for job in jobs if job["job_id"] not in self._runs}
+        self._interrupted = run if outcome.status is None else None
+        sent = self.site.provider_jobs()[sent_before:]
+        for provider_job in sent if self.site.is_own_server else ():
+            is_input = self._documents[provider_job.source.sha256] in run.inputs.values()
+            require(4, is_input, f"the run's own server sent {provider_job.name}, which is not its input")
+        if outcome.status is not None:
+            self._remember_tags(run, jobs)
+            self._check_plan(run, waiting)
+        self._check_bills()
+        if outcome.status is not None:
+            self._check_cost(outcome, waiting, settled, sent)
+        self._was_stopped |= outcome.status is None or budget is not None
+        return outcome
+
+    def _settled(self):
+        """The ids of this history's provider jobs whose bill the server has."""
+        attempts = Attempt.select(Attempt.provider_job_id).where(Attempt.job.in_(list(self._runs)))
+        return {attempt.provider_job_id for attempt in attempts.where(Attempt.settled_at.is_null(False))}
+
+    def _check_cost(self, outcome, waiting, settled, sent):
+        """Compare the cost with the jobs that the run sent, or that were at the provider when it began."""
+        total = self.site.billed() - self._billed_at_start
+        waiting_ids = {job["job_id"] for job in waiting}
+        new_ids = {provider_job.id for provider_job in sent}
+        attempts = Attempt.select(Attempt.job, Attempt.provider_job_id).where(Attempt.job.in_(list(self._runs)))
+        job_of = {attempt.provider_job_id: str(attempt.job_id) for attempt in attempts}
+        now_settled = self._settled()
+        own = earlier = late = 0
+        for provider_job in self.site.provider_jobs():
+            if provider_job.id in settled or provider_job.id not in job_of:
+                continue
+            if job_of[provider_job.id] in waiting_ids:
+                # A server without a key leaves a job at the provider as it is.
+                if provider_job.id in new_ids or provider_job.id in now_settled:
+                    earlier += provider_job.billed
+            elif provider_job.id in new_ids:
+                own += provider_job.billed
+            else:
+                late += provider_job.billed
+        billed = own if outcome.leaves_out_other_jobs else own + earlier
+        # On a running server, a job that ended between two runs counts in the second.
+        most = total if self._was_stopped and not self.site.is_own_server else own + earlier + late
+        require(5, billed <= outcome.cost <= most, f"the cost is {outcome.cost} credits, and {billed} were billed")
+        require(5, billed <= outcome.price, f"the price is {outcome.price} credits, and {billed} were billed")
 
     def _document_in(self, file):
         return self._documents[hashlib.sha256(file.read_bytes()).hexdigest()]
@@ -239,7 +321,7 @@ class History:
     def _start(self, request, outputs):
         found = self.inputs(request.path)
         inputs = {path: document for path, document in found.items() if path.name != request.exclude}
-        for document in inputs.values():
+        for document in inputs.values() if request.output else ():
             self._folders.setdefault(document, set()).add(request.output)
         held = [outputs]
         if self._interrupted is not None and (self._interrupted.request, self._interrupted.inputs) == (request, inputs):
@@ -249,20 +331,13 @@ class History:
         forbidden |= {self._document_of(job) for job in self.site.jobs() if "local-only" in job["tags"]}
         return Run(request, inputs, held, forbidden, excluded=found.keys() - inputs.keys())
 
-    def _unsettled(self, jobs):
-        """The credits for those of the jobs that the provider has, and whose bill no run has seen yet."""
-        attempts = Attempt.select().where(
-            Attempt.job.in_([job["job_id"] for job in jobs]), Attempt.settled_at.is_null()
-        )
-        open_ids = {attempt.provider_job_id for attempt in attempts}
-        return sum(int(job.billed) for job in self.site.provider_jobs() if job.id in open_ids)
-
     def _check_plan(self, run, waiting):
-        """Check that the run has stopped the unsent jobs of its output folder that it excludes or replaces."""
+        """Check that the run has stopped the unsent jobs of its output folder that it excludes, misses or replaces."""
         for job in waiting:
             earlier = self._runs[job["job_id"]]
             document = self._document_of(job)
-            if job["state"] not in UNSENT or self._folders[document] != {run.request.output}:
+            is_of_folder = earlier.request.output is not None and self._folders[document] == {run.request.output}
+            if job["state"] not in UNSENT or not is_of_folder:
                 continue
             now = get_job(job["job_id"])
             if now.state in FINAL and not now.cost:
@@ -270,6 +345,10 @@ class History:
             name = job["filename"]
             for path in (path for path in earlier.inputs if path.name == name):
                 require(4, path not in run.excluded, f"{name} is excluded, and its job went on")
+                require(4, path.exists() or document in run.inputs.values(), f"{name} is gone, and its job went on")
+                is_paid = "local-only" not in now.tags and job["mode"] != "mock" and self.site.has_key
+                is_local = run.request.is_local and path in run.inputs
+                require(5, not (is_local and is_paid), f"{name} is parsed locally, and its paid job went on")
                 wanted = (run.inputs.get(path), run.request.stamp(name))
                 is_replaced = path in run.inputs and wanted != (document, earlier.request.stamp(name))
                 require(5, not is_replaced, f"the job of {name} was replaced, and went on")
@@ -289,7 +368,7 @@ class History:
         """Whether the local parser may do. The record can protect more than the user's last tag demands."""
         tagged = recorded(request.output, "SELECT source FROM local_only")
         has_used_tag = any("has_tag=True" in line for line in self.log)
-        return not self.site.has_key or (has_used_tag and (bytes(path),) in tagged)
+        return request.is_local or not self.site.has_key or (has_used_tag and (bytes(path),) in tagged)
 
     def _check_bills(self):
         sent = self.site.provider_jobs()[self._seen :]
@@ -298,6 +377,7 @@ class History:
         for provider_job in sent:
             job = jobs[str(Attempt.get(Attempt.provider_job_id == provider_job.id).job_id)]
             document = self._documents[provider_job.source.sha256]
+            self._sent.add(document)
             what = f"{job['filename']} ({document})"
             require(4, job["document_id"] not in self._sealed, f"an earlier job of {what} was uploaded")
             run = self._runs[job["job_id"]]

@@ -1,7 +1,7 @@
 """A real gateway and real actors in this process, for running ``parse`` many times a second.
 
 Jobs move only while ``parse`` polls or a test asks for it, so a history can be replayed. The site can also stand in for
-the command's own server, whose workers send every waiting job as soon as they start.
+the command's own server, whose workers send every waiting job as soon as they start, and for its scratch server.
 """
 
 import logging
@@ -21,20 +21,27 @@ from click.testing import CliRunner
 
 from actors.scheduler.loop import sweep
 from domain.config.sources import TOKEN_FILE, URL_FILE
-from domain.job.states import FINAL, JobState
+from domain.job.states import ATTEMPT_FINAL, FINAL, JobState
 from domain.settings import Mode, Routing
 from llamaparse.simulator import SimulatorSettings, serve
 from llamaparse.simulator.provider import jobs as provider_jobs
 from llamaparse.simulator.provider.auto_mode import page_tier
+from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.admin.tokens import TokenScope
-from models.tables import Job
+from models.db.database import database
+from models.db.startup import configure_budget
+from models.tables import Attempt, Job
 from parsegate.cli import cli
-from parsegate.cli.parse import runner, server
+from parsegate.cli.parse import own_server, runner, server
 from parsegate.cli.parse.manifest import Manifest
+from parsegate.cli.savings import readers
 from parsegate.runtime import stack as runtime
 from parsegate_client import Client
 from tests.support.database import state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.parsers import shared_parsers
+from tests.support.waiting import until
 from tests.support.world import KEY, world_of
 
 MAX_ROUNDS = 200
@@ -63,6 +70,10 @@ class Outcome:
         """The first amount after ``Cost:``, in credits."""
         return self._credits_after("Cost:")
 
+    @property
+    def leaves_out_other_jobs(self):
+        return "The cost leaves out the server's other" in self.output
+
     def _credits_after(self, label):
         found = re.search(rf"{label}[^$\n]*\$([\d.]*\d)", self.output)
         return Decimal(found[1]) / USD_PER_CREDIT if found else 0
@@ -86,6 +97,18 @@ def _stamping(build_result):
     return build
 
 
+def _reporting_late(reported_credits, site):
+    """While the site has late bills, a job's cost is missing until the site's clock has moved on from its result."""
+    first_asked = {}
+
+    def report(job, *arguments):
+        credits = reported_credits(job, *arguments)
+        is_first = credits is not None and first_asked.setdefault(job.id, site.world.ahead) == site.world.ahead
+        return None if is_first and site.has_late_bills else credits
+
+    return report
+
+
 class Site:
     """One installation, whose key and routing setting can change between runs."""
 
@@ -94,6 +117,7 @@ class Site:
         self.gateway = gateway
         self.token = gateway.token(TokenScope.ADMIN)
         self.is_own_server = False
+        self.has_late_bills = False
         self._has_limit = False
         self.http = gateway.http
         self.http.headers["Authorization"] = f"Bearer {self.token}"
@@ -107,14 +131,22 @@ class Site:
         self.world.mode = Mode.REAL if has_key else Mode.MOCK
         self.http.put("/v1/mode", json={"mode": self.world.mode.value}).raise_for_status()
 
+    def counts_pages(self):
+        """Whether a quote counts a PDF's pages. On a busy machine, the first may time out as the parser starts."""
+        quote = self.http.post("/v1/quote", files={"file": ("a.pdf", mixed_pdf("pp"))})
+        return quote.is_success and quote.json()["files"][0].get("pages_guessed") is False
+
     def connect(self, routing):
         """Set PARSEGATE_ROUTING as a restart would, and return the settings that lead a command here."""
         object.__setattr__(self.gateway.dependencies.settings, "routing", routing)
         if not self.is_own_server:
             return {"PARSEGATE_URL": self.gateway.url, "PARSEGATE_TOKEN": self.token}
-        (self.world.folder / URL_FILE).write_text(self.gateway.url)
-        (self.world.folder / TOKEN_FILE).write_text(self.token)
+        self._announce(self.world.folder, self.token)
         return {"PARSEGATE_DATA_DIR": str(self.world.folder), "LLAMA_CLOUD_API_KEY": KEY}
+
+    def _announce(self, data_dir, token):
+        (data_dir / URL_FILE).write_text(self.gateway.url)
+        (data_dir / TOKEN_FILE).write_text(token)
 
     @contextmanager
     def budget(self, credits):
@@ -155,15 +187,21 @@ class Site:
         self.world.settle_simulator()
 
     def finish_jobs(self):
+        """Run the jobs until they end or are deferred. A late bill arrives with the next call."""
+        if Attempt.select().where(Attempt.state.in_(list(ATTEMPT_FINAL)), Attempt.settled_at.is_null()).exists():
+            self._let_time_pass()
         at_rest = [*FINAL, JobState.DEFERRED] if self._has_limit else list(FINAL)
         for _ in range(MAX_ROUNDS):
             self.world.drain()
             if not Job.select().where(Job.state.not_in(at_rest)).exists():
                 return
             self.world.settle_simulator()
-            self.world.ahead += timedelta(seconds=3)
-            sweep(self.world.services)
+            self._let_time_pass()
         raise AssertionError("A job does not end.")
+
+    def _let_time_pass(self):
+        self.world.ahead += timedelta(seconds=3)
+        sweep(self.world.services)
 
     def run(self, *arguments, routing=Routing.PROVIDER, kill_at=None, expected=()):
         """Run a command. With `kill_at`, only that many of its writes to the folder or the server happen.
@@ -188,11 +226,33 @@ class Site:
         return outcome
 
     @contextmanager
-    def _running_up(self, *_, is_idle, before_work, **__):
-        before_work()
-        if not is_idle:
-            self.finish_jobs()
-        yield SimpleNamespace(start_work=self.finish_jobs, stop_work=lambda: None)
+    def _running_up(self, settings, *_, is_idle, before_work=lambda: None, **__):
+        with ExitStack() as stack:
+            if settings.api_key is None:
+                patch = stack.enter_context(pytest.MonkeyPatch.context())
+                patch.setitem(vars(self.gateway.dependencies.settings), "api_key", None)
+            if settings.data_dir != self.world.folder:
+                stack.enter_context(self._scratch_data(settings.data_dir))
+            before_work()
+            if not is_idle:
+                self.finish_jobs()
+            yield SimpleNamespace(start_work=self.finish_jobs, stop_work=lambda: None)
+
+    @contextmanager
+    def _scratch_data(self, data_dir):
+        """Serve an empty database for a while. The site's own jobs stand still."""
+        original = database.obj
+        messages = list(self.world.queue)
+        self.world.queue.clear()
+        try:
+            with state_of("sqlite", data_dir):
+                configure_budget(self.world.services.settings, self.world.now())
+                self._announce(data_dir, self.gateway.token(TokenScope.ADMIN))
+                yield
+        finally:
+            database.initialize(original)
+            self.world.queue.clear()
+            self.world.queue.extend(messages)
 
     def _watch(self, patch, outcome, kill_at):
         here = os.getcwd()
@@ -225,20 +285,10 @@ class Site:
             if path == "/v1/local-only":
                 write()
 
-        def on_list(_, state=None, **__):
-            if state == runner._RUNNING:
-                self.finish_jobs()
-
-        def on_step(running, _, tasks):
-            if tasks and tasks is running._deferred:
-                self.finish_jobs()
-
         for name in ("replace", "unlink", "link"):
             before(os, name, on_file)
         before(Manifest, "_run", on_statement)
         before(Client, "request", on_request)
-        before(Client, "jobs", on_list)
-        before(runner.Runner, "_begin", on_step)
         for name in ("submit", "retry", "cancel", "cancel_unsent"):
             before(Client, name, lambda *_, **__: write())
         patch.setattr(runner, "THREADS", 1)
@@ -256,6 +306,8 @@ def running_site(folder: Path, database="sqlite"):
         structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(provider_jobs, "_build_result", _stamping(provider_jobs._build_result))
+        for module in (own_server, readers):  # Starting a parser would take longer than the rest of a run.
+            patch.setattr(module, "ParserPool", lambda **_: shared_parsers())
         simulator = serve(SimulatorSettings(latency_s=0, cache_hours=0, parse_limit="999/1", upload_limit="999/1"))
         stack.callback(simulator.stop)
         stack.enter_context(state_of(database, folder))
@@ -266,4 +318,7 @@ def running_site(folder: Path, database="sqlite"):
             publisher=lambda _: RecordingPublisher(world.queue, world.queue),
             clock=world.now,
         )
-        yield Site(world, stack.enter_context(gateway))
+        site = Site(world, stack.enter_context(gateway))
+        patch.setattr(ProviderJob, "reported_credits", _reporting_late(ProviderJob.reported_credits, site))
+        until(site.counts_pages, 120, what="the gateway's parser does not start")
+        yield site

@@ -27,6 +27,12 @@ FLAGS = {
     "setting": ["auto", "provider"],
     "exclude": [None, "a.pdf", "b.pdf"],
 }
+AFTER_A_STOP = ["pause", "same flags", "other flags"] * 2 + [
+    "compare",
+    "local mode",
+    "move an input",
+    "delete the folder",
+]
 
 
 class User:
@@ -41,6 +47,7 @@ class User:
         steps = [self.write, self.copy, self.rename, self.swap, self.remove, self.edit_output, self.remove_output]
         steps += [self.renumber, self.edit_and_copy, self.copy_to_other_folder]
         steps += [self.change_flag] * 3 + [self.delete_at_server] * 2 + [self.add_tag, self.toggle_key, self.redo]
+        steps += [self.move_away, self.remove_output_folder, self.compare]
         self.steps = self.lots.sample(steps, 8)
 
     def act(self, runs):
@@ -53,22 +60,41 @@ class User:
         self.history.finish_jobs()
 
     def parse(self):
-        request = replace(self.request, has_tag=self.has_tag)
+        request = replace(self.request, has_tag=self.has_tag, is_local=self.lots.random() < 0.05)
         self.has_tag = False
         if not self.history.inputs(request.path):
             self.history.write(Path(request.path, "a.pdf"))
         if self.lots.random() < (0.7 if request.has_tag else 0.1):
             request = replace(request, path=str(self.an_input(request.path)), exclude=None)
-        if self.lots.random() < 0.4:
-            self.stop_a_run(request)
-            then = self.lots.choice(["pause", "same flags", "other flags"])
+        if self.lots.random() < 0.5:
+            then = self.lots.choice(AFTER_A_STOP)
+            if then in {"pause", "same flags", "other flags"}:
+                self.stop_a_run(request)
+            else:
+                self.leave_jobs_waiting(request)
             if then == "pause":
                 return
-            if then == "other flags":
-                name = self.lots.choice(["tier", "routing", "exclude", "output"])
+            if then == "compare":
+                self.compare(replace(request, exclude=self.lots.choice(FLAGS["exclude"])))
+                return
+            if then == "local mode":
+                request = replace(request, is_local=True)
+            if then == "move an input":
+                self.move_away(keep=request.path)
+            if then == "delete the folder":
+                self.history.remove_folder(request.output)
+            if then in {"other flags", "delete the folder"}:
+                name = self.lots.choice(["tier", "routing", "exclude", "exclude", "output"])
                 others = [value for value in FLAGS[name] if value != getattr(request, name)]
                 request = replace(request, **{name: self.lots.choice(others)})
         self.history.parse(request)
+
+    def compare(self, request=None):
+        request = request or self.request
+        if not self.history.site.has_key or not self.history.inputs(request.path):
+            return
+        stop = self.lots.choice([{}, {}, {"budget": 1}, {"kill_at": self.lots.randrange(MAX_WRITES)}])
+        self.history.compare(request, **stop)
 
     def stop_a_run(self, request):
         if self.lots.random() < 0.4:
@@ -77,6 +103,14 @@ class User:
             self.history.parse(request, kill_at=self.lots.randrange(MAX_WRITES))
         advance = partial(self.history.advance_jobs, self.lots.randrange(MAX_STEPS))
         self.lots.choice([self.history.finish_jobs, self.history.delete_at_server, advance, advance, lambda: None])()
+
+    def leave_jobs_waiting(self, request):
+        """Stop a run that has something to submit, and let its jobs get no further than their upload."""
+        for path in self.history.inputs(request.path):
+            if self.lots.random() < 0.7:
+                self.history.write(path.relative_to(Path.cwd()))
+        self.history.parse(request, budget=0)
+        self.history.advance_jobs(self.lots.randrange(3))
 
     def an_input(self, folder=None):
         return self.lots.choice(list(self.history.inputs(folder))).relative_to(Path.cwd())
@@ -121,6 +155,15 @@ class User:
         if len(self.history.inputs()) > 1:
             self.history.remove(self.an_input())
 
+    def move_away(self, keep=None):
+        """Move an input out of every run's reach, but not the last one of the path `keep`."""
+        if len(self.history.inputs(keep)) > 1:
+            path = self.an_input(keep)
+            self.history.rename(path, Path("away", path.name))
+
+    def remove_output_folder(self):
+        self.history.remove_folder(self.request.output)
+
     def edit_output(self):
         if outputs := read_outputs(self.request.output):
             self.history.edit_output(self.lots.choice(list(outputs)))
@@ -152,7 +195,7 @@ class User:
 def run_history(site, seed, runs):
     """Raise `Broken`, with the steps so far as a note, if an invariant does not hold."""
     with TemporaryDirectory(prefix="parsegate-history-") as folder, chdir(folder):
-        history = History(site, is_own_server=seed % 2 == 1)
+        history = History(site, is_own_server=seed % 2 == 1, has_late_bills=seed % 3 == 0)
         try:
             User(history, seed).act(runs)
         except Exception as error:

@@ -1,17 +1,19 @@
-"""What a run of ``parse`` does with the jobs that earlier runs left waiting. `History` checks the bills too."""
+"""What ``parse`` and ``compare`` do with the jobs that earlier runs left waiting. `History` checks the bills too."""
 
 import itertools
 import re
 import shlex
 from dataclasses import replace
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
 from domain.errors import RequestRejected
-from domain.job.states import JobState
+from domain.job.states import FINAL, JobState
+from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.tables import Attempt
-from parsegate.cli.parse import runner
+from parsegate.cli.parse import records, runner
 from parsegate_client import Client, NotFound
 from tests.integration.folders.history import History, Request
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -19,9 +21,11 @@ from tests.support.samples.mixed_pdfs import mixed_pdf
 PLAIN = Request()
 AGENTIC = Request(tier="agentic")
 WITHOUT_B = Request(exclude="b.pdf")
+PAGE_CREDITS = 3
 PLAIN_CREDITS = 6
 AGENTIC_CREDITS = 20
 both_servers = pytest.mark.parametrize("history", ["own server", "running server"], indirect=True)
+running_server = pytest.mark.parametrize("history", ["running server"], indirect=True)
 
 
 @pytest.fixture
@@ -56,7 +60,11 @@ def is_in(site, state):
     return lambda: {job["state"] for job in site.jobs()} == {state}
 
 
-def interrupt(site, monkeypatch, *arguments):
+def has_uploaded_file():
+    return Attempt.select().where(Attempt.state == "open", Attempt.file_id.is_null(False)).exists()
+
+
+def interrupt(site, monkeypatch, *arguments, command="parse"):
     """Press Ctrl-C once everything is submitted, and before any job has moved."""
 
     def poll(self):
@@ -65,7 +73,7 @@ def interrupt(site, monkeypatch, *arguments):
 
     with monkeypatch.context() as patch:
         patch.setattr(runner.Runner, "_poll", poll)
-        outcome = site.run("parse", *arguments)
+        outcome = site.run(command, *arguments)
     assert outcome.status == 130
     return outcome
 
@@ -77,7 +85,7 @@ def test_a_run_on_another_tier_does_not_pay_for_the_jobs_that_it_replaces(histor
     if progress != "deferred":
         advance_until(history, is_in(site, "reserved"))
     if progress == "uploaded":
-        advance_until(history, Attempt.select().where(Attempt.state == "open", Attempt.file_id.is_null(False)).exists)
+        advance_until(history, has_uploaded_file)
     before = site.billed()
 
     outcome = history.parse(PLAIN)
@@ -203,13 +211,159 @@ def test_the_job_of_a_renamed_file_is_replaced_too(history, site):
     assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
 
 
-def test_the_job_of_an_input_that_the_run_does_not_name_is_continued_and_counted(history, site):
+def test_a_runs_own_server_withdraws_the_job_of_an_input_that_it_does_not_name(history, site):
     defer(history, AGENTIC)
     outcome = history.parse(Request(path="in/a.pdf"))
-    assert outcome.price == outcome.cost == PLAIN_CREDITS + AGENTIC_CREDITS
+    assert outcome.price == outcome.cost == PLAIN_CREDITS
+    assert history.parse(replace(AGENTIC, path="in/b.pdf")).cost == AGENTIC_CREDITS
 
 
-@pytest.mark.parametrize("history", ["running server"], indirect=True)
+@running_server
+def test_a_loop_over_files_keeps_all_its_jobs_on_a_running_server(history, site):
+    outcomes = [history.parse(Request(path=f"in/{name}.pdf"), budget=0) for name in "ab"]
+    assert is_in(site, "deferred")()
+    assert [outcome.leaves_out_other_jobs for outcome in outcomes] == [False, True]
+
+
+def test_compare_sends_none_of_the_jobs_that_parse_left(history, site):
+    defer(history, AGENTIC)
+    outcome = history.compare(WITHOUT_B)
+    assert outcome.price == outcome.cost == PAGE_CREDITS
+    assert history.parse(AGENTIC).cost == 2 * AGENTIC_CREDITS
+
+
+def test_compare_keeps_its_own_waiting_jobs_and_parse_withdraws_them(history, site, monkeypatch):
+    interrupt(site, monkeypatch, "in", "-o", "report.html", command="compare")
+    assert site.run("compare", "in", "--exclude", "b.pdf", "-o", "report.html").cost == PAGE_CREDITS
+    assert states(site) == [("a.pdf", "completed"), ("b.pdf", "cancelled")]
+
+    interrupt(site, monkeypatch, "in", "-o", "report.html", command="compare")
+    assert site.run("parse", *WITHOUT_B.arguments).cost == PAGE_CREDITS
+    assert ("b.pdf", "completed") not in states(site)
+
+
+@pytest.mark.parametrize("dry_run", [(), ("--dry-run",)], ids=["real", "dry"])
+def test_compare_continues_and_prices_a_submitted_job(history, site, dry_run):
+    with Client(site.gateway.url, site.token) as client:
+        client.submit(Path("in/b.pdf").read_bytes(), filename="b.pdf", tier="agentic")
+    before = site.billed()
+
+    outcome = site.run("compare", "in", "--exclude", "b.pdf", "-o", "report.html", *dry_run)
+
+    assert outcome.price == PAGE_CREDITS + AGENTIC_CREDITS
+    assert outcome.cost == site.billed() - before == (0 if dry_run else outcome.price)
+    assert re.search(r"^warning +in/b.pdf: ", outcome.output, re.MULTILINE)
+
+
+@both_servers
+@pytest.mark.parametrize("has_other_work", [False, True])
+def test_a_local_run_replaces_the_unsent_paid_jobs_of_the_same_request(history, site, has_other_work):
+    """With other work for the provider, the run's own server is a scratch server."""
+    defer(history)
+    if has_other_work:
+        history.write("in2/other.pdf")
+        with history.running_server():
+            defer(history, Request(path="in2", output="out2"))
+
+    outcome = history.parse(Request(is_local=True), budget=0)
+
+    assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0)
+    waiting = [name for name, state in states(site) if state not in FINAL]
+    assert waiting == ["other.pdf"] * has_other_work
+    assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
+
+
+@both_servers
+@pytest.mark.parametrize("names", ["b", "ab"])
+def test_the_job_of_a_file_that_was_moved_away_is_withdrawn(history, site, names):
+    defer(history)
+    for name in names:
+        history.rename(f"in/{name}.pdf", f"away/{name}.pdf")
+    history.parse(PLAIN)
+    assert [name[0] for name, state in states(site) if state == "cancelled"] == list(names)
+
+
+@both_servers
+def test_the_jobs_of_inputs_that_moved_together_are_collected(history, site):
+    defer(history)
+    Path("in").rename("moved")
+    assert site.run("parse", "moved", "-o", "out").cost == 2 * PLAIN_CREDITS
+    assert is_in(site, "completed")()
+
+
+def test_a_runs_own_server_needs_no_record_to_keep_and_withdraw_jobs(history, site):
+    defer(history)
+    history.remove_folder("out")
+    outcome = history.parse(WITHOUT_B)
+    assert outcome.price == outcome.cost == PLAIN_CREDITS
+    assert states(site) == [("a.pdf", "completed"), ("b.pdf", "cancelled")]
+
+
+def test_a_commands_job_stays_if_a_program_waits_for_it_too(history, site):
+    with site.budget(0):
+        site.run("parse", "in/b.pdf", "-o", "out", "--document-id", Path.cwd().name)
+    with Client(site.gateway.url, site.token) as client:
+        client.submit(Path("in/b.pdf"), document_id=Path.cwd().name, correlation_id=str(uuid4()))
+
+    outcome = site.run("parse", "in/a.pdf", "-o", "out")
+
+    assert outcome.price == outcome.cost == 2 * PLAIN_CREDITS
+
+
+@both_servers
+@pytest.mark.parametrize("run", [History.parse, History.compare])
+def test_the_cost_waits_for_late_bills(history, site, run):
+    site.has_late_bills = True
+    outcome = run(history)
+    assert outcome.cost == outcome.price > 0
+
+
+@running_server
+def test_the_cost_waits_for_the_late_bills_of_an_older_server(history, site, monkeypatch):
+    from_json = records.Job.from_json
+    monkeypatch.setattr(records.Job, "from_json", lambda body: from_json({**body, "settled": None}))
+    site.has_late_bills = True
+    assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
+
+
+@both_servers
+def test_the_cost_says_that_it_leaves_out_a_bill_that_does_not_come(history, site, monkeypatch):
+    monkeypatch.setattr(runner, "BILL_WAIT_S", 0)
+    with monkeypatch.context() as patch:
+        patch.setattr(ProviderJob, "reported_credits", lambda *_: None)
+        outcome = site.run("parse", "in/a.pdf", "-o", "out")
+    assert (outcome.status, outcome.cost) == (0, 0)
+    assert "leaves out 1 job whose bill" in outcome.output
+
+
+@both_servers
+def test_a_job_that_starts_once_a_late_bill_frees_the_budget_is_written_and_counted(history, site):
+    """A text file reserves more than it costs, so the budget has room for only one reservation at a time."""
+    Path("notes").mkdir()
+    for name in "ab":
+        Path(f"notes/{name}.txt").write_text(f"{Path.cwd()} {name}")
+    site.has_late_bills = True
+    before = site.billed()
+
+    with site.budget(3 * PAGE_CREDITS):
+        outcome = site.run("parse", "notes", "-o", "out")
+
+    assert "2 parsed." in outcome.output
+    assert outcome.cost == site.billed() - before == 2 * PAGE_CREDITS
+
+
+@both_servers
+@pytest.mark.parametrize("command", [("parse", *WITHOUT_B.arguments), ("jobs", "cancel", "--folder", "out")])
+@pytest.mark.parametrize("is_uploaded", [False, True])
+def test_a_warning_names_a_withdrawn_file_that_the_provider_has(history, site, command, is_uploaded):
+    defer(history, Request(path="in/b.pdf"))
+    advance_until(history, has_uploaded_file if is_uploaded else is_in(site, "reserved"))
+    output = site.run(*command).output
+    assert ("b.pdf", "cancelled") in states(site)
+    assert bool(re.search(r"^warning +b.pdf: .*uploaded", output, re.MULTILINE)) == is_uploaded
+
+
+@running_server
 def test_a_run_cancels_and_prices_only_what_it_says(history, site):
     defer(history, AGENTIC)
     history.write("in/c.pdf")
@@ -223,7 +377,7 @@ def test_a_run_cancels_and_prices_only_what_it_says(history, site):
     assert [name for name, state in states(site) if state == "cancelled"] == ["c.pdf"]
 
 
-@pytest.mark.parametrize("history", ["running server"], indirect=True)
+@running_server
 def test_a_failed_job_is_not_retried_if_its_result_could_not_be_saved(history, site):
     defer(history)
     site.run("jobs", "cancel", "--folder", "out")
@@ -243,16 +397,24 @@ def test_a_run_that_excludes_everything_still_cancels(history, site):
 
 @both_servers
 @pytest.mark.parametrize("folders", [["out2"], ["out2", "out"], ["out", "out2"]], ids=" then ".join)
-def test_a_job_that_another_output_folder_waits_for_is_not_cancelled(history, site, folders):
+def test_a_job_that_another_output_folder_waits_for_stays_only_on_a_running_server(history, site, folders):
     for folder in folders:
         defer(history, Request(output=folder))
 
     outcome = history.parse(WITHOUT_B)
 
-    assert re.search(r"^warning +in/b.pdf: ", outcome.output, re.MULTILINE)
-    assert states(site) == [("a.pdf", "completed"), ("b.pdf", "completed")]
-    if site.is_own_server:
-        assert outcome.price == outcome.cost == 2 * PLAIN_CREDITS
+    has_warning = bool(re.search(r"^warning +in/b.pdf: ", outcome.output, re.MULTILINE))
+    expected = ("cancelled", False) if site.is_own_server else ("completed", True)
+    assert (dict(states(site))["b.pdf"], has_warning) == expected
+    assert history.parse(Request(output="out2")).status == 0
+
+
+@running_server
+def test_cancelling_a_folders_jobs_leaves_those_that_another_folder_waits_for(history, site):
+    defer(history)
+    defer(history, replace(WITHOUT_B, output="out2"))
+    assert site.run("jobs", "cancel", "--folder", "out").status == 0
+    assert states(site) == [("a.pdf", "deferred"), ("b.pdf", "cancelled")]
 
 
 def test_another_tenants_job_is_continued_counted_and_named_if_it_uploads_an_excluded_file(history, site):
@@ -267,14 +429,15 @@ def test_another_tenants_job_is_continued_counted_and_named_if_it_uploads_an_exc
     assert re.findall(r"^warning +(\S+): ", outcome.output, re.MULTILINE) == ["in/b.pdf"]
 
 
-def test_a_run_with_nothing_to_submit_prices_what_its_server_continues(history, site):
+def test_a_run_with_nothing_to_submit_continues_and_prices_only_the_jobs_that_were_sent(history, site):
     history.parse(PLAIN)
     defer(history, replace(AGENTIC, output="out2"))
+    advance_until(history, lambda: any(state == "parsing" for _, state in states(site)))
     outcome = history.parse(PLAIN)
-    assert outcome.price == outcome.cost == 2 * AGENTIC_CREDITS
+    assert outcome.price == outcome.cost == AGENTIC_CREDITS
 
 
-@pytest.mark.parametrize("history", ["running server"], indirect=True)
+@running_server
 def test_an_older_server_cancels_only_the_jobs_that_are_not_reserved(history, site, monkeypatch):
     def lacks_the_route(*_):
         raise NotFound("No such route.", status=404)
@@ -316,7 +479,7 @@ def test_a_local_run_cancels_the_paid_job_that_it_replaces_or_excludes(history, 
     assert ("b.pdf", "cancelled") in states(site)
 
 
-@pytest.mark.parametrize("history", ["running server"], indirect=True)
+@running_server
 def test_a_local_run_does_not_retry_a_cancelled_job_at_the_provider(history, site):
     defer(history)
     site.run("jobs", "cancel", "--folder", "out")
@@ -328,7 +491,7 @@ def test_a_local_run_does_not_retry_a_cancelled_job_at_the_provider(history, sit
     assert history.parse(PLAIN).cost == 2 * PLAIN_CREDITS
 
 
-@pytest.mark.parametrize("history", ["running server"], indirect=True)
+@running_server
 def test_a_local_run_with_a_document_id_does_not_retry_at_the_provider_either(history, site):
     arguments = ("parse", "in/a.pdf", "-o", "out", "--document-id", Path.cwd().name)
     with site.budget(0):
@@ -347,8 +510,8 @@ def test_a_server_without_a_key_neither_prices_nor_waits_for_the_providers_jobs(
     history.write("in2/c.pdf")
     site.set_key(False)
     monkeypatch.setitem(vars(site.gateway.dependencies.settings), "api_key", None)
-    monkeypatch.setattr(runner.Runner, "wait_for", lambda *_: pytest.fail("Only a server with a key can end them."))
+    monkeypatch.setattr(runner, "MAX_OUTAGE_S", 0)
 
     outcome = site.run("parse", "in2/c.pdf", "-o", "out2")
 
-    assert (outcome.status, outcome.price) == (0, 0)
+    assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0)

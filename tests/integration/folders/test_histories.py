@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only
+from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only, runner
 from tests.integration.folders.history import Broken
 from tests.integration.folders.steps import run_history
 
@@ -52,7 +52,7 @@ def leave_lost_documents_out_of_the_quote(patch):
 
 def overlook_what_is_excluded(patch):
     init = earlier_jobs.EarlierJobs.__init__
-    patch.setattr(earlier_jobs.EarlierJobs, "__init__", lambda *a, excluded, **named: init(*a, excluded=(), **named))
+    patch.setattr(earlier_jobs.EarlierJobs, "__init__", lambda *arguments, **named: init(*arguments[:-1], (), **named))
 
 
 def leave_continued_jobs_out_of_the_price(patch):
@@ -60,7 +60,16 @@ def leave_continued_jobs_out_of_the_price(patch):
 
 
 def leave_continued_jobs_out_of_the_cost(patch):
-    patch.setattr(earlier_jobs.EarlierJobs, "finish", lambda *_: None)
+    run = runner.Runner.run
+    patch.setattr(runner.Runner, "run", lambda self, tasks, _: run(self, tasks, ()))
+
+
+def continue_the_jobs_of_other_commands(patch):
+    patch.setattr(earlier_jobs.EarlierJobs, "_is_of_any_command", lambda *_: False)
+
+
+def wait_for_no_bill(patch):
+    patch.setattr(runner.Runner, "_wait_for_rest", lambda _: None)
 
 
 @pytest.mark.parametrize(
@@ -74,6 +83,8 @@ def leave_continued_jobs_out_of_the_cost(patch):
         (overlook_what_is_excluded, 4, 28),
         (leave_continued_jobs_out_of_the_price, 5, 23),
         (leave_continued_jobs_out_of_the_cost, 5, 19),
+        (continue_the_jobs_of_other_commands, 4, 1),
+        (wait_for_no_bill, 5, 0),
     ],
 )
 def test_a_planted_mistake_is_found(site, monkeypatch, plant, invariant, known_seed):

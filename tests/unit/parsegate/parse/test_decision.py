@@ -204,6 +204,20 @@ CASES = {
         retry(Reason.MISSING_PAGES, WITH_FAILED_PAGE, WITH_FAILED_PAGE),
     ),
     "local run, cancelled paid job": (recorded(CANCELLED), LOCAL, unwritten(CANCELLED), submit(Reason.RETRY_NOT_FREE)),
+    "local run, unsent paid job": (recorded(DEFERRED), LOCAL, unwritten(DEFERRED), submit(Reason.RETRY_NOT_FREE)),
+    "local run, sent paid job": (recorded(RUNNING), LOCAL, unwritten(RUNNING), collect(RUNNING)),
+    "local run, unsent retry for missing pages": (
+        recorded(TRUNCATED),
+        LOCAL,
+        written(replace(DEFERRED, job_id="second"), TRUNCATED),
+        keep(TRUNCATED),
+    ),
+    "local run, renewal that may be billed": (
+        recorded(OLD_ROUTED),
+        replace(LOCAL, retry_all=True),
+        written(OLD_ROUTED),
+        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
+    ),
     # The input must not be uploaded.
     "local-only fallback": (recorded(FALLBACK), LOCAL_ONLY, written(FALLBACK), keep()),
     "local-only, truncated": (recorded(TRUNCATED), LOCAL_ONLY, written(TRUNCATED), keep(TRUNCATED)),

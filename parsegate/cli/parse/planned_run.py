@@ -1,0 +1,101 @@
+"""Gives ``parse`` and ``compare`` their server, on which a command spends only on its plan."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import dataclass
+
+from domain.job.states import JobState
+from domain.money.amounts import from_credits
+from domain.settings import Mode, Settings
+from parsegate.cli.parse.decision import Action
+from parsegate.cli.parse.earlier_jobs import EarlierJobs
+from parsegate.cli.parse.manifest import Manifest
+from parsegate.cli.parse.plan import Plan
+from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.report import Cost, Report, count
+from parsegate.cli.parse.runner import Runner, Steps
+from parsegate.cli.parse.server import Server, open_scratch_server, open_server
+
+
+@contextlib.contextmanager
+def plan_run(
+    make_plan: Callable[[Server, EarlierJobs], Plan],
+    settings: Settings,
+    manifest: Manifest,
+    report: Report,
+    excluded: Collection[str],
+    mode: Mode | None = None,
+    *,
+    simulator: bool,
+    dry_run: bool,
+) -> Iterator[PlannedRun]:
+    """Open a server, make the plan, and withdraw the earlier jobs that it does not need. Raises as `open_server`.
+
+    A command's own server stays idle until `PlannedRun.start_work`, which a dry run must not call: it withdraws
+    nothing. For `excluded`, see `Finder`.
+    """
+    with contextlib.ExitStack() as servers:
+        server = servers.enter_context(open_server(settings, simulator=simulator, mode=mode, note=report.note))
+        earlier = EarlierJobs(server, manifest, report, excluded, dry_run=dry_run)
+        plan = make_plan(server, earlier)
+        earlier.settle(plan)
+        yield PlannedRun(server, plan, earlier, settings, report, servers)
+
+
+@dataclass
+class PlannedRun:
+    """A run whose earlier jobs are settled."""
+
+    server: Server
+    plan: Plan
+    earlier: EarlierJobs
+    _settings: Settings
+    _report: Report
+    _servers: contextlib.ExitStack
+
+    def start_work(self) -> None:
+        """Start the workers of the command's own server. This may replace `server`."""
+        if self.server.own is not None and self.server.own.must_stay_idle():
+            self._move_to_scratch_server()
+        if self.server.own is not None:
+            self.server.own.start_work()
+
+    def carry_out(self, steps: Steps, report: Report) -> Cost:
+        """Run the tasks and wait for their bills. Return the cost, and say what it leaves out."""
+        with report.progress("Parsing", len(self.plan.decisions)):
+            jobs = Runner(self.server, steps, report).run(self.plan.decisions, self.earlier.continued)
+        if stuck := sum(job.is_running for job in jobs):
+            report.note(f"The cost leaves out {count(stuck, 'job')} that did not finish.")
+        if unbilled := sum(not job.is_running and not job.settled for job in jobs):
+            report.note(f"The cost leaves out {count(unbilled, 'job')} whose bill LlamaParse has not reported yet.")
+        if {job.job_id for job in self.earlier.left_out} - {job.job_id for job in jobs}:
+            report.note("The cost leaves out the server's other unfinished jobs, which this run did not ask for.")
+        return self._cost(jobs)
+
+    def _cost(self, jobs: Collection[Job]) -> Cost:
+        """A server of its own knows what the run added. On a running one, a job counts in the run that sees it end."""
+        own_ids = {task.job_id for task in self.plan.decisions}
+        saving = (job for job in jobs if job.job_id in own_ids and job.has_ended and job.settled)
+        saved = sum(from_credits(str(job.saved_credits)) for job in saving)
+        if not self.server.is_temporary:
+            deferred = _paid(job for job in jobs if job.state == JobState.DEFERRED)
+            return Cost(_paid(jobs) - deferred, deferred, saved)
+        decided = (decision.job for decision in self.plan.decisions.values() if decision.job is not None)
+        before = {job.job_id: job for job in (*decided, *self.earlier.continued)}
+        return Cost(_paid(jobs) - _paid(before[job.job_id] for job in jobs if job.job_id in before), saved=saved)
+
+    def _move_to_scratch_server(self) -> None:
+        note = self._report.note
+        note(f"{self._settings.data_dir} has unfinished work for LlamaParse, so this run keeps no jobs there.")
+        self._servers.close()
+        self.server = self._servers.enter_context(open_scratch_server(self._settings, note))
+        self.earlier.continued.clear()
+        for task, decision in self.plan.decisions.items():
+            if decision.action is Action.SUBMIT:
+                task.entry.forget_job()  # The plan replaces it, but the new server cannot tell.
+
+
+def _paid(jobs: Iterable[Job]) -> int:
+    return sum(from_credits(str(job.credits)) for job in jobs)
