@@ -26,7 +26,7 @@ from parsegate.cli.savings.files import name_for_provider
 from parsegate.cli.savings.pages import LOCAL
 from parsegate.cli.savings.prices import price_saving
 from parsegate.cli.savings.readers import Readers
-from parsegate.cli.savings.report import describe_sample, describe_saving, round_dollars
+from parsegate.cli.savings.report import describe_sample, round_dollars
 from parsegate_local.pool import ParserPool
 
 FileQuote = Mapping[str, Any]
@@ -42,7 +42,7 @@ class Price:
         saved_usd: by routing and reuse, over going straight to the provider.
         local_pages: those that routing keeps local. None if that was not examined. Otherwise the price is an estimate.
         local_pages_by_file: the same for each file. None unless every page was classified.
-        notes: about how exact the price and the saving are.
+        notes: about the sample that the price comes from.
     """
 
     pages: int
@@ -106,5 +106,5 @@ def price_with_routing(quotes: Quotes, tier: str, options: Mapping[str, Any], pr
         routing_saved_usd + unrouted.saved_usd,
         local_pages=estimate.total.local_pages,
         local_pages_by_file=by_file if estimate.division.margin is None else None,
-        notes=[*describe_sample(estimate), *describe_saving(estimate)],
+        notes=list(describe_sample(estimate)),
     )

@@ -88,9 +88,8 @@ def quote_lines(
     unpriced = continued.count(None) + (0 if is_free else len(billable) - len(files) - duplicates)
     if files:
         price = _price(server.client, files, fields, sample, dry_run=dry_run)
-        yield _describe_price(price, list(files.values()), earlier, sample)
-        if duplicates:
-            yield f"Not counted: {count(duplicates, 'duplicate file')}, at no cost."
+        not_counted = f" Not counted: {count(duplicates, 'free duplicate')}." if duplicates else ""
+        yield _describe_price(price, list(files.values()), earlier, sample) + not_counted
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
@@ -175,7 +174,11 @@ def _saving_lines(price: Price, files: Quotes, fields: Mapping[str, Any], sample
         parts.append(f"earlier results already have {count(reused_pages, 'page')}")
     if parts:
         saving = format_usd(price.saved_usd) if price.saved_usd else "nothing over going straight to LlamaParse"
-        yield f"{' and '.join(parts).capitalize()}, which saves {saving}."
+        is_estimate = price.local_pages and any(file["pages_guessed"] for file in files.values())
+        caveat = (
+            " Where pages are estimated, that can be too high, and the run may report far less." if is_estimate else ""
+        )
+        yield f"{' and '.join(parts).capitalize()}, which saves {saving}.{caveat}"
     yield from price.notes
     if not _is_routed(sample):
         return

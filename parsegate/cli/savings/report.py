@@ -193,7 +193,7 @@ def describe_sample(estimate: Estimate) -> Iterator[str]:
         )
 
 
-def describe_saving(estimate: Estimate) -> Iterator[str]:
+def _describe_saving(estimate: Estimate) -> Iterator[str]:
     """Yield why the real saving, or the one that jobs report, can differ from the one shown."""
     savings = estimate.savings
     verdicts = estimate.division.verdicts
@@ -219,7 +219,7 @@ def _method(estimate: Estimate) -> Iterator[str]:
     if guessed := sum(file.count.guessed for file in inventory.files):
         files = "some files" if inventory.unread else pluralize(guessed, "file")
         yield _wrap(f"The pages of {files} are estimated, because only PDFs and images have a fixed number.")
-    yield from map(_wrap, describe_saving(estimate))
+    yield from map(_wrap, _describe_saving(estimate))
 
 
 def _reason_table(estimate: Estimate) -> Iterator[str]:
