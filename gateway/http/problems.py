@@ -54,18 +54,10 @@ class ProblemDetails(TypedDict):
     ]
 
 
-class InvalidPart(TypedDict):
-    """A validation error in one part of the request."""
-
-    loc: list[str]
-    msg: str
-    type: str
-
-
 class LlamaCloudProblem(TypedDict):
     """An error in LlamaCloud's format."""
 
-    detail: str | list[InvalidPart]
+    detail: Annotated[Any, Field(description="A message, or a list of errors, each with `loc`, `msg` and `type`.")]
     correlation_id: NotRequired[IdText]
 
 

@@ -29,7 +29,7 @@ from gateway.http.problems import Problem
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
 from gateway.llamacloud.budget import BudgetPrecheck
-from gateway.llamacloud.parameters import UNSUPPORTED_FIELDS, Metadata, parse_create_request
+from gateway.llamacloud.parameters import Metadata, parse_create_request
 from gateway.llamacloud.views import parse_id
 from gateway.llamacloud.webhooks import MAX_WEBHOOKS, WebhookParser, WebhookRequest
 from gateway.resource import Service
@@ -53,10 +53,9 @@ DEFAULT_FILENAME: Final = "document"
 
 
 def _add_option_properties(schema: dict[str, Any]) -> None:
-    """Add the parse options as top-level properties. Unsupported fields are allowed only when empty."""
+    """Add the parse options as top-level properties."""
     properties = schema["properties"]
     properties |= {name: option for name, option in OPTIONS_SCHEMA["properties"].items() if name not in properties}
-    properties |= {name: {"enum": [None, False, 0, "", [], {}]} for name in sorted(UNSUPPORTED_FIELDS)}
 
 
 class _CreateRequestBase(TypedDict):

@@ -10,10 +10,14 @@ import inspect
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
+
+from pydantic import Field
 
 JSON: Final = "application/json"
 FORM: Final = "multipart/form-data"
+Download = Annotated[str, Field(json_schema_extra={"format": "binary"})]
+"""A body that a generated client passes on as it is. Java's would accept a string only as `text/plain`."""
 
 
 @dataclass(frozen=True)

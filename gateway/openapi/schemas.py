@@ -9,6 +9,8 @@ from typing import Any, Final, Literal
 from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
+from gateway.openapi.plain_schemas import plain
+
 Mode = Literal["validation", "serialization"]
 REQUEST_MODE: Final[Mode] = "validation"
 RESPONSE_MODE: Final[Mode] = "serialization"
@@ -46,9 +48,10 @@ class Schemas:
         generated, definitions = TypeAdapter.json_schemas(
             self._pending, ref_template=REFERENCE, schema_generator=_CompactGenerator
         )
+        named = definitions.get("$defs", {})
         for (index, _), schema in generated.items():
-            self._placeholders[index].update(_without_title(schema))
-        return {name: _without_title(schema) for name, schema in sorted(definitions.get("$defs", {}).items())}
+            self._placeholders[index].update(plain(_without_title(schema), named))
+        return {name: plain(_without_title(schema), named) for name, schema in sorted(named.items())}
 
 
 def _without_title(schema: Mapping[str, Any]) -> dict[str, Any]:

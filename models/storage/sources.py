@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import re
 import stat
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -24,6 +23,7 @@ from domain.errors import RequestRejected, SourceUnavailable
 from domain.settings import Settings
 from domain.system import real_path_of
 from domain.wire.charsets import stated_charset
+from domain.wire.compression import stated_compression
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import CHUNK_BYTES, FILES, STAGING
 from models.storage.web_pages import HEAD_BYTES, reject_web_page
@@ -36,8 +36,6 @@ MIN_BYTES_PER_S: Final = 10 * 1024
 """The minimum transfer rate of a source, enforced after a grace period."""
 _SERVER_DEFAULT_CHARSET: Final = "iso-8859-1"
 """Apache and Java servlets state this one for files of any encoding."""
-_COMPRESSION: Final = re.compile(r"\b(?:gzip|deflate|br|zstd|compress|bzip2|xz|lz4|snappy)\b", re.I)
-"""An object store repeats any `Content-Encoding` that a file was stored with, such as ``UTF-8`` or ``aws-chunked``."""
 
 _Prefixes = tuple[str, ...]
 
@@ -228,7 +226,7 @@ def _read_http(
                     f"The source at {host} returned HTTP {response.status_code}. Check the URL and its permissions.",
                     reason=f"source_http_{response.status_code}",
                 )
-            if _COMPRESSION.search(response.headers.get("Content-Encoding", "")):
+            if stated_compression(response.headers.get("Content-Encoding", "")):
                 raise RequestRejected(
                     f"The source at {host} sent an unsupported compressed response. Upload the file instead.",
                     reason="source_refused",

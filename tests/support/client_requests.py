@@ -87,6 +87,38 @@ CURL_HTTP2: Final = ClientRequest(
     """,
     utf8_form(TYPED_PDF),
 )
+GENERATED_GO: Final = ClientRequest(
+    """
+    Host: localhost
+    User-Agent: OpenAPI-Generator/1.0.0/go
+    Content-Length: {length}
+    Accept: application/json
+    Authorization: Bearer {token}
+    Content-Type: multipart/form-data; boundary=b
+    Accept-Encoding: gzip
+    """,
+    form((TAGS, "geprüft".encode()), (TIER, b"fast"), (FILE + OCTETS, PDF)),
+)
+GENERATED_JAVA: Final = ClientRequest(
+    """
+    Connection: Upgrade, HTTP2-Settings
+    Host: localhost
+    HTTP2-Settings: AAEAAEAAAAIAAAAAAAMAAAAAAAQBAAAAAAUAAEAAAAYABgAA
+    Transfer-encoding: chunked
+    Upgrade: h2c
+    User-Agent: Java-http-client/17.0.15
+    Accept: application/json, application/problem+json
+    Authorization: Bearer {token}
+    Content-Type: multipart/form-data; boundary=b
+    """,
+    form(
+        (FILE.replace("ü".encode(), b"?") + OCTETS + b"Content-Transfer-Encoding: binary\r\n", PDF),
+        (b'Content-Disposition: form-data; name="filename"\r\n' + LATIN_TEXT + EIGHT_BIT, b"Pr\xfcfbericht.pdf"),
+        (TAGS + LATIN_TEXT + EIGHT_BIT, b"gepr\xfcft"),
+        (TIER + LATIN_TEXT + EIGHT_BIT, b"fast"),
+    ),
+)
+"""This client sends ``ü`` in a file's name as ``?``, so it also sets `filename`."""
 GO: Final = ClientRequest(
     """
     Host: localhost

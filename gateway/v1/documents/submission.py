@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from types import NoneType
-from typing import Annotated, Any, Final, Literal, get_args
+from typing import Annotated, Any, Final, get_args
 from uuid import uuid4
 
 import falcon.asgi
-from pydantic import BaseModel, ConfigDict, FailFast, Field, ValidationError, create_model
+from pydantic import BaseModel, ConfigDict, FailFast, Field, ValidationError, WithJsonSchema, create_model
 from pydantic.fields import FieldInfo
 
 from domain.config.values import MAX_CALLBACK_BYTES
 from domain.errors import RequestRejected
+from domain.ids import ID_SCHEMA
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission, UrlText
 from domain.money.pricing import check_options
@@ -32,8 +33,8 @@ from parsegate.egress.address_guard import AddressGuard
 
 FIELDS: Final = frozenset(Submission.model_fields) - {"source"}
 """The fields of a submission, besides the file or `source_url`."""
-_BOOLEANS: Final = {"true": True, "false": False, "null": None}
-"""Matched without case, because Python's HTTP clients send `True`."""
+_BOOLEANS: Final = {"true": True, "1": True, "false": False, "0": False, "null": None}
+"""Matched without case, because Python's HTTP clients send `True`. PHP's send `1`."""
 
 HTTP_URL_SCHEMA: Final[dict[str, Any]] = {"format": "uri", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://"}
 HttpUrl = Annotated[UrlText, Field(json_schema_extra=HTTP_URL_SCHEMA)]
@@ -41,34 +42,27 @@ SourceUrl = Annotated[
     UrlText, Field(json_schema_extra={"format": "uri", "pattern": "^([Hh][Tt][Tt][Pp][Ss]?|[Ss]3)://"})
 ]
 CallbackUrl = Annotated[HttpUrl, Field(max_length=MAX_CALLBACK_BYTES)]
-FILE = Annotated[str, Field(min_length=1, json_schema_extra={"contentMediaType": "application/octet-stream"})]
+FILE = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/octet-stream"})]
 _JsonText = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
-# A form's numbers are parsed as JSON, where null means omitted.
-_Priority = Annotated[int, *Submission.model_fields["priority"].metadata] | Literal["null"]
+_IdText = Annotated[str, WithJsonSchema(ID_SCHEMA)]
 _Tags = Annotated[str, Field(description="Comma-separated, or repeated.")]
 
 
 def json_fields() -> dict[str, Any]:
     """Return a JSON submission's fields for `create_model`. Null means omitted."""
-    return _fields(None, {"callback_url": CallbackUrl})
+    return _fields({"callback_url": CallbackUrl}, is_nullable=True)
 
 
 def form_fields() -> dict[str, Any]:
-    """Return a form submission's fields for `create_model`. Empty means omitted."""
-    return _fields(
-        Literal[""],
-        {
-            "callback_url": CallbackUrl,
-            "options": _JsonText,
-            "metadata": _JsonText,
-            "priority": _Priority,
-            "tags": _Tags,
-            "split": Literal["true", "false", "null"],
-        },
-    )
+    """Return a form submission's fields for `create_model`.
+
+    Each has one type, because generated clients send a union as JSON. The server also takes an empty field as omitted.
+    """
+    texts = {"document_id": _IdText, "user_id": _IdText, "options": _JsonText, "metadata": _JsonText, "tags": _Tags}
+    return _fields({"callback_url": CallbackUrl, **texts}, is_nullable=False)
 
 
-def _fields(alternative: Any, overrides: Mapping[str, Any]) -> dict[str, Any]:
+def _fields(overrides: Mapping[str, Any], *, is_nullable: bool) -> dict[str, Any]:
     fields = {name: Submission.model_fields[name] for name in sorted(FIELDS - set(overrides))}
     kinds = {
         name: Annotated[
@@ -78,8 +72,8 @@ def _fields(alternative: Any, overrides: Mapping[str, Any]) -> dict[str, Any]:
     }
     described = documented_arguments(Submission)
     return {
-        name: (kind | alternative, Field(None, description=described.get(name)))
-        for name, kind in {**kinds, **overrides}.items()
+        name: (kind | None if is_nullable else kind, Field(None, description=described.get(name)))
+        for name, kind in sorted({**kinds, **overrides}.items())
     }
 
 

@@ -14,6 +14,7 @@ from uuid import UUID
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError, create_model
 from pydantic_core import ErrorDetails
+from typing_extensions import TypeAliasType
 
 from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.documents import PageCount
@@ -96,11 +97,14 @@ CountedDocuments: Final[type[BaseModel]] = create_model(
     documents=(Annotated[list[CountedDocument], Field(min_length=1, max_length=MAX_DOCUMENTS)], ...),
     **json_fields(),
 )
+CountedBody: Final = TypeAliasType("CountedBody", CountedPages | CountedDocuments)  # type: ignore[valid-type]
+"""Unnamed, generators would call it `QuoteRequest`, as typescript-fetch also calls the operation's arguments."""
 FormFiles: Final[type[BaseModel]] = create_model(
     "FormFiles",
     __doc__="Files whose pages Parsegate counts, and the parse options to price. The files are not stored.",
     __config__=ConfigDict(extra="forbid"),
-    file=(FILE | Annotated[list[FILE], Field(min_length=1, max_length=MAX_FILES)], ...),
+    # Not a list, because a generated Go client with a list of files does not compile.
+    file=(FILE, Field(description=f"Repeat it for up to {MAX_FILES} files.")),
     **form_fields(),
 )
 

@@ -46,8 +46,7 @@ from gateway.v1.documents.submission import SubmissionValidator, form_values, te
 from gateway.v1.money.local_pages import LocalPageCounter, check_declared
 from gateway.v1.money.page_counts import (
     Counted,
-    CountedDocuments,
-    CountedPages,
+    CountedBody,
     FormFiles,
     PageCounter,
     Unpriced,
@@ -221,7 +220,7 @@ class Quotes(Resource):
         "quote",
         {200: json_response(QuoteResponse)},
         errors=(415, 422),
-        body={FORM: FormFiles, JSON: CountedPages | CountedDocuments},
+        body={FORM: FormFiles, JSON: CountedBody},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
         """Get a price quote.

@@ -19,7 +19,7 @@ from gateway.http.responses import (
 )
 from gateway.http.threads import run_in
 from gateway.http.urls import url
-from gateway.openapi.description import Parameter, ResponseSpec, json_response
+from gateway.openapi.description import Download, Parameter, ResponseSpec, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.results.artifact_stream import SAFE_MEDIA_TYPES, safe_media_type, send_artifact
 from gateway.v1.results.resource import get_completed_job
@@ -104,7 +104,7 @@ class ArtifactContent(Resource):
         "getArtifact",
         {
             200: ResponseSpec(
-                dict.fromkeys(SAFE_MEDIA_TYPES), {"Content-Disposition": "`attachment`, with the file name."}
+                dict.fromkeys(SAFE_MEDIA_TYPES, Download), {"Content-Disposition": "`attachment`, with the file name."}
             )
         },
         errors=(404, 409, 410, 422),

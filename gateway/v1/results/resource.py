@@ -35,7 +35,7 @@ from gateway.http.responses import (
 )
 from gateway.http.result_bodies import Body, build_body, is_large, open_body
 from gateway.http.threads import run_in
-from gateway.openapi.description import JSON, Parameter, ResponseSpec
+from gateway.openapi.description import JSON, Download, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.v1.results.completeness import HEADERS, completeness_headers
 from gateway.v1.results.parts import ResultParts, open_parts
@@ -126,7 +126,7 @@ class ResultPart(ResponseModel):
 
 
 _CONTENT: Final[Mapping[str, object]] = {
-    media: ResultResponse | ResultPart if media == JSON else str for media in MEDIA_TYPES.values()
+    media: ResultResponse | ResultPart if media == JSON else Download for media in MEDIA_TYPES.values()
 }
 
 

@@ -10,6 +10,7 @@ from uuid import uuid4
 import pytest
 
 from gateway.server.timeouts import ConnectionLimits
+from gateway.v1.documents.submission import form_values
 from models.admin.tokens import TokenScope
 from models.tables import Document, Job
 from tests.integration.gateway.v1.test_actions import fail_job, submit_job
@@ -29,6 +30,7 @@ FORM_ROUTES = (
 )
 UNNAMED = b'Content-Disposition: form-data; name="file"\r\n'
 CLIENTS = ("APACHE_4", "APACHE_5", "CURL_HTTP2", "GO", "JAVA", "JAVA_STREAM", "NODE", "OKHTTP", "RUBY")
+GENERATED_CLIENTS = ("GENERATED_GO", "GENERATED_JAVA")
 
 
 @pytest.fixture
@@ -67,7 +69,7 @@ def retried_tiers():
     return [job.tier for job in Job.select().where(Job.redoes.is_null(False))]
 
 
-@pytest.mark.parametrize("client", CLIENTS)
+@pytest.mark.parametrize("client", CLIENTS + GENERATED_CLIENTS)
 def test_a_real_clients_submission_keeps_its_fields_name_and_bytes(gateway, client):
     status, job = replay(gateway, getattr(clients, client).to_bytes(gateway.token()))
     assert status == 202, job
@@ -266,3 +268,8 @@ def test_a_route_does_not_run_with_a_chunked_body_that_was_cut(tmp_path, offer, 
             assert connection.socket.recv(1) == b""
         # The gateway has finished its requests.
         assert Job.select().count() == 1
+
+
+@pytest.mark.parametrize(("sent", "meant"), [("1", True), ("0", False)])
+def test_a_form_may_send_a_boolean_as_a_digit(sent, meant):
+    assert form_values({"split": [sent]})["split"] is meant

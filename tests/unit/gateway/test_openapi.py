@@ -94,3 +94,41 @@ def test_everyday_responses_describe_their_fields_and_allow_new_ones(said: dict[
         schema = said["components"]["schemas"][name]
         assert [field for field, value in schema["properties"].items() if "description" not in value] == [], name
         assert "additionalProperties" not in schema, name
+
+
+def schemas_in(value: Any) -> Iterator[dict[str, Any]]:
+    if isinstance(value, dict):
+        yield value
+        value = list(value.values())
+    for inner in value if isinstance(value, list) else ():
+        yield from schemas_in(inner)
+
+
+def test_no_schema_has_a_shape_that_breaks_generated_clients(said: dict[str, Any]) -> None:
+    """With each of these, openapi-generator 7.26 writes Go or Java that does not compile, or overflows."""
+    named = said["components"]["schemas"]
+    for schema in schemas_in(said):
+        options = [named[one["$ref"].split("/")[-1]] if "$ref" in one else one for one in schema.get("anyOf", ())]
+        types = {one.get("format") or one["type"] for one in options} - {"null"}
+        assert len(types) < 2 or not types & {"array", "object", "date-time"}, schema
+        assert all(value is None or isinstance(value, str) for value in schema.get("enum", ())), schema
+        assert not isinstance(schema.get("const"), bool), schema
+        assert all(field.get("type") != "null" for field in schema.get("properties", {}).values()), schema
+        if schema.get("type") == "integer" and schema.get("maximum", 2**31) >= 2**31:
+            assert schema["format"] == "int64", schema
+
+
+def test_form_fields_and_parameters_have_one_type(said: dict[str, Any]) -> None:
+    """A generated client sends a union as JSON, so an id would arrive in quotation marks."""
+    for path, _, operation in operations(said):
+        fields = [parameter["schema"] for parameter in operation.get("parameters", ())]
+        if form := operation.get("requestBody", {}).get("content", {}).get("multipart/form-data"):
+            properties = said["components"]["schemas"][form["schema"]["$ref"].split("/")[-1]]["properties"]
+            assert properties["file"].keys() & {"minLength", "items"} == set(), path
+            fields += properties.values()
+        for field in fields:
+            assert len([one for one in field.get("anyOf", ()) if one != {"type": "null"}]) < 2, (path, field)
+
+
+def test_the_quote_body_has_a_name_of_its_own(said: dict[str, Any]) -> None:
+    assert "$ref" in said["paths"]["/v1/quote"]["post"]["requestBody"]["content"]["application/json"]["schema"]

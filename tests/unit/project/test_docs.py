@@ -14,6 +14,7 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import click
+import playwright
 import yaml
 from click.testing import CliRunner
 
@@ -95,6 +96,9 @@ def check_block(kind, text):
                 validate_message(text.encode(), "submit")
         case "yaml":
             assert yaml.safe_load(text)
+        case "js":
+            node = Path(playwright.__file__).parent / "driver" / "node"
+            subprocess.run([node, "--check"], input=text, text=True, check=True, capture_output=True)
         case "bash":
             subprocess.run(["bash", "-n"], input=text, text=True, check=True, capture_output=True)
             with_a_job = re.sub(r"\$?JOB_ID", A_JOB, text)
