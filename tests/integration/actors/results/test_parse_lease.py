@@ -108,7 +108,8 @@ def deliver_duplicate(world, job):
 
 
 def assert_parsed_once(world, job):
-    assert records.get_job(job.job_id).state == JobState.COMPLETED
+    ended = records.get_job(job.job_id)
+    assert (ended.state, ended.message) == (JobState.COMPLETED, None)
     assert world.services.parsers.finished == 1
     assert records.count_crashes(job.job_id) == 0
     assert not Setting.select().where(Setting.name.contains(str(job.job_id))).exists()
