@@ -301,6 +301,8 @@ class History:
         if due_at is not None:
             # Wake one scheduler. Overlaps between schedulers are left to chance.
             self.random.choice([host for host in self.hosts if host.has_clock]).wake_scheduler(due_at)
+            if self.fibers.runnable():
+                return  # The work is due already, so its time is not among the later moments.
         moments = [fiber.wakes_at for fiber in self.fibers.all if fiber.is_busy]
         moments += [
             host.running.process.frozen_until

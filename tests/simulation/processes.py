@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random as random_module
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -29,6 +30,7 @@ from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
 from actors.scheduler.loop import IDLE_S, LOOKAHEAD, run_scheduler
 from domain.errors import StoreUnavailable
+from domain.job.polling import MANY_JOBS, max_doublings
 from domain.ratelimit.parser_bulkhead import ParserBulkhead
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
@@ -50,6 +52,8 @@ KEY: Final = "llx-simulated"
 INSTANCE: Final = "simulated"
 THREADS: Final = 2
 """Threads per worker."""
+FREQUENT_POLLS_S: Final = 120.0
+"""Later, jobs are polled as if there were many. Otherwise the polls of one stuck job would use up a history's steps."""
 MAX_SLEEP_S: Final = 3600.0
 CALM_MAX_SLEEP_S: Final = 12 * 3600.0
 """No message is lost in a calm history, and hourly sweeps would take most of its time."""
@@ -122,7 +126,13 @@ class SharedEnvironment:
         )
         breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)
         object.__setattr__(services, "endpoints", breakers)
-        object.__setattr__(services, "poll_doublings", Cached(services.read_poll_doublings, fibers.monotonic))
+
+        def read_poll_doublings() -> int:
+            if fibers.monotonic() < FREQUENT_POLLS_S:
+                return services.read_poll_doublings()
+            return max_doublings(MANY_JOBS, math.inf)
+
+        object.__setattr__(services, "poll_doublings", Cached(read_poll_doublings, fibers.monotonic))
         return services
 
 
