@@ -8,8 +8,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from datetime import datetime
+from multiprocessing import get_context
 from pathlib import Path
 from typing import Final
 from unittest import mock
@@ -31,7 +32,8 @@ QUICK_STARTS_S: Final = {3: 0.0}
 QUICK_JOBS: Final = 4
 SPREAD: Final = 0.05
 """Of a job's duration. With the simulator's own, the slowest of the long jobs would take twice as long."""
-SUBMIT_PAUSE_S: Final = 0.1
+SUBMIT_PAUSE_S: Final = 0.2
+"""Five documents a second for each client leave two cores room to fetch the results."""
 LIMIT_S: Final = 300.0
 """How long after the last submission and the usual duration a job may end."""
 
@@ -55,23 +57,29 @@ def by_parsegate(http: httpx.Client, simulator: RunningSimulator, count: int, jo
     return [(stored_at[job_id] - ended_at[job_id]).total_seconds() for job_id in job_ids]
 
 
-def by_sdk(simulator: RunningSimulator, count: int, pause_s: float = 0.0) -> list[float]:
-    """Seconds from the end of each provider job until the SDK's own call returns, in its default settings."""
+def parse_with_sdk(base_url: str, count: int, pause_s: float) -> list[tuple[str, float]]:
+    """Each job's id, and when the SDK's own call returned it, in its default settings."""
 
-    async def parse(sdk: AsyncLlamaCloud, number: int) -> float:
+    async def parse(sdk: AsyncLlamaCloud, number: int) -> tuple[str, float]:
         await asyncio.sleep(number * pause_s)
         file = await sdk.files.create(file=("letter.txt", f"Letter {uuid4()}\n".encode()), purpose="parse")
         answer = await sdk.parsing.parse(file_id=file.id, tier="fast", version="latest", expand=["text"])
-        job = simulator.simulator.jobs.find(answer.job.id)
-        assert job is not None
-        assert job.ended_at is not None
-        return time.monotonic() - job.ended_at
+        return answer.job.id, time.time()
 
-    async def parse_all() -> list[float]:
-        async with AsyncLlamaCloud(api_key="llx-test", base_url=simulator.base_url) as sdk:
+    async def parse_all() -> list[tuple[str, float]]:
+        async with AsyncLlamaCloud(api_key="llx-test", base_url=base_url) as sdk:
             return await asyncio.gather(*(parse(sdk, number) for number in range(count)))
 
     return asyncio.run(parse_all())
+
+
+def by_sdk(simulator: RunningSimulator, count: int, pause_s: float = 0.0) -> list[float]:
+    """Seconds from the end of each provider job until the SDK returns it."""
+    # In this process, the SDK would compete with the simulators for the interpreter.
+    with ProcessPoolExecutor(1, get_context("spawn")) as process:
+        returned = process.submit(parse_with_sdk, simulator.base_url, count, pause_s).result()
+    ended_at = {job.id: job.updated_at.timestamp() for job in list(simulator.simulator.jobs)}
+    return [returned_at - ended_at[job_id] for job_id, returned_at in returned]
 
 
 def compare(folder: Path, count: int, job_s: int, start_s: float) -> dict[str, list[float]]:
