@@ -35,12 +35,23 @@ OPTIONS = {
 }
 """Routing is off with all but the first."""
 UNSENT = {"received", "deferred", "reserved"}
+MOST_CREDITS = 50
+"""The price of a document on the most expensive tier."""
 
 
 class Broken(AssertionError):
     def __init__(self, invariant, detail):
         super().__init__(f"Invariant {invariant} is broken: {detail}")
         self.invariant = invariant
+
+
+def start_spending(site):
+    """Pay for a document once. Only a budget that has paid for something defers a job instead of rejecting it."""
+    if site.billed() < MOST_CREDITS:
+        history = History(site)
+        history.write("in2/first.pdf")
+        history.parse(Request(path="in2", output="first", tier="agentic_plus"))
+        history.remove("in2/first.pdf")
 
 
 def require(invariant, holds, detail):

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.integration.folders.history import OPTIONS, History, Request
+from tests.integration.folders.history import OPTIONS, History, Request, start_spending
 from tests.integration.folders.outputs import read_outputs
 
 PATHS = [Path(folder, f"{name}.pdf") for folder in ("in", "in", "in2") for name in "abc"]
@@ -195,6 +195,7 @@ class User:
 def run_history(site, seed, runs):
     """Raise `Broken`, with the steps so far as a note, if an invariant does not hold."""
     with TemporaryDirectory(prefix="parsegate-history-") as folder, chdir(folder):
+        start_spending(site)
         history = History(site, is_own_server=seed % 2 == 1, has_late_bills=seed % 3 == 0)
         try:
             User(history, seed).act(runs)

@@ -15,7 +15,7 @@ from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.tables import Attempt
 from parsegate.cli.parse import records, runner
 from parsegate_client import Client, NotFound
-from tests.integration.folders.history import History, Request
+from tests.integration.folders.history import History, Request, start_spending
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 PLAIN = Request()
@@ -30,13 +30,10 @@ running_server = pytest.mark.parametrize("history", ["running server"], indirect
 
 @pytest.fixture
 def history(site, tmp_path, monkeypatch, request):
-    """Has two inputs. A budget that has paid for something defers a job instead of rejecting it."""
+    """Has two inputs."""
     monkeypatch.chdir(tmp_path)
+    start_spending(site)
     history = History(site, is_own_server=getattr(request, "param", "own server") == "own server")
-    if not site.provider_jobs():
-        history.write("in2/first.pdf")
-        history.parse(Request(path="in2", output="first", tier="agentic_plus"))
-        history.delete_at_server()
     history.write("in/a.pdf")
     history.write("in/b.pdf")
     return history

@@ -1,15 +1,16 @@
-"""Random histories of ``parse`` keep the invariants in `history.py`, and find a planted mistake for each."""
+"""Random histories keep the invariants in `history.py`, and each invariant finds a planted mistake."""
 
 from dataclasses import replace
 
 import pytest
 
 from parsegate.cli.parse import command, decision, earlier_jobs, fingerprints, jobs, local_only, runner
-from tests.integration.folders.history import Broken
+from tests.integration.folders.history import Broken, History, Request, start_spending
 from tests.integration.folders.steps import run_history
 
 RUNS = 6
-MAX_SEEDS = 100
+WITH_JSON = Request(formats=("markdown", "json"))
+WITHOUT_B = Request(exclude="b.pdf")
 
 
 @pytest.mark.parametrize("seed", range(15))
@@ -72,25 +73,90 @@ def wait_for_no_bill(patch):
     patch.setattr(runner.Runner, "_wait_for_rest", lambda _: None)
 
 
+def rename_to_match_a_rule(history):
+    history.parse(Request(options="rule"))
+    history.rename("in/b.pdf", "in/c.pdf")
+    history.parse(Request(options="rule"))
+
+
+def add_a_format_after_deletion(history, has_key=True):
+    history.parse()
+    history.delete_at_server()
+    history.set_key(has_key)
+    history.parse(WITH_JSON)
+
+
+def add_a_format_without_a_key(history):
+    add_a_format_after_deletion(history, has_key=False)
+
+
+def renumber_after_deletion(history):
+    history.parse()
+    history.delete_at_server()
+    history.rename("in/b.pdf", "in/c.pdf")
+    history.rename("in/a.pdf", "in/b.pdf")
+    history.parse()
+
+
+def edit_and_copy_a_tagged_file(history):
+    history.parse(Request(has_tag=True))
+    history.write("in/b.pdf")
+    history.copy("in/b.pdf", "in/a copy.pdf")
+    history.parse()
+
+
+def exclude_on_a_running_server(history):
+    with history.running_server():
+        history.parse(budget=0)
+        history.parse(WITHOUT_B)
+
+
+def resume(history):
+    history.parse(budget=0)
+    history.parse()
+
+
+def replace_a_job_that_was_sent(history):
+    history.parse(Request(tier="agentic"), budget=0)
+    while all(job["state"] != "parsing" for job in history.site.jobs()):
+        assert history.site.world.queue
+        history.advance_jobs(1)
+    history.parse()
+
+
+def compare_after_a_stop(history):
+    history.parse(budget=0)
+    history.compare(WITHOUT_B)
+
+
+def get_late_bills(history):
+    history.site.has_late_bills = True
+    history.parse()
+
+
 @pytest.mark.parametrize(
-    ("plant", "invariant", "known_seed"),
+    ("plant", "steps", "invariant"),
     [
-        (ignore_the_files_name, 1, 40),
-        (let_the_local_parser_replace_paid_results, 2, 326),
-        (set_nothing_aside, 3, 4),
-        (overlook_the_copies_of_a_local_only_file, 4, 1094),
-        (leave_lost_documents_out_of_the_quote, 5, 4),
-        (overlook_what_is_excluded, 4, 28),
-        (leave_continued_jobs_out_of_the_price, 5, 23),
-        (leave_continued_jobs_out_of_the_cost, 5, 19),
-        (continue_the_jobs_of_other_commands, 4, 1),
-        (wait_for_no_bill, 5, 0),
+        (ignore_the_files_name, rename_to_match_a_rule, 1),
+        (let_the_local_parser_replace_paid_results, add_a_format_without_a_key, 2),
+        (set_nothing_aside, renumber_after_deletion, 3),
+        (overlook_the_copies_of_a_local_only_file, edit_and_copy_a_tagged_file, 4),
+        (overlook_what_is_excluded, exclude_on_a_running_server, 4),
+        (continue_the_jobs_of_other_commands, compare_after_a_stop, 4),
+        (leave_lost_documents_out_of_the_quote, add_a_format_after_deletion, 5),
+        (leave_continued_jobs_out_of_the_price, resume, 5),
+        (leave_continued_jobs_out_of_the_cost, replace_a_job_that_was_sent, 5),
+        (wait_for_no_bill, get_late_bills, 5),
     ],
 )
-def test_a_planted_mistake_is_found(site, monkeypatch, plant, invariant, known_seed):
-    """A change to ``parse`` can change the histories. Other seeds are then searched, which is slower."""
+def test_a_planted_mistake_is_found(site, tmp_path, monkeypatch, plant, steps, invariant):
+    """The steps are written out, because a seed stands for other steps whenever the histories gain one."""
+    monkeypatch.chdir(tmp_path)
+    start_spending(site)
+    history = History(site, is_own_server=True)
+    history.write("in/a.pdf")
+    history.write("in/b.pdf")
     plant(monkeypatch)
     with pytest.raises(Broken) as found:
-        for seed in [known_seed, *range(MAX_SEEDS)]:
-            run_history(site, seed, RUNS)
-    assert found.value.invariant == invariant, found.value.__notes__
+        steps(history)
+    assert found.value.invariant == invariant, history.log
