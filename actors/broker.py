@@ -27,7 +27,7 @@ from pika.exceptions import AMQPChannelError, AMQPConnectionError, NackError, Un
 from actors.channel_pool import CONNECTION_ERRORS, ChannelPool
 from actors.consumer_status import ConsumerStatus
 from domain.backoff import backoff_s
-from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
+from domain.config.servers import BLOCKED_TIMEOUT_S, classify_broker_error
 from domain.errors import EventQueueFull, StoreUnavailable
 from domain.wire.dead_letters import DATA_HEADER, REASON_HEADER, DeadLetter, read_dead_letter, string_headers
 from domain.wire.messages import (
@@ -40,6 +40,7 @@ from domain.wire.messages import (
     queue_arguments,
     validate_message,
 )
+from models.admin.amqp_url import read_amqp_url
 from models.admin.pika_patch import ignore_undecodable_headers
 from models.trial.open_data import open_data_set
 
@@ -95,11 +96,7 @@ class RabbitBroker(RabbitmqBroker):
     def connect_to(self, url: str, name: str = WORKER_CONNECTION) -> None:
         """Set the broker's address, timeouts and connection name. Raises `BadSetting` if the URL is malformed."""
         ignore_undecodable_headers()
-        try:
-            address = build_amqp_url(url, name=name, blocked_timeout_s=BLOCKED_TIMEOUT_S)
-            self.parameters = pika.URLParameters(address)
-        except (ValueError, TypeError):
-            raise malformed_amqp_url() from None
+        self.parameters = read_amqp_url(url, name=name, blocked_timeout_s=BLOCKED_TIMEOUT_S)
 
     def declare_topology(self) -> None:
         """Declare every exchange, queue and binding.

@@ -15,10 +15,11 @@ from pika import spec
 from pika.adapters.asyncio_connection import AsyncioConnection
 from pika.exceptions import AMQPError
 
-from domain.config.servers import CONNECT_TIMEOUT_S, build_amqp_url, classify_broker_error, malformed_amqp_url
+from domain.config.servers import CONNECT_TIMEOUT_S, classify_broker_error
 from domain.errors import StoreUnavailable
 from domain.wire.messages import Message, declarations
 from gateway.publishing.amqp_frames import FrameConnection, publish_frames
+from models.admin.amqp_url import read_amqp_url
 
 CLOSE_TIMEOUT_S: Final = 5.0
 
@@ -34,15 +35,8 @@ class PublishResult(Enum):
 
 
 def amqp_parameters(url: str) -> pika.URLParameters:
-    """Parse an AMQP URL.
-
-    Raises:
-        BadSetting: it is malformed. The message omits the URL, which contains a password.
-    """
-    try:
-        return pika.URLParameters(build_amqp_url(url, name="parsegate gateway"))
-    except (ValueError, TypeError):
-        raise malformed_amqp_url() from None
+    """The gateway's connection parameters. Raises `BadSetting` if the URL is unusable."""
+    return read_amqp_url(url, name="parsegate gateway")
 
 
 class AmqpSession:

@@ -17,10 +17,11 @@ import pika
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError, ChannelClosedByBroker
 
-from domain.config.servers import build_amqp_url, classify_broker_error
+from domain.config.servers import classify_broker_error
 from domain.errors import NotFound, StoreUnavailable
 from domain.wire.dead_letters import DATA_HEADER, DeadLetter, dead_letter_queue, read_dead_letter
 from domain.wire.messages import QUEUES, dead_letter_arguments
+from models.admin.amqp_url import read_amqp_url
 from models.admin.pika_patch import ignore_undecodable_headers
 from models.trial.marker import DataSet
 from models.trial.open_data import open_data_set
@@ -95,9 +96,9 @@ def open_dead_letters(url: str) -> Iterator[DeadLetters]:
     Raises StoreUnavailable if RabbitMQ is unavailable or the lock is not free within `LOCK_TIMEOUT_S`.
     """
     ignore_undecodable_headers()
-    address = build_amqp_url(url, name="parsegate dead letters", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+    parameters = read_amqp_url(url, name="parsegate dead letters", blocked_timeout_s=BLOCKED_TIMEOUT_S)
     try:
-        connection = pika.BlockingConnection(pika.URLParameters(address))
+        connection = pika.BlockingConnection(parameters)
         try:
             channel = _acquire_lock(connection)
             for queue in QUEUES:

@@ -11,11 +11,12 @@ import structlog
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError, ChannelClosedByBroker
 
-from domain.config.servers import BLOCKED_TIMEOUT_S, build_amqp_url, classify_broker_error
+from domain.config.servers import BLOCKED_TIMEOUT_S, classify_broker_error
 from domain.errors import RequestConflict, RequestRejected
 from domain.job.submission import Submission
 from domain.settings import Settings
 from domain.wire.messages import QUEUES, validate_message
+from models.admin.amqp_url import read_amqp_url
 from models.admin.pika_patch import ignore_undecodable_headers
 from models.db.database import server_now
 from models.jobs.records import accept_submission
@@ -83,9 +84,10 @@ def _unless_missing() -> Iterator[None]:
 @contextmanager
 def _connection(settings: Settings) -> Iterator[Any]:
     ignore_undecodable_headers()
-    url = build_amqp_url(settings.amqp_url_with_vhost(), name="parsegate switch", blocked_timeout_s=BLOCKED_TIMEOUT_S)
+    url = settings.amqp_url_with_vhost()
+    parameters = read_amqp_url(url, name="parsegate switch", blocked_timeout_s=BLOCKED_TIMEOUT_S)
     try:
-        connection = pika.BlockingConnection(pika.URLParameters(url))
+        connection = pika.BlockingConnection(parameters)
         try:
             yield connection
         finally:

@@ -14,16 +14,11 @@ import httpx
 import pika
 from pika.exceptions import AMQPError, ChannelClosedByBroker, UnroutableError
 
-from domain.config.servers import (
-    BLOCKED_TIMEOUT_S,
-    build_amqp_url,
-    classify_broker_error,
-    display_address,
-    malformed_amqp_url,
-)
+from domain.config.servers import BLOCKED_TIMEOUT_S, classify_broker_error, display_address
 from domain.config.sources import redact_url
 from domain.errors import BadSetting, StoreUnavailable
 from domain.wire.messages import QUEUES, declarations
+from models.admin.amqp_url import read_amqp_url
 
 TIMEOUT_S: Final = 5.0
 MIN_VERSION: Final = (3, 10)
@@ -81,12 +76,7 @@ def check_workers(url: str) -> str:
 
 @contextmanager
 def _connect(url: str) -> Iterator[pika.BlockingConnection]:
-    try:
-        parameters = pika.URLParameters(
-            build_amqp_url(url, name="parsegate doctor", blocked_timeout_s=BLOCKED_TIMEOUT_S)
-        )
-    except (ValueError, TypeError):
-        raise malformed_amqp_url() from None
+    parameters = read_amqp_url(url, name="parsegate doctor", blocked_timeout_s=BLOCKED_TIMEOUT_S)
     try:
         with pika.BlockingConnection(parameters) as connection:
             yield connection
