@@ -29,6 +29,7 @@ _SLIP: Final = re.compile(
     | [\w.~@:-]* ([/\\][\w.-]*)+ | \w+://\S+                # a path or a URL
     | \[object\ \w+\] | undefined | null                    # JavaScript's text for a value that is no Blob
     | [\w.$\[]+@[0-9a-f]{1,8} | \#<\w+:0x\w+> | <_io\..+>   # Java's, Ruby's and Python's text for a stream
+    | Resource\ id\ \#\d+ | System\.IO\.\w+                 # PHP's and .NET's
     """
 )
 

@@ -188,6 +188,8 @@ def test_an_encoded_file_name_is_decoded_if_it_can_be(gateway, sent, stored):
         "undefined",
         "java.io.FileInputStream@1b6d3586",
         "#<File:0x000055d0c0a8>",
+        "Resource id #5",
+        "System.IO.FileStream",
         "<_io.BufferedReader name='letter.pdf'>",
     ],
 )
