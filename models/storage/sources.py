@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -36,6 +37,8 @@ MIN_BYTES_PER_S: Final = 10 * 1024
 """The minimum transfer rate of a source, enforced after a grace period."""
 _SERVER_DEFAULT_CHARSET: Final = "iso-8859-1"
 """Apache and Java servlets state this one for files of any encoding."""
+_QUOTED_BYTES: Final = re.compile(r""":? (?:bytearray\()?b['"].*""")
+"""The HTTP client's errors quote a malformed header, which may be a cookie."""
 
 _Prefixes = tuple[str, ...]
 
@@ -240,7 +243,8 @@ def _read_http(
             yield head
             yield from chunks
     except httpx.TransportError as error:
-        raise SourceUnavailable(f"Could not reach {host}: {str(error) or type(error).__name__}") from error
+        cause = _QUOTED_BYTES.sub("", str(error)) or type(error).__name__
+        raise SourceUnavailable(f"Could not reach {host}: {cause}") from None
     except httpx.TooManyRedirects:
         raise RequestRejected(
             f"The source at {host} redirects more than {MAX_REDIRECTS} times. Submit its final URL.",

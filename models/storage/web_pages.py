@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Sequence
+from pathlib import PurePosixPath
 from typing import Final
 
 import httpx
@@ -29,11 +30,13 @@ _DOCUMENT_SIGN_BYTES: Final = 1024
 _PASSWORD_FIELD: Final = re.compile(rb"<input\s[^<>]*type\s*=\s*[\"']?password", re.I)
 _INTERACTIVE: Final = re.compile(rb"<(?:form|script)[\s>]", re.I)
 _SIGN_IN_NAME: Final = re.compile(
-    r"(?:[a-z]+[-_]|(?-i:[A-Za-z]+(?=[LS])))?(?:log|sign)[-_]?[io]n(?:[-_]?(?:page|form|\d))?"
+    r"(?:[a-z]+[-_]|do|user|web|(?-i:[A-Za-z]+(?=[LS])))?(?:log|sign)[-_]?[io]n(?:[-_]?(?:page|form|required|\d))?"
     r"|sso|saml2?|o?auth2?|authori[sz]e|authenticate|adfs|idp",
     re.I,
 )
 """One part of a host name or a path, such as ``login``, ``wp-login`` or ``ServiceLogin``, but not ``how-to-login``."""
+_SIGN_IN_ACTION: Final = re.compile(r"sessions?/new\b(?!-)|[?&](?:action|do|mode|page|view)=(?:log|sign)in\b", re.I)
+"""How Rails and many PHP applications address their sign-in page."""
 _RETURN_ADDRESS: Final = re.compile(
     r"\b(?:continue|next|service|(?:return|redirect)(?:_?(?:ur[il]|to))?)=(?:/|%2F|http)|\bSAMLRequest=", re.I
 )
@@ -79,13 +82,22 @@ def _is_sent_to_sign_in(hops: Sequence[httpx.URL], head: bytes) -> bool:
     a script draws its form.
     """
     source, target = hops[0], hops[-1]
-    # A redirect that only adds HTTPS, "www." or a slash leads to the page that was asked for.
-    is_same_page = source.path.rstrip("/") == target.path.rstrip("/") and target.host.endswith(source.host)
-    signs = (_has_sign_in_name(target), _RETURN_ADDRESS.search(target.query.decode()), _PASSWORD_FIELD.search(head))
-    return not is_same_page and sum(map(bool, signs)) >= 2
+    # A redirect that only adds HTTPS, "www." or a language leads to the page that was asked for.
+    has_same_name = PurePosixPath(source.path).name == PurePosixPath(target.path).name
+    if has_same_name and _address_signs(source) == _address_signs(target):
+        return False
+    has_password_field = _PASSWORD_FIELD.search(head) is not None
+    return sum(_address_signs(target)) + has_password_field >= 2
+
+
+def _address_signs(url: httpx.URL) -> tuple[bool, bool]:
+    """Whether the address names a sign-in page, and whether it says where to return to."""
+    return _has_sign_in_name(url), _RETURN_ADDRESS.search(url.query.decode()) is not None
 
 
 def _has_sign_in_name(url: httpx.URL) -> bool:
+    if _SIGN_IN_ACTION.search(url.raw_path.decode()):
+        return True
     return any(_SIGN_IN_NAME.fullmatch(part) for part in re.split("[./;]", url.host + url.path))
 
 

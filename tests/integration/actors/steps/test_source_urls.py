@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import traceback
 from dataclasses import replace
 from uuid import uuid4
 
 import httpx
 import pytest
 
-from domain.errors import RequestRejected
+from domain.errors import RequestRejected, SourceUnavailable
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from models.jobs.records import get_job
@@ -134,6 +135,54 @@ def test_web_pages_exports_and_mislabelled_documents_are_fetched(name, body):
 def test_a_real_web_page_is_fetched_even_with_a_login_box(name, target, body):
     with RawServer(redirect(target), answering(reply(200, body, "text/html"))) as server:
         assert fetch(server, name) == body.encode()
+
+
+def fetch_redirected(source, target, body):
+    def handler(request):
+        if request.url == source:
+            return httpx.Response(302, headers={"Location": target})
+        return httpx.Response(200, content=iter([body.encode()]))
+
+    with httpx.Client(transport=httpx.MockTransport(handler)) as http:
+        return b"".join(read_source(source, allowed=AllowedPaths([]), http=http)).decode()
+
+
+@pytest.mark.parametrize(
+    ("source", "target"),
+    [
+        ("https://a.example/", "https://login.a.example/"),
+        ("https://a.example/report", "https://sso.a.example/report"),
+        ("https://a.example/index.php?file=1", "/index.php?action=login"),
+        ("https://a.example/index.php?file=1", "/index.php?next=%2Findex.php"),
+        ("https://a.example/s/1", "/session/new"),
+        ("https://a.example/s/1", "/dologin.action"),
+        ("https://a.example/s/1", "/login-required"),
+    ],
+)
+def test_a_sign_in_address_is_recognized_by_its_host_path_or_query(source, target):
+    with pytest.raises(RequestRejected) as refused:
+        fetch_redirected(source, target, SIGN_IN)
+    assert refused.value.reason == "source_is_web_page"
+
+
+@pytest.mark.parametrize(
+    ("source", "target"),
+    [
+        ("https://a.example/docs/sso", "/en/docs/sso"),
+        ("https://www.a.example/docs/oauth", "https://a.example/docs/oauth/"),
+        ("https://a.example/s/1", "/news?utm_source=login"),
+        ("https://a.example/s/1", "/sessions/new-ideas"),
+    ],
+)
+def test_a_page_with_a_login_box_may_move_or_mention_signing_in(source, target):
+    assert fetch_redirected(source, target, SIGN_IN) == SIGN_IN
+
+
+def test_an_error_does_not_quote_a_malformed_cookie():
+    malformed = answering(b"HTTP/1.1 302 Found\r\nLocation: /b\r\nSet-Cookie: k=hush\x00\r\n\r\n")
+    with RawServer(malformed) as server, pytest.raises(SourceUnavailable) as failure:
+        fetch(server)
+    assert "hush" not in "".join(traceback.format_exception(failure.value))
 
 
 def serve(world, handler):
