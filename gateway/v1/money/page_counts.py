@@ -97,7 +97,7 @@ CountedDocuments: Final[type[BaseModel]] = create_model(
     documents=(Annotated[list[CountedDocument], Field(min_length=1, max_length=MAX_DOCUMENTS)], ...),
     **json_fields(),
 )
-CountedBody: Final = TypeAliasType("CountedBody", CountedPages | CountedDocuments)  # type: ignore[valid-type]
+CountedBody: Final = TypeAliasType("CountedBody", CountedPages | CountedDocuments)
 """Unnamed, generators would call it `QuoteRequest`, as typescript-fetch also calls the operation's arguments."""
 FormFiles: Final[type[BaseModel]] = create_model(
     "FormFiles",
