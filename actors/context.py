@@ -19,7 +19,7 @@ from domain.clock import Clock
 from domain.errors import StoreUnavailable
 from domain.job.engines import Engine, choose_engine
 from domain.job.local_only import own_mode
-from domain.job.polling import MANY_JOBS, max_doublings
+from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.bulkhead import Bulkheads
 from domain.ratelimit.parser_bulkhead import MAX_PERMITS, ParserBulkhead
 from domain.ratelimit.policy import EndpointGroup
@@ -66,7 +66,7 @@ class Context:
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         flags: the quota state and the freeze after a database restore, cached likewise.
-        poll_doublings: how often the delay between polls may double without webhooks, cached likewise.
+        max_poll_delay_s: the longest delay between polls without webhooks, cached likewise.
     """
 
     settings: Settings
@@ -88,15 +88,15 @@ class Context:
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))
-    poll_doublings: Cached[int] = field(init=False)
+    max_poll_delay_s: Cached[float] = field(init=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "endpoints", Cached(lambda: list_breakers(self.clock())))
-        object.__setattr__(self, "poll_doublings", Cached(self.read_poll_doublings))
+        object.__setattr__(self, "max_poll_delay_s", Cached(self.read_max_poll_delay_s))
 
-    def read_poll_doublings(self) -> int:
-        """Read `poll_doublings` without the cache."""
-        return max_doublings(count_parsing(MANY_JOBS), self.limiter.polls_per_s())
+    def read_max_poll_delay_s(self) -> float:
+        """Read `max_poll_delay_s` without the cache."""
+        return max_poll_delay_s(count_parsing(MANY_JOBS), self.limiter.polls_per_s())
 
     @property
     def events(self) -> ServiceEvents:

@@ -12,7 +12,7 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import Misconfigured, ProviderBusy, ProviderRejected, Transient
-from domain.job.polling import deadline_of, next_poll_at
+from domain.job.polling import aligned_poll_at, deadline_of, next_poll_at, poll_delay_s, tries_at
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
@@ -50,9 +50,10 @@ def schedule_poll(
         return
     settings, now = context.settings, context.clock()
     awaits_result_by_poll = settings.public_url is None and message is None and due_at is None
-    if awaits_result_by_poll and job.tries >= (doublings := context.poll_doublings()):
+    backoff_s = poll_delay_s(settings, attempt, job.tries + 1)
+    if awaits_result_by_poll and backoff_s > (delay_s := context.max_poll_delay_s()):
         # `tries` stops growing too, or a single failed poll of a long job would be retried after minutes.
-        records.postpone_with_tries(job, next_poll_at(settings, now, attempt, doublings, align=True), doublings)
+        records.postpone_with_tries(job, aligned_poll_at(settings, now, attempt, delay_s), tries_at(delay_s))
     else:
         records.postpone(job, due_at or next_poll_at(settings, now, attempt, job.tries + 1), message=message)
 

@@ -32,6 +32,8 @@ LOOKAHEAD: Final = timedelta(milliseconds=150)
 MIN_PAUSE_S: Final = 0.01
 BATCH_POLL_THRESHOLD: Final = 4
 """From this many due polls on, one list call replaces them (`reconcile`)."""
+BATCH_POLL_THRESHOLD_WITHOUT_WEBHOOKS: Final = 2
+"""Most of these polls find no result, so a list call rarely has to be followed by a fetch."""
 CLEANUP_INTERVAL_S: Final = 60.0
 """Seconds between passes of the less frequent upkeep."""
 CLOCK_JUMP: Final = timedelta(seconds=5)
@@ -60,7 +62,8 @@ def sweep(context: Context, limit: int = BATCH, *, ahead: timedelta = timedelta(
     """
     now = context.clock()
     context.backlog.sample(now)
-    poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD)
+    has_webhooks = context.settings.public_url is not None
+    poll_in_batch = has_due_polls(now, BATCH_POLL_THRESHOLD if has_webhooks else BATCH_POLL_THRESHOLD_WITHOUT_WEBHOOKS)
     if poll_in_batch and RECONCILE_ENQUEUED.acquire(now):
         _enqueue(context, "reconcile")
     due = claim_due(now, now + LEASE, limit, ahead=ahead, include_polls=not poll_in_batch)

@@ -45,7 +45,7 @@ from domain.job.coverage import needed_pages, requested_pages_of, wanted_pages
 from domain.job.engines import Engine
 from domain.job.page_sets import PageSet
 from domain.job.plan import Plan
-from domain.job.polling import next_poll_at
+from domain.job.polling import first_poll_at
 from domain.job.provider_request import options_for_range, range_of
 from domain.job.sharing import abandoned_since
 from domain.job.states import AttemptState, JobState, Provenance
@@ -332,7 +332,7 @@ def _record_created(
             provider_job_id=provider_job.id,
             project_id=provider_job.project_id,
             is_finished=provider_job.status.is_final,
-            poll_at=next_poll_at(context.settings, context.clock(), attempt, 0),
+            poll_at=first_poll_at(context.settings, context.clock(), attempt),
         )
         if apply(context, snapshot, created):
             return

@@ -11,11 +11,15 @@ from domain.job.rows import AttemptRow
 from domain.settings import Settings
 
 MIN_DELAY_S: Final = 2.0
-"""The first delay without webhooks. Each later one is twice as long, up to `max_doublings` times."""
+"""The first delay without webhooks. Each later one is twice as long, up to `max_poll_delay_s`."""
+SMALL_FOLDER_JOBS: Final = range(2, 6)
+"""So few can finish within one minute of the free plan's 20 calls, unless polls use those up. A lone job has enough."""
+SMALL_FOLDER_DELAY_S: Final = 3.0
+"""Their delay on every plan, because only a 429 reveals the free one. A result waits half as long on average."""
 FEW_JOBS: Final = 100
 """As many as the provider's largest plan runs at once. More would mostly wait in its queue."""
 MANY_JOBS: Final = 1200
-"""From here on, `max_doublings` allows the longest delay, so further jobs need not be counted."""
+"""From here on, `max_poll_delay_s` allows the longest delay, so further jobs need not be counted."""
 
 
 def deadline_of(settings: Settings, attempt: AttemptRow) -> datetime | None:
@@ -33,25 +37,42 @@ def poll_delay_s(settings: Settings, attempt: AttemptRow, tries: int) -> float:
     return float(min(first * 2.0 ** min(tries, 20), max(first, 300.0)))
 
 
-def next_poll_at(
-    settings: Settings, now: datetime, attempt: AttemptRow, tries: int, *, align: bool = False
-) -> datetime:
-    """When to poll next: after `poll_delay_s`, or at the attempt's deadline if that comes first.
+def next_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, tries: int) -> datetime:
+    """When to poll next: after `poll_delay_s`, or at the attempt's deadline if that comes first."""
+    return _by_deadline(settings, now, attempt, now + timedelta(seconds=poll_delay_s(settings, attempt, tries)))
 
-    `align` rounds down to a multiple of `MIN_DELAY_S`, so that jobs are due together and one listing answers for them.
-    """
-    poll_at = now + timedelta(seconds=poll_delay_s(settings, attempt, tries))
-    if align:
-        poll_at = datetime.fromtimestamp(poll_at.timestamp() // MIN_DELAY_S * MIN_DELAY_S, UTC)
+
+def aligned_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, delay_s: float) -> datetime:
+    """Like `next_poll_at`, but rounded down, so that jobs are due together and one listing answers for them."""
+    step_s = SMALL_FOLDER_DELAY_S if delay_s == SMALL_FOLDER_DELAY_S else MIN_DELAY_S
+    poll_at = datetime.fromtimestamp((now.timestamp() + delay_s) // step_s * step_s, UTC)
+    return _by_deadline(settings, now, attempt, poll_at)
+
+
+def first_poll_at(settings: Settings, now: datetime, attempt: AttemptRow) -> datetime:
+    """When to poll a new provider job. A limit over all calls makes later polls rare, so the first is not hurried."""
+    if settings.public_url is None and not settings.hourly_limit:
+        return aligned_poll_at(settings, now, attempt, MIN_DELAY_S)
+    return next_poll_at(settings, now, attempt, 0)
+
+
+def _by_deadline(settings: Settings, now: datetime, attempt: AttemptRow, poll_at: datetime) -> datetime:
     stuck_at = deadline_of(settings, attempt)
     return min(poll_at, stuck_at) if stuck_at is not None and stuck_at > now else poll_at
 
 
-def max_doublings(jobs: int, polls_per_s: float) -> int:
-    """How often the delay may double without webhooks, with `jobs` at the provider and this rate for their polls."""
+def max_poll_delay_s(jobs: int, polls_per_s: float) -> float:
+    """The delay at which the doubling stops without webhooks, with `jobs` at the provider and this rate for polls."""
     # The square makes the polls of all jobs together rarer as their number grows, which saves CPU.
     delay_s = max(MIN_DELAY_S, MIN_DELAY_S * (jobs / FEW_JOBS) ** 2, jobs / polls_per_s)
-    return ceil(log2(delay_s / MIN_DELAY_S))
+    if jobs in SMALL_FOLDER_JOBS and delay_s <= SMALL_FOLDER_DELAY_S:
+        return SMALL_FOLDER_DELAY_S
+    return MIN_DELAY_S * 2.0 ** ceil(log2(delay_s / MIN_DELAY_S))
+
+
+def tries_at(delay_s: float) -> int:
+    """The `tries` of a job without webhooks whose delay has grown to `delay_s`."""
+    return int(log2(delay_s / MIN_DELAY_S))
 
 
 def was_sent(snapshot: Snapshot, provider_job_id: str | None) -> bool:

@@ -30,7 +30,7 @@ from actors.recovery.poison import record_crash
 from actors.registry import declare_actors
 from actors.scheduler.loop import IDLE_S, LOOKAHEAD, run_scheduler
 from domain.errors import StoreUnavailable
-from domain.job.polling import MANY_JOBS, max_doublings
+from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.parser_bulkhead import ParserBulkhead
 from domain.ratelimit.policy import configured_limits
 from domain.settings import Settings
@@ -127,12 +127,12 @@ class SharedEnvironment:
         breakers = Cached(lambda: list_breakers(fibers.clock()), fibers.monotonic)
         object.__setattr__(services, "endpoints", breakers)
 
-        def read_poll_doublings() -> int:
+        def read_max_poll_delay_s() -> float:
             if fibers.monotonic() < FREQUENT_POLLS_S:
-                return services.read_poll_doublings()
-            return max_doublings(MANY_JOBS, math.inf)
+                return services.read_max_poll_delay_s()
+            return max_poll_delay_s(MANY_JOBS, math.inf)
 
-        object.__setattr__(services, "poll_doublings", Cached(read_poll_doublings, fibers.monotonic))
+        object.__setattr__(services, "max_poll_delay_s", Cached(read_max_poll_delay_s, fibers.monotonic))
         return services
 
 

@@ -8,7 +8,7 @@ from uuid import uuid4
 import pytest
 
 from actors.scheduler.loop import sweep
-from domain.job.polling import MANY_JOBS, max_doublings
+from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.policy import CallOutcome, EndpointGroup
 from models.jobs import records
 from models.jobs.schedule import count_parsing, next_due
@@ -35,7 +35,7 @@ def stuck_world(simulator, tmp_path):
 def poll(world):
     """Advance to the next due poll and handle it. Return the actors that the scheduler called."""
     world.ahead += next_due() - world.now()
-    world.services.poll_doublings.invalidate()
+    world.services.max_poll_delay_s.invalidate()
     sweep(world.services)
     actors = [message.actor_name for message in world.queue]
     world.drain()
@@ -70,9 +70,12 @@ def test_delays_between_the_polls_of_one_job(stuck_world, environment, expected)
         assert delays_s(world, job, 5) == expected
 
 
-@pytest.mark.parametrize(("jobs", "delay_s"), [(0, 2), (100, 2), (101, 4), (200, 8), (500, 64), (MANY_JOBS, 512)])
+@pytest.mark.parametrize(
+    ("jobs", "delay_s"),
+    [(0, 2), (1, 2), (2, 3), (5, 3), (6, 2), (100, 2), (101, 4), (200, 8), (500, 64), (MANY_JOBS, 512)],
+)
 def test_more_jobs_are_polled_less_often(jobs, delay_s):
-    assert 2 * 2 ** max_doublings(jobs, DEFAULT_POLLS_PER_S) == delay_s
+    assert max_poll_delay_s(jobs, DEFAULT_POLLS_PER_S) == delay_s
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -80,18 +83,18 @@ def test_jobs_share_the_rate_for_polls(stuck_world, kind):
     with stuck_world(kind, PARSEGATE_HOURLY_LIMIT="20/60") as world:
         submit_documents(world, 3)
         assert (count_parsing(2), count_parsing(MANY_JOBS)) == (2, 3)
-        assert 2 * 2 ** world.services.read_poll_doublings() == 64
+        assert world.services.read_max_poll_delay_s() == 64
 
 
 def test_polls_slow_down_once_429s_have_confirmed_a_limit(stuck_world):
     with stuck_world() as world:
         submit_documents(world, 3)
-        limiter, doublings = world.services.limiter, []
+        limiter, delays = world.services.limiter, []
         for outcome in (CallOutcome.BUSY, CallOutcome.OK, CallOutcome.BUSY):
             limiter.finish(limiter.acquire(EndpointGroup.READ, uuid4()).permit_id, outcome, retry_after_s=0)
-            doublings.append(world.services.read_poll_doublings())
-        assert doublings[:2] == [0, 0]
-        assert doublings[2] > 0
+            delays.append(world.services.read_max_poll_delay_s())
+        assert delays[:2] == [3, 3]
+        assert delays[2] > 3
 
 
 def test_jobs_sent_at_different_times_share_a_listing(stuck_world):
@@ -104,6 +107,25 @@ def test_jobs_sent_at_different_times_share_a_listing(stuck_world):
         before = world.stats()["requests"]
         assert poll(world) == ["reconcile"]
         assert world.stats()["requests"] == before + 1
+
+
+@pytest.mark.parametrize(("files", "job_s"), [(1, 30), (2, 30), (3, 12), (3, 24), (4, 12), (5, 6)])
+def test_small_folder_fits_into_one_minute_of_the_free_plan(stuck_world, files, job_s):
+    with stuck_world() as world:
+        # Only the test moves the clock, or slow steps would change which polls are due together.
+        started_at = world.now()
+        clock = [started_at]
+        object.__setattr__(world.services, "clock", lambda: clock[0])
+        for _ in range(files):
+            submit_documents(world, 1)
+            clock[0] += timedelta(seconds=0.1)
+        while clock[0] < started_at + timedelta(seconds=job_s):
+            clock[0] = max(clock[0], next_due())
+            world.services.max_poll_delay_s.invalidate()
+            sweep(world.services)
+            world.drain()
+        fetches = files
+        assert world.stats()["requests"] + fetches <= 20
 
 
 def test_listing_leaves_out_the_jobs_of_earlier_minutes(world, hooks):

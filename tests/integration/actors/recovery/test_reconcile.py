@@ -77,7 +77,7 @@ def test_many_pending_jobs_are_polled_with_one_listing(world: World) -> None:
     assert pass_time(world, 30) == ["reconcile"]
     assert world.stats()["requests"] == before + 1
     waits = {records.get_job(job.job_id).due_at for job in submitted}
-    assert max(waits) <= world.now() + timedelta(seconds=2), "each is polled again soon, not when its claim ends"
+    assert max(waits) <= world.now() + timedelta(seconds=3), "each is polled again soon, not when its claim ends"
 
 
 def test_jobs_finished_at_the_provider_are_ingested(world: World) -> None:
@@ -102,10 +102,12 @@ def test_jobs_are_ingested_after_a_paused_provider_resumes(world: World) -> None
     assert states(submitted) == {JobState.COMPLETED}
 
 
-def test_few_jobs_are_polled_individually(world: World) -> None:
+def test_few_jobs_with_webhooks_are_polled_individually(world: World) -> None:
+    settings = world.services.settings.model_copy(update={"public_url": "https://parsegate.example"})
+    world.services = replace(world.services, settings=settings)
     world.faults(job_stuck=1)
     submit_documents(world, BATCH_POLL_THRESHOLD - 1)
-    assert pass_time(world, 30) == ["ingest_result"] * (BATCH_POLL_THRESHOLD - 1)
+    assert pass_time(world, 90) == ["ingest_result"] * (BATCH_POLL_THRESHOLD - 1)
 
 
 @pytest.mark.slow
