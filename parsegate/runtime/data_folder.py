@@ -20,6 +20,8 @@ from domain.settings import Settings
 
 USERS_LOCK_FILE: Final = "parse-lock"
 """Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
+OFFLINE_MARK: Final = " (for --mode local only)"
+"""Follows the URL in the lock file if the server was started without the API key, for a local run."""
 _DATABASE_FILE: Final = "parsegate.db"
 _DATABASE_FILES: Final = (_DATABASE_FILE, trial_file(Path(_DATABASE_FILE)).name)
 _INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, SIMULATED_SINCE_FILE, "store")

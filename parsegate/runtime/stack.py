@@ -36,7 +36,7 @@ from models.migrations import migrate
 from models.trial.marker import DataSet
 from models.trial.selection import Provider, open_data_for
 from models.trial.watcher import exit_process, watching
-from parsegate.runtime.data_folder import lock_data_dir, read_line, with_secret_key, write_private
+from parsegate.runtime.data_folder import OFFLINE_MARK, lock_data_dir, read_line, with_secret_key, write_private
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
 from parsegate.runtime.scheduler import running_scheduler
 from parsegate.runtime.supervisor import Component, RunningServer
@@ -57,7 +57,7 @@ def running_up(
     provider: ProviderOverride | None = None,
     *,
     is_idle: bool = False,
-    keeps_mode: bool = False,
+    is_offline: bool = False,
     before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
     """Run the gateway, workers and scheduler in this process: embedded, unless RabbitMQ is configured.
@@ -67,7 +67,7 @@ def running_up(
     Args:
         is_idle: an embedded stack answers requests but runs no job until its `start_work` is called.
             Other commands cannot join it until then.
-        keeps_mode: an embedded stack leaves the installation's mode as it is.
+        is_offline: an embedded stack leaves the installation's mode as it is, and only local runs can join it.
         before_work: called once the data is open, before any job runs.
 
     Raises:
@@ -94,7 +94,7 @@ def running_up(
             _warn_if_key_was_lost()
         if lock is not None:
             running = stack.enter_context(
-                _embedded(settings, listener, is_simulated=provider is not None, is_idle=is_idle, keeps_mode=keeps_mode)
+                _embedded(settings, listener, is_simulated=provider is not None, is_idle=is_idle, is_offline=is_offline)
             )
         else:
             stack.enter_context(watching(databases, exit_process))
@@ -107,7 +107,7 @@ def running_up(
 
         def share() -> None:
             if lock is not None:
-                print(running.url, file=lock, flush=True)
+                print(running.url + (OFFLINE_MARK if is_offline else ""), file=lock, flush=True)
 
         def start_work() -> None:
             running.start_work()
@@ -136,14 +136,14 @@ def _migrate(settings: Settings) -> None:
 
 @contextlib.contextmanager
 def _embedded(
-    settings: Settings, listener: socket.socket, *, is_simulated: bool, is_idle: bool, keeps_mode: bool
+    settings: Settings, listener: socket.socket, *, is_simulated: bool, is_idle: bool, is_offline: bool
 ) -> Iterator[RunningServer]:
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
         context = build_context(settings, broker)
         stack.callback(close_context, context)
-        if not keeps_mode:
+        if not is_offline:
             store_configured_mode(context)
         for middleware in build_middleware(lambda: context):
             broker.add_middleware(middleware)

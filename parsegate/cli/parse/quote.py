@@ -199,8 +199,6 @@ def _budget_forecast(
         counts.append({name: file[name] for name in _COUNT_FIELDS if name in file})
         if price.local_pages_by_file is not None:
             counts[-1]["local_pages"] = price.local_pages_by_file.get(item, 0)
-    if not counts:
-        return
     quote = price_counts(client, counts, without_page_selection(fields))
     may_keep_pages = _is_routed(sample) and provider_option(fields.get("options", {})) is None
     if not may_keep_pages or price.local_pages_by_file is not None:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TextIO
 from urllib.parse import urlsplit
 
 from domain.config.sources import LOCK_FILE, redact_url
@@ -26,7 +26,7 @@ from parsegate.cli.connection import UPLOAD_TIMEOUT_S, connect
 from parsegate.cli.loading import loading_modules
 from parsegate.cli.parse.manifest import Origin
 from parsegate.cli.parse.records import Job
-from parsegate.runtime.data_folder import USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
+from parsegate.runtime.data_folder import OFFLINE_MARK, USERS_LOCK_FILE, is_locked, read_line, wait_for_lock
 from parsegate_client import APIError, Client, NotFound
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ MAX_LOOKUP_VALUES: Final = 1000
 _GONE: Final = (404, 410)
 _LOOPBACK: Final = frozenset({"127.0.0.1", "localhost", "::1"})
 Note = Callable[[str], None]
-Stack = contextlib.AbstractContextManager["OwnServer"]
+Start = Callable[[], contextlib.AbstractContextManager["OwnServer"]]
 
 
 @dataclass(frozen=True)
@@ -150,7 +150,7 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
             start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=mode)
-            own = stack.enter_context(_local_server(settings.data_dir, start, note))
+            own = stack.enter_context(_local_server(settings.data_dir, start, note, mode))
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = client.request("GET", "/v1/mode").json()
         origin, parser = _describe_parser(status, mode)
@@ -202,7 +202,7 @@ def _describe_parser(status: Mapping[str, Any], mode: Mode | None) -> tuple[Orig
 
 
 @contextlib.contextmanager
-def _local_server(folder: Path, start: Callable[[], Stack], note: Note) -> Iterator[OwnServer | None]:
+def _local_server(folder: Path, start: Start, note: Note, mode: Mode | None) -> Iterator[OwnServer | None]:
     """Make sure that a server runs on the data folder. Yield it if this process runs it."""
     with contextlib.ExitStack() as stack:
         try:
@@ -210,18 +210,18 @@ def _local_server(folder: Path, start: Callable[[], Stack], note: Note) -> Itera
             users = stack.enter_context((folder / USERS_LOCK_FILE).open("a"))
         except OSError as error:
             raise StoreUnavailable(f"Cannot use the data directory {folder}: {error.strerror}.") from error
-        fcntl.flock(users, fcntl.LOCK_SH)
-        own = _start_unless_running(stack, folder, start, note)
+        own = _start_unless_running(stack, folder, users, start, note, mode)
         yield own
         if own is not None and own.is_working:
             wait_for_lock(users, lambda: note("Waiting for another 'parsegate parse' that uses this one's server."))
 
 
 def _start_unless_running(
-    stack: contextlib.ExitStack, folder: Path, start: Callable[[], Stack], note: Note
+    stack: contextlib.ExitStack, folder: Path, users: TextIO, start: Start, note: Note, mode: Mode | None
 ) -> OwnServer | None:
-    """Wait for as long as another process is starting: a command's server is ready only once its run is priced."""
+    """Wait while another command prices its run, or while its server lacks the API key that this run may need."""
     for polls in itertools.count():
+        fcntl.flock(users, fcntl.LOCK_SH)
         if not is_locked(folder):
             try:
                 return stack.enter_context(start())
@@ -229,8 +229,10 @@ def _start_unless_running(
                 if not is_locked(folder):  # otherwise another process started first
                     raise
         # The lock file gets the URL once the server is ready. The URL file may be left from an earlier one.
-        if read_line(folder / LOCK_FILE):
+        url = read_line(folder / LOCK_FILE)
+        if url and (mode is Mode.MOCK or not url.endswith(OFFLINE_MARK)):
             break
+        fcntl.flock(users, fcntl.LOCK_UN)  # Otherwise that server would stay for this command.
         if polls == 0:
             note(f"Waiting for another Parsegate process that uses {folder}.")
         time.sleep(START_POLL_S)
@@ -258,5 +260,5 @@ def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mo
         from parsegate.runtime.simulator import running_simulator
 
         provider = running_simulator
-    with running_up(settings, "127.0.0.1", 0, provider, is_idle=True, keeps_mode=is_offline) as running:
+    with running_up(settings, "127.0.0.1", 0, provider, is_idle=True, is_offline=is_offline) as running:
         yield OwnServer(settings, running, note, is_offline)

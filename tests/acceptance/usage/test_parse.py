@@ -1,5 +1,6 @@
 """``parsegate parse`` as a separate process, against the simulator."""
 
+import fcntl
 import json
 import os
 import re
@@ -22,6 +23,7 @@ from uuid import uuid4
 import httpx
 import pytest
 
+from parsegate.runtime.data_folder import USERS_LOCK_FILE
 from tests.support.provider.other_provider import serve_other_provider
 from tests.support.provider.simulator_control import API_KEY, make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
@@ -526,6 +528,23 @@ def test_two_commands_that_start_at_once_and_have_waiting_jobs_both_succeed(simu
 
     assert [run.wait(120) for run in runs] == [0, 0], [run.output for run in runs]
     assert (len(results("one-out")), len(results("two-out")), billed(simulator)) == (2, 2, 12)
+
+
+def test_only_a_local_run_joins_the_server_of_a_local_run(simulator, start_program):
+    """That server has no API key. It stays for as long as the test holds the lock of its users."""
+    for name in "abc":
+        pdf(f"{name}.pdf")
+    environment = real(simulator)
+    Path("parsegate-data").mkdir()
+    with Path("parsegate-data", USERS_LOCK_FILE).open("a") as users:
+        fcntl.flock(users, fcntl.LOCK_SH)
+        local = start_program("parse", "a.pdf", "-o", "a", "--mode", "local", environment=environment)
+        local.wait_for("1 parsed")
+        paid = start_program("parse", "b.pdf", "-o", "b", environment=environment)
+        paid.wait_for("Waiting|Quote")
+        assert "1 parsed" in parse("c.pdf", "-o", "c", "--mode", "local", environment=environment)
+
+    assert (local.wait(120), paid.wait(120), billed(simulator)) == (0, 0, 3), paid.output
 
 
 @pytest.mark.parametrize("is_trial", [False, True])
