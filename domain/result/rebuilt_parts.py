@@ -17,6 +17,8 @@ Json = dict[str, Any]
 PAGE_SEPARATOR: Final = "\n\n"
 _FENCE: Final = re.compile(r"(`{3,}+|~{3,}+)([^`]*)$")
 _TABLE_RULE: Final = re.compile(r"\|(?: *:?-+:? *\|)+ *")
+_END_OF_LIST: Final = "<!-- -->"
+"""Separates two lists, and is no content."""
 _ESCAPE: Final = re.compile(r"(`++)(?:.+?(?<!`)\1(?!`))?|\\([-+*_`~<>&#=|:.!()\[\]\\])|(<br>)")
 """Inline code, which has no escapes; a sign that the local parser escapes; or the end of a line in a cell."""
 
@@ -106,6 +108,8 @@ def _blocks(markdown: str) -> Iterator[str]:
             last_ends[end] = max((number for number, later in enumerate(lines) if end in later), default=-1)
         if end and last_ends[end] <= index:
             end = ""
+        if line.strip() == _END_OF_LIST and not end:
+            continue
         if line or end:
             block.append(line)
         elif block:

@@ -7,12 +7,13 @@ from urllib.parse import unquote
 
 from parsegate_local.office.package import Package, descendants
 from parsegate_local.text.encoding import declared_encoding, decode_text
+from parsegate_local.web.lists import number_lists
 from parsegate_local.web.soup import parse_html
 from parsegate_local.web.visibility import apply_styles
 
 
 def mark_chapters(package: Package) -> None:
-    """Mark the raised, lowered and struck-out text of each chapter, and remove its hidden text."""
+    """Mark the raised, lowered and struck-out text of each chapter, label its lists, and remove its hidden text."""
     for manifest in [name for name in package.parts if name.lower().endswith(".opf")]:
         root = package.read_optional(manifest)
         for item in [] if root is None else descendants(root, "item"):
@@ -25,7 +26,9 @@ def _mark_chapter(package: Package, name: str) -> None:
     raw = package.parts[name]
     soup = parse_html(decode_text(raw, declared_encoding(raw)).replace("<![CDATA[", "").replace("]]>", ""))
     linked = (_resolve(name, str(link.get("href", ""))) for link in soup.find_all("link", rel="stylesheet"))
-    if apply_styles(soup, [package.parts.get(sheet, b"").decode(errors="replace") for sheet in linked]):
+    is_styled = apply_styles(soup, [package.parts.get(sheet, b"").decode(errors="replace") for sheet in linked])
+    has_labels = number_lists(soup)
+    if is_styled or has_labels:
         for script in soup.find_all("script"):  # its text would not be escaped
             script.clear()
         package.parts[name] = soup.encode()

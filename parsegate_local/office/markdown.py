@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import groupby
 from typing import Final
@@ -117,10 +117,14 @@ class _Renderer:
         return parts
 
     def blocks(self, blocks: Sequence[Block], separator: str | None = None) -> str:
-        return (separator or self._separator).join(filter(None, map(self._block, blocks)))
+        return self._join(map(self._block, blocks), separator or self._separator)
 
     def rows(self, table: Table) -> list[list[str]]:
         return [[self._cell(cell.blocks) if (cell := slot.cell) else "" for slot in row] for row in table.grid]
+
+    def _join(self, parts: Iterable[str], separator: str) -> str:
+        text = separator.join(filter(None, parts))
+        return markdown_writer.keep_list_numbers(text) if self._markdown else text
 
     def _block(self, block: Block, label: str = "") -> str:
         """Render a block. A `label` goes before the text of a paragraph."""
@@ -164,7 +168,7 @@ class _Renderer:
             blocks = blocks[1:]
         else:
             first = markdown_writer.paragraph(label) if self._markdown else label
-        return separator.join(filter(None, (first, *map(self._block, blocks))))
+        return self._join((first, *map(self._block, blocks)), separator)
 
     def _table(self, table: Table) -> str:
         if table.kind == "layout":

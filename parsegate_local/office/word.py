@@ -24,6 +24,7 @@ from parsegate_local.office.package import (
     relationships_xml,
 )
 from parsegate_local.office.word_headers import shown_margins
+from parsegate_local.office.word_lists import check_clauses, join_lists
 from parsegate_local.office.word_notes import label_notes
 from parsegate_local.office.word_ruby import restore_ruby_fields
 from parsegate_local.office.word_runs import RunFormatter
@@ -49,9 +50,12 @@ class WordContent(NamedTuple):
 
 def read_word(package: Package, main: str) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
-    content = convert_word(package, main)
+    clause_openings = simplify_word(package, main)
+    content = convert_simplified(package, main)
     blocks = [*content.headers, *content.body.blocks, *content.footers]
-    return render_page(1, blocks, content.body.notes, content.note_labels)
+    page = render_page(1, blocks, content.body.notes, content.note_labels)
+    check_clauses(clause_openings, page.text)
+    return page
 
 
 def convert_word(package: Package, main: str) -> WordContent:
@@ -60,12 +64,11 @@ def convert_word(package: Package, main: str) -> WordContent:
     return convert_simplified(package, main)
 
 
-def simplify_word(package: Package, main: str) -> None:
-    """Rewrite what anydoc would skip or misread as ordinary text."""
+def simplify_word(package: Package, main: str) -> list[str]:
+    """Rewrite what anydoc would skip or misread as ordinary text. Return the result of `join_lists`."""
     names = (main, *package.related(main, "footnotes", "endnotes", "header", "footer"))
     for name in names:
         check_element_count(package.parts[name])
-    mark_numerals(package, main)
     formatter = RunFormatter(package, main)
     for name in names:
         if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
@@ -75,6 +78,9 @@ def simplify_word(package: Package, main: str) -> None:
             formatter.apply(root)
             package.write(name, root)
         package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])
+    clause_openings = join_lists(package, main)
+    mark_numerals(package, main)
+    return clause_openings
 
 
 def convert_simplified(package: Package, main: str) -> WordContent:

@@ -8,7 +8,8 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from parsegate_local.office.markdown import NO_TEXT
-from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.package import Package, attribute, child, local_name
+from parsegate_local.office.word_numbers import read_styles
 from parsegate_local.writing.inline_marks import Marks, Script
 
 MIN_SHIFT_HALF_POINTS: Final = 5
@@ -32,8 +33,7 @@ class RunFormatter:
     """Formats the parts of one document."""
 
     def __init__(self, package: Package, main: str) -> None:
-        roots = (root for root in map(package.read_optional, package.related(main, "styles")) if root is not None)
-        self._styles = {attribute(style, "styleId"): style for root in roots for style in descendants(root, "style")}
+        self._styles = read_styles(package, main)
         self._resolved: dict[tuple[str, str], _Properties] = {}
         # White text may be in front of a shape or a coloured page.
         parts = (package.parts[name] for name in (main, *package.related(main, "header", "footer")))

@@ -20,6 +20,7 @@ _PROPERTIES: Final = {
     **dict.fromkeys(("background", "background-color"), "background"),
     "background-image": "background-image",
     "font": "font-size",
+    **dict.fromkeys(("list-style", "list-style-type"), "list-style"),
     "font-variant-position": "vertical-align",
     **{name: name for name in ("font-family", "bottom", "width", "min-width")},
     **{f"{box}-{side}": f"{box}-{side}" for box in ("margin", "padding") for side in ("left", "right")},

@@ -15,6 +15,7 @@ from bs4 import BeautifulSoup
 from bs4.element import PageElement, Tag
 from markdownify import MarkdownConverter
 
+from parsegate_local.web.lists import NUMBER
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS
 from parsegate_local.web.tables import Table, read_table
 from parsegate_local.writing import markdown_writer
@@ -26,13 +27,14 @@ _END: Final = "\ufdec"
 _BETWEEN_PARAGRAPHS: Final = re.compile(f"({_START}[^{_START}{_END}]*+{_END}|\n\n)")
 _UNWRAPPED: Final = frozenset({"_inline", "a", "b", "strong", "i", "em", "code", "kbd", "samp"})
 """Within these, a line end in the source becomes a space."""
+_LATER_LINE: Final = re.compile(r"\n(?=.)")
 _PLAIN_URL: Final = re.compile(r"https?://[^\s<>|\\]+")
 _MARKDOWNIFY: Final[Any] = MarkdownConverter
 
 
 def to_markdown(soup: BeautifulSoup) -> str:
     """Convert a page. Raises `ValueError` for a heading level with thousands of digits."""
-    return _written(_Converter(bullets="-").convert_soup(soup))
+    return _written(_Converter().convert_soup(soup))
 
 
 class _Converter(MarkdownConverter):
@@ -118,9 +120,11 @@ class _Converter(MarkdownConverter):
         return f"\n\n{text.strip()}\n\n"
 
     def convert_li(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        if "_inline" in parent_tags:
-            return "\n" + str(_MARKDOWNIFY.convert_li(self, el, text, parent_tags))
-        return _finished(_MARKDOWNIFY.convert_li(self, el, _written(text), parent_tags).rstrip()) + "\n"
+        is_inline = "_inline" in parent_tags
+        content = (text if is_inline else _written(text)).strip()
+        marker = f"{el[NUMBER]}. " if el.has_attr(NUMBER) else "- "
+        item = marker + _LATER_LINE.sub("\n" + " " * len(marker), content) if content else ""
+        return f"\n{item}\n" if is_inline else _finished(item) + "\n"
 
     def convert_dt(self, el: Tag, text: str, parent_tags: set[str]) -> str:
         return f"\n\n{text.strip()}\n"
@@ -133,9 +137,8 @@ class _Converter(MarkdownConverter):
         return f"\n{_finished(f':   {definition}')}\n" if definition else ""
 
     def convert_list(self, el: Tag, text: str, parent_tags: set[str]) -> str:
-        """Keep a list close to the entry that it is in. Only a bullet or "1." can begin a list without a blank line."""
-        is_close = "li" in parent_tags and el.get("start", "1") == "1"
-        return ("\n" if is_close else "\n\n") + text.strip() + "\n\n"
+        """Keep a list close to the entry that it is in."""
+        return ("\n" if "li" in parent_tags else "\n\n") + text.strip() + "\n\n"
 
     def convert_blockquote(self, el: Tag, text: str, parent_tags: set[str]) -> str:
         quoted = _MARKDOWNIFY.convert_blockquote(self, el, _written(text), parent_tags)
@@ -185,7 +188,7 @@ def _decorated(text: str, decorate: Callable[[str], str], parent_tags: set[str])
 
 def _written(text: str) -> str:
     """Return the Markdown of an element's whole content."""
-    return _unmarked(_on_paragraphs(text, _paragraph))
+    return markdown_writer.keep_list_numbers(_unmarked(_on_paragraphs(text, _paragraph)))
 
 
 def _paragraph(text: str) -> str:

@@ -12,6 +12,7 @@ from bs4.element import PageElement, PreformattedString, Tag
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
+from parsegate_local.web.lists import number_lists
 from parsegate_local.web.markdown import to_markdown
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
 from parsegate_local.web.tables import check_table_sizes, read_table
@@ -31,8 +32,6 @@ MAX_CONVERSION_STEPS: Final = 15_000_000
 _WHITESPACE: Final = re.compile(r"\s+")
 _SPACES: Final = re.compile(" {2,}")
 _UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
-_LIST_START: Final = re.compile(r"[0-9]{1,9}")
-"""Markdownify fails on other digits."""
 
 
 def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
@@ -59,6 +58,7 @@ def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
     apply_styles(soup, stylesheets)
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
+    number_lists(soup)
     text, depth, tags = _visible_text(soup)
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:
         return unstructured_page(text)
@@ -82,7 +82,7 @@ def _is_too_large_for_tree(markup: str) -> bool:
 
 
 def _drop_unsafe_attributes(soup: BeautifulSoup) -> None:
-    """Remove inline images, script URLs and invalid numeric attributes.
+    """Remove inline images and script URLs.
 
     Only attributes are removed, because removing tags takes quadratic time.
     """
@@ -90,20 +90,17 @@ def _drop_unsafe_attributes(soup: BeautifulSoup) -> None:
         for name in ("href", "src", "poster"):
             if _UNSAFE_URL.match(clean(str(tag.get(name, "")))):
                 del tag[name]
-    for tag in soup.find_all("ol"):
-        if not _LIST_START.fullmatch(str(tag.get("start", "1"))):
-            del tag["start"]
 
 
 def _estimate_steps(soup: BeautifulSoup, depth: int, pieces: int) -> int:
-    """Estimate markdownify's work. It rescans a whole list or table for each of certain children.
+    """Estimate markdownify's work. It rescans a whole table for each of certain children.
 
     Args:
         depth: the deepest tag nesting.
         pieces: the number of tags and lines.
     """
     steps = (50 + 4 * depth) * pieces
-    for parent, child in (("ol", "li"), ("thead", "tr"), ("table", "tbody")):
+    for parent, child in (("thead", "tr"), ("table", "tbody")):
         for tag in soup.find_all(parent) if steps <= MAX_CONVERSION_STEPS else ():
             children = len(tag.find_all(child, recursive=False))
             if children > 100 and steps <= MAX_CONVERSION_STEPS:

@@ -29,6 +29,8 @@ _SCRIPTS: Final[Mapping[str, Script]] = {"sup": "sup", "super": "sup", "sub": "s
 _ZERO: Final = re.compile(r"(?:0+\.?0*|\.0+)(?:[a-z]+|%)?(?:/.*)?")
 _RELATIVE_SIZE: Final = re.compile(r"[\d.]+(?:em|%)|inherit|smaller|larger")
 _OFF_SCREEN: Final = re.compile(r"-\d{4,}(?:px|pt|r?em)|-\d{3}r?em")
+_NO_NUMERALS: Final = re.compile(r"url\([^()]*\)|inside|outside|inherit|initial|unset|revert(?:-layer)?")
+"""The other parts of the shorthand `list-style`."""
 _MIN_SHIFT_EM: Final = 0.18
 """Text that is moved by less is only aligned with its neighbours."""
 _MAX_SHIFTED_CHARACTERS: Final = 12
@@ -77,6 +79,8 @@ def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
             inherited = _inherit(tag, properties, outer)
             if lacks_styles and inherited.background is not None:
                 inherited = replace(inherited, colour=None, background=None)
+            if tag.name in {"ol", "li"} and (style := _NO_NUMERALS.sub("", properties.get("list-style", "")).strip()):
+                tag["type"] = style
             gaps.add(tag, properties, is_flex_item=outer.is_flex)
             is_changed |= _rewrite_text(tag, inherited)
             stack.extend((child, inherited) for child in tag.contents if isinstance(child, Tag))

@@ -47,6 +47,8 @@ _BLOCK_START: Final = re.compile(
 """Ends before the sign that would begin a list, heading, quote, listing, rule, table or the definition of a link."""
 _CLOSING_HASHES: Final = re.compile(r"(?<!\S)#++$")
 _BACKTICKS: Final = re.compile("`+")
+_NUMBERED_ITEM: Final = re.compile(r"^([0-9]{1,9})[.)](?: |$)", re.M)
+_FENCE: Final = re.compile("`{3,}+(?=[^`]*$)")
 _URL_ESCAPES: Final = str.maketrans({sign: f"%{ord(sign):02X}" for sign in ' \t\n()<>\\`|"'})
 
 
@@ -81,6 +83,33 @@ def code_block(text: str, language: str = "") -> str:
     """Write a listing, with a fence that none of its lines can close."""
     fence = "`" * max(3, _longest_backticks(text) + 1)
     return f"{fence}{language}\n{marks_to_plain(text)}\n{fence}"
+
+
+def keep_list_numbers(markdown: str) -> str:
+    """Begin a new list wherever an unindented item does not count on, because a renderer reads only the first number.
+
+    An empty comment is CommonMark's way to end a list.
+    """
+    if not _NUMBERED_ITEM.search(markdown):
+        return markdown
+    lines: list[str] = []
+    expected: int | None = None
+    open_fence = ""
+    for line in markdown.split("\n"):
+        if open_fence:
+            open_fence = "" if line == open_fence else open_fence
+        elif item := _NUMBERED_ITEM.match(line):
+            number = int(item[1])
+            if number != (expected or 1) and lines and lines[-1]:
+                lines.append("")  # only "1." can interrupt a paragraph
+            if expected not in {None, number}:
+                lines += ["<!-- -->", ""]
+            expected = number + 1
+        elif line and not line.startswith(" "):
+            expected = None
+            open_fence = fence[0] if (fence := _FENCE.match(line)) else ""
+        lines.append(line)
+    return "\n".join(lines)
 
 
 def verbatim(markdown: str) -> str:

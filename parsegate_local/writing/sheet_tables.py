@@ -34,6 +34,12 @@ _NO_VALUE: Final = re.compile(
     re.I,
 )
 """What stands in for a missing number, such as a dash or a spreadsheet's error."""
+_TOTAL: Final = re.compile(
+    r"\b(?:(?:sub|zwischen|end)?(?:totaa?l[est]?|sum(?:a|ma|me)?)|(?:ins)?gesamt\w*|som[am]e?|razem|celkem|toplam"
+    r"|yhteensä|i alt|итого|всего|average|balance|net|tax|vat|mwst|tva|iva)\b|[合小总總][计計]|합계|소계",
+    re.I,
+)
+"""The label of a row that sums up a table. Tables on any subject share these."""
 _UNCLEAR_WARNING: Final = "It is unclear which rows are the headers of tables, so a table may have a wrong one."
 
 
@@ -129,7 +135,8 @@ def _begins_table(group: Rows, table: Rows) -> bool:
     values = signs["number"] + signs["value"]
     if names > values:
         could_be_first_row = not above and _columns([first]) <= _columns([header])
-        is_on_same_subject = _texts(above) & _texts(below) and not _texts([header]) & _texts([first])
+        shared = [text for _, text in _texts(above) & _texts(below) if not _TOTAL.search(text)]
+        is_on_same_subject = shared and not _texts([header]) & _texts([first])
         could_be_odd_value = names == 1 and signs[""] > 1 and _columns([first]) == _columns([header])
         is_unclear = bool(values or could_be_first_row or is_on_same_subject or could_be_odd_value)
     else:

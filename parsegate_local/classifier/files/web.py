@@ -91,7 +91,7 @@ def _check_structure(tag: Tag) -> None:
     """
     if tag.name == "ol" and (tag.get("type", "1") != "1" or "reversed" in tag.attrs):
         raise NeedsProvider(PageReason.NUMBER_FORMAT)
-    if tag.name == "li" and "value" in tag.attrs:
+    if tag.name == "li" and ("value" in tag.attrs or tag.get("type") in {"a", "A", "i", "I"}):
         raise NeedsProvider(PageReason.NUMBER_FORMAT)
     if tag.name == "table" and tag.find("table") is not None:
         raise NeedsProvider(PageReason.TABLE)

@@ -20,11 +20,11 @@ from parsegate_local.classifier.files.checks import (
 )
 from parsegate_local.classifier.files.word_drawings import Drawings
 from parsegate_local.classifier.files.word_margins import check_margins, running_margins
-from parsegate_local.classifier.files.word_numbers import ClauseNumbers
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word import symbol_text
 from parsegate_local.office.word_fields import fields_in
 from parsegate_local.office.word_headers import enabled_types, margins_of, shown_margins
+from parsegate_local.office.word_numbers import ClauseNumbers, read_styles, style_chain
 from parsegate_local.office.word_pages import read_word_pages
 
 _LINKS: Final = names(
@@ -67,11 +67,7 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
     check_links(package, main, _LINKS)
     margins = package.related(main, "header", "footer")
     roots = {name: package.read(name) for name in (main, *package.related(main, "footnotes", "endnotes"), *margins)}
-    styles = {
-        attribute(style, "styleId"): style
-        for name in package.related(main, "styles")
-        for style in descendants(package.read(name), "style")
-    }
+    styles = read_styles(package, main)
     numbering = next(map(package.read, package.related(main, "numbering")), Element("numbering"))
     running = running_margins(package, main, roots[main])
     # The header of later pages is not shown in a document of one page.
@@ -142,7 +138,7 @@ class _Part:
         label = ""
         if name in {"p", "r"}:
             style = attribute(child(element, f"{name}Pr", f"{name}Style"), "val")
-            holders = [element, *_style_chain(self._styles, style)]
+            holders = [element, *style_chain(self._styles, style)]
             fonts = (attribute(child(holder, "rPr", "rFonts"), "ascii") for holder in holders)
             font = next(filter(None, fonts), font)
             label = self._numbers.next_label(holders) if name == "p" else ""
@@ -199,12 +195,3 @@ def _check_bound_texts(package: Package, root: Element) -> None:
         shown = "".join("".join(text.text or "" for text in descendants(control, "t")).split())
         if any(values) and shown not in values:
             raise NeedsProvider(PageReason.OMITTED_CONTENT)
-
-
-def _style_chain(styles: dict[str, Element], style_id: str) -> list[Element]:
-    """Return a style, followed by those that it is based on."""
-    chain: list[Element] = []
-    while style_id in styles and styles[style_id] not in chain:
-        chain.append(styles[style_id])
-        style_id = attribute(child(styles[style_id], "basedOn"), "val")
-    return chain

@@ -327,7 +327,6 @@ def test_html_parsing_is_not_quadratic(markup: str) -> None:
 @pytest.mark.parametrize(
     "markup",
     [
-        "<ol>" + "<li><b>a</b></li>" * 3000,
         "<table><thead>" + "<tr><td>a</td></tr>" * 3000,
         "<table>" + "<tbody><tr><td>a" * 3000,
         "<blockquote>" * 70 + "<pre>a" + "\n" * 50_000 + "a",

@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 
 from parsegate_local.office.markdown import write_number
 from parsegate_local.office.numerals import tick_of
-from parsegate_local.office.package import attribute, child, descendants
+from parsegate_local.office.package import Package, attribute, child, descendants
 
 _PLACEHOLDER: Final = re.compile(r"%([1-9])")
 
@@ -30,7 +30,7 @@ class ClauseNumbers:
 
     def next_label(self, holders: list[Element]) -> str:
         """Count a paragraph, given with its styles, and return its number. That of a plain one is empty."""
-        entry = self._lists.get(_setting(holders, "numId"))
+        entry = self._lists.get(list_setting(holders, "numId"))
         definition = None if entry is None else self._definition(entry)
         if entry is None or definition is None:
             return ""
@@ -58,7 +58,7 @@ class ClauseNumbers:
         definition = self._definitions.get(_value(entry, "abstractNumId"))
         style = self._styles.get(_value(definition, "numStyleLink"))
         if style is not None:
-            return self._definitions.get(_value(self._lists.get(_setting([style], "numId")), "abstractNumId"))
+            return self._definitions.get(_value(self._lists.get(list_setting([style], "numId")), "abstractNumId"))
         return definition
 
     def _count(self, entry: Element, definition: Element, levels: dict[int, Element], depth: int) -> dict[int, int]:
@@ -82,7 +82,7 @@ class ClauseNumbers:
 
 
 def _depth(holders: list[Element], levels: dict[int, Element]) -> int:
-    if stated := _setting(holders, "ilvl"):
+    if stated := list_setting(holders, "ilvl"):
         return int(stated)
     style_ids = {attribute(style, "styleId") for style in holders[1:]}
     return next((index for index, level in levels.items() if _value(level, "pStyle") in style_ids), 0)
@@ -94,7 +94,23 @@ def _format(level: Element | None) -> str:
     return attribute(formats[0], "val") if formats else "decimal"
 
 
-def _setting(holders: list[Element], name: str) -> str:
+def read_styles(package: Package, main: str) -> dict[str, Element]:
+    """Return a document's styles by their ids."""
+    roots = (root for root in map(package.read_optional, package.related(main, "styles")) if root is not None)
+    return {attribute(style, "styleId"): style for root in roots for style in descendants(root, "style")}
+
+
+def style_chain(styles: dict[str, Element], style_id: str) -> list[Element]:
+    """Return a style, followed by those that it is based on."""
+    chain: list[Element] = []
+    while style_id in styles and styles[style_id] not in chain:
+        chain.append(styles[style_id])
+        style_id = attribute(child(styles[style_id], "basedOn"), "val")
+    return chain
+
+
+def list_setting(holders: list[Element], name: str) -> str:
+    """Return the list or the level of a paragraph, which is given with its styles."""
     return next(filter(None, (attribute(child(holder, "pPr", "numPr", name), "val") for holder in holders)), "")
 
 
