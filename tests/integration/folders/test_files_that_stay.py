@@ -1,5 +1,6 @@
 """Files that ``parse`` must not upload, however they are named or moved."""
 
+import hashlib
 import shutil
 from pathlib import Path
 from uuid import uuid4
@@ -131,6 +132,15 @@ def test_the_tag_reaches_the_job_of_an_earlier_version_but_not_in_a_dry_run(hist
     assert tags(site) == [[]]
     assert "protected in/a.pdf" in site.run("parse", "in", "-o", "out", *TAG, *flags).output
     assert tags(site) == [["local-only"]] * 2
+
+
+def test_an_edited_file_stays_local_if_its_earlier_version_was_tagged_through_the_api(history, site):
+    write("in/a.pdf", "in/b.pdf")
+    site.run("parse", "in", "-o", "out", "--mode", "local")
+    digest = hashlib.sha256(Path("in/a.pdf").read_bytes()).hexdigest()
+    site.http.post("/v1/local-only", json={"sha256": [digest]}).raise_for_status()
+    write("in/a.pdf", "in/b.pdf")
+    assert uploads(site, "parse", "in", "-o", "out") == ["b.pdf"]
 
 
 def test_a_tag_from_the_server_reaches_the_earlier_job_of_an_output_folder(history, site):

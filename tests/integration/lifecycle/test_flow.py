@@ -6,6 +6,7 @@ import socket
 import time
 from collections.abc import Iterator
 from datetime import timedelta
+from io import BytesIO
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -21,6 +22,7 @@ from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from domain.wire.messages import EventMessage
 from llamaparse.client import LlamaParseClient
+from llamaparse.schemas import ParseRequest
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin import rejected_webhooks
 from models.jobs import attempts, records
@@ -242,6 +244,18 @@ def test_doubt_period_starts_when_response_is_lost(world: World) -> None:
         world.services.enqueue("search_in_doubt", job_id=job.job_id)
         world.drain()
         assert (records.get_job(job.job_id).state == JobState.IN_DOUBT) == in_doubt
+
+
+def test_an_event_does_not_bind_the_job_of_another_program(world: World) -> None:
+    """That job has no metadata, so nothing in it contradicts the attempt."""
+    client = world.services.provider.client
+    foreign = client.upload_and_create(BytesIO(b"Another document"), "other.txt", ParseRequest(tier="fast"))
+    world.faults(create_answer_lost=1.0)
+    job = world.run_until(world.submit_file(copy_sample(world)), JobState.IN_DOUBT)
+    world.faults(create_answer_lost=0.0)
+    ingest(world, job.job_id, foreign.job.id)
+    assert (records.get_job(job.job_id).state, Attempt.get().provider_job_id) == (JobState.IN_DOUBT, None)
+    assert rejected_webhooks.count_rejections() == {"not_this_attempts_job": 1}
 
 
 def test_an_event_that_comes_before_the_answer_binds_only_its_own_attempt(world: World) -> None:

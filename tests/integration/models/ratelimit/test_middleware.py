@@ -106,6 +106,17 @@ def test_rate_limited_message_is_acknowledged_and_its_job_rescheduled(world: Wor
         assert all(value in now.message for value in (EndpointGroup.CREATE, f"{permit.at:%H:%M:%S}", "1 per 60 s"))
 
 
+def test_the_retry_after_of_a_429_delays_the_next_permit(world: World) -> None:
+    now = world.now()
+    limiter = RateLimiter(world.services.limiter.limits, lambda: now)
+    message = MessagePermits(limiter, EndpointGroup.READ, pytest.fail)
+    permit_id = message.begin_call(EndpointGroup.READ, is_listing=False)
+    message.end_call(permit_id, ProviderBusy("Too many requests", retry_after_s=47), "key")
+    answer = limiter.acquire(EndpointGroup.READ, uuid4())
+    assert isinstance(answer, Scheduled)
+    assert answer.at >= now + timedelta(seconds=47)
+
+
 def test_a_short_wait_is_slept_through_without_rescheduling_the_job(world: World) -> None:
     (job, attempt), now, waits = reserved(world), world.now(), list[float]()
 
