@@ -6,8 +6,7 @@ import datetime
 import itertools
 import ssl
 import threading
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 import httpcore
@@ -23,8 +22,7 @@ from parsegate.egress.transport import GRACE_S, RATE_WINDOW_S, DeadlineTransport
 from tests.support.system.raw_server import Conversation, RawServer, Script, answering, reply
 
 DEADLINE_S = 0.3
-LATEST_S = 1.5
-"""Far above the deadline, for slow machines; far below what any of these servers would take."""
+"""These servers answer or hang up after many seconds, so a call that ignores its deadline ends without a timeout."""
 
 
 def call(
@@ -73,17 +71,13 @@ def read_slowly(conversation: Conversation) -> None:
         conversation.sock.recv(128 * 1024)
 
 
-def hang_after_one_byte(conversation: Conversation) -> None:
-    conversation.read()
-    conversation.closing.wait(0.8)
-    conversation.send(b"H")
-    conversation.hang()
+class Clock:
+    """Stands still until a test moves it."""
 
+    now = 0.0
 
-def elapsed(work: Callable[[], object]) -> float:
-    start = time.monotonic()
-    work()
-    return time.monotonic() - start
+    def __call__(self) -> float:
+        return self.now
 
 
 @pytest.mark.parametrize(
@@ -96,45 +90,38 @@ def elapsed(work: Callable[[], object]) -> float:
     ],
 )
 def test_a_server_that_drips_cannot_stretch_a_call(script: Script, error: type[Exception]) -> None:
-    def refused() -> None:
-        with pytest.raises(error):
-            call(server.url)
-
-    with RawServer(script) as server:
-        assert DEADLINE_S * 0.9 < elapsed(refused) < LATEST_S
+    with RawServer(script) as server, pytest.raises(error):
+        call(server.url)
 
 
 def test_a_server_that_reads_slowly_cannot_stretch_an_upload() -> None:
-    def refused() -> None:
-        with pytest.raises(httpx.WriteTimeout):
-            call(server.url, content=bytes(64 * 1024 * 1024))
-
-    with RawServer(read_slowly) as server:
-        assert DEADLINE_S * 0.9 < elapsed(refused) < LATEST_S
+    with RawServer(read_slowly) as server, pytest.raises(httpx.WriteTimeout):
+        call(server.url, content=bytes(64 * 1024 * 1024))
 
 
 def test_the_time_already_spent_counts() -> None:
-    """Of 1 s, 0.8 s pass before the first byte: the next one has 0.2 s, not another second."""
+    """Nearly all of the time passes before the first byte. The next one has only the rest."""
+    clock = Clock()
 
-    def refused() -> None:
-        with pytest.raises(httpx.ReadTimeout):
-            call(server.url, deadline_s=1.0)
+    def script(conversation: Conversation) -> None:
+        conversation.read()
+        clock.now = 100 - DEADLINE_S
+        conversation.send(b"H")
+        conversation.hang()
 
-    with RawServer(hang_after_one_byte) as server:
-        assert elapsed(refused) < 1.5
+    with RawServer(script) as server, pytest.raises(httpx.ReadTimeout):
+        call(server.url, deadline_s=100, transport=DeadlineTransport(clock=clock))
 
 
 def test_dns_time_counts_toward_the_deadline() -> None:
+    clock = Clock()
+
     def resolve(host: str, port: int) -> Sequence[str]:
-        threading.Event().wait(0.8)
+        clock.now = 100 - DEADLINE_S
         return ["127.0.0.1"]
 
-    def refused() -> None:
-        with pytest.raises(httpx.ConnectTimeout):
-            call(f"https://name.test:{server.port}", 1.0, transport=DeadlineTransport(resolve=resolve))
-
-    with RawServer(hang) as server:
-        assert elapsed(refused) < 1.5
+    with RawServer(hang) as server, pytest.raises(httpx.ConnectTimeout):
+        call(f"https://name.test:{server.port}", 100, transport=DeadlineTransport(resolve=resolve, clock=clock))
 
 
 def test_without_a_deadline_the_own_timeouts_count() -> None:
@@ -144,13 +131,9 @@ def test_without_a_deadline_the_own_timeouts_count() -> None:
 
 
 def test_the_shorter_of_timeout_and_deadline_counts() -> None:
-    with RawServer(hang) as server, httpx.Client(transport=DeadlineTransport(), timeout=0.2) as client:
-
-        def refused() -> None:
-            with pytest.raises(httpx.ReadTimeout):
-                client.get(server.url, extensions={"deadline_s": 20.0})
-
-        assert elapsed(refused) < LATEST_S
+    client = httpx.Client(transport=DeadlineTransport(), timeout=0.2)
+    with RawServer(hang) as server, client, pytest.raises(httpx.ReadTimeout):
+        client.get(server.url, extensions={"deadline_s": 20.0})
 
 
 def test_a_reused_connection_keeps_to_the_later_deadline() -> None:
@@ -164,18 +147,13 @@ def test_a_reused_connection_keeps_to_the_later_deadline() -> None:
         conversation.read()
         conversation.hang()
 
-    ahead_s = 0.0
-    transport = DeadlineTransport(clock=lambda: time.monotonic() + ahead_s)
-    with RawServer(script) as server, httpx.Client(transport=transport, timeout=20) as client:
-        assert client.get(server.url, extensions={"deadline_s": DEADLINE_S}).text == "one"
-        ahead_s = 2 * DEADLINE_S
-        assert client.get(server.url, extensions={"deadline_s": 10.0}).text == "two"
-
-        def refused() -> None:
-            with pytest.raises(httpx.ReadTimeout):
-                client.get(server.url, extensions={"deadline_s": DEADLINE_S})
-
-        assert elapsed(refused) < LATEST_S
+    clock = Clock()
+    with RawServer(script) as server, httpx.Client(transport=DeadlineTransport(clock=clock), timeout=20) as client:
+        assert client.get(server.url, extensions={"deadline_s": 100.0}).text == "one"
+        clock.now = 200.0
+        assert client.get(server.url, extensions={"deadline_s": 300.0}).text == "two"
+        with pytest.raises(httpx.ReadTimeout):
+            client.get(server.url, extensions={"deadline_s": DEADLINE_S})
         assert server.connections == 1
 
 
@@ -224,29 +202,23 @@ def test_minimum_rate_is_checked_per_window_after_a_grace_period() -> None:
 
 
 def test_a_slow_look_up_is_cut_off() -> None:
-    released = threading.Event()
+    released, answered = threading.Event(), threading.Event()
 
     def resolve(host: str, port: int) -> Sequence[str]:
-        released.wait(10)
-        return ["127.0.0.1"]
+        released.wait(30)
+        answered.set()
+        return []
 
-    def refused() -> None:
-        with pytest.raises(httpx.ConnectTimeout):
-            call("http://name.test/", transport=DeadlineTransport(resolve=resolve))
-
-    assert elapsed(refused) < LATEST_S
+    with pytest.raises(httpx.ConnectTimeout):
+        call("http://name.test/", transport=DeadlineTransport(resolve=resolve))
+    assert not answered.is_set()
     released.set()
 
 
 def test_a_slow_tls_handshake_is_cut_off() -> None:
     """The server accepts and never answers the hello."""
-
-    def refused() -> None:
-        with pytest.raises(httpx.ConnectTimeout):
-            call(server.url.replace("http:", "https:"))
-
-    with RawServer(hang) as server:
-        assert elapsed(refused) < LATEST_S
+    with RawServer(hang) as server, pytest.raises(httpx.ConnectTimeout):
+        call(server.url.replace("http:", "https:"))
 
 
 def test_the_next_address_is_tried() -> None:
@@ -337,12 +309,6 @@ def test_a_server_that_drips_over_tls_cannot_stretch_a_call(certificate: Path) -
     tls.load_cert_chain(certificate)
     trusting = ssl.create_default_context(cafile=str(certificate))
 
-    def refused() -> None:
-        with pytest.raises(httpx.ReadTimeout):
-            call(
-                f"https://good.test:{server.port}",
-                transport=DeadlineTransport(resolve=fixed("127.0.0.1"), ssl_context=trusting),
-            )
-
-    with RawServer(drip_body, tls=tls) as server:
-        assert elapsed(refused) < LATEST_S
+    transport = DeadlineTransport(resolve=fixed("127.0.0.1"), ssl_context=trusting)
+    with RawServer(drip_body, tls=tls) as server, pytest.raises(httpx.ReadTimeout):
+        call(f"https://good.test:{server.port}", transport=transport)

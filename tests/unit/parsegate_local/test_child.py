@@ -7,7 +7,7 @@ import os
 import signal
 import subprocess
 import sys
-import time
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -277,18 +277,24 @@ def test_no_child_outlives_its_parent(tmp_path: Path) -> None:
     until(lambda: not is_parser(child), 10)
 
 
-def test_warm_up_does_not_block_and_preloads_every_child(pool: ParserPool) -> None:
+def test_warm_up_does_not_block_and_preloads_every_child(pool: ParserPool, monkeypatch: pytest.MonkeyPatch) -> None:
     """Children load their libraries once, in the background."""
-    begun = time.monotonic()
-    pool.warm_up()
-    pool.warm_up()
-    assert time.monotonic() - begun < 0.1
-    while len(pool._idle) < MAX_CHILDREN:
-        assert time.monotonic() < begun + 30
-        time.sleep(0.02)
-    begun = time.monotonic()
+    has_returned, parse, waits = threading.Event(), pool.parse, []
+
+    def held_parse(*arguments):
+        waits.append(has_returned.wait(30))
+        return parse(*arguments)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(pool, "parse", held_parse)
+        pool.warm_up()
+        pool.warm_up()
+        has_returned.set()
+        until(lambda: len(pool._idle) == MAX_CHILDREN, 120)
+    assert waits == [True] * MAX_CHILDREN
+    preloaded = children()
     assert parsed(pool, b"Letter", "a.txt") == "Letter"
-    assert time.monotonic() - begun < 0.2, "it takes a second where nothing is loaded"
+    assert children() == preloaded
 
 
 def test_counting_and_parsing_keep_to_their_own_children(pool: ParserPool) -> None:

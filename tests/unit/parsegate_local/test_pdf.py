@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import time
+import cProfile
 from pathlib import Path
 
 import pytest
@@ -181,11 +181,15 @@ def test_pdf_with_non_finite_glyph_positions_is_read() -> None:
 
 
 def test_pdf_line_parsing_is_not_quadratic() -> None:
-    before = time.process_time()
-    drawing = b"BT /F1 4 Tf 5 790 Td " + (b"(" + b"an " * 100 + b") Tj 0 -4 Td ") * 190 + b"ET"
-    page = one_page(bare_pdf(drawing), "a.pdf")
-    assert page.text.count("an") == 19_000
-    assert time.process_time() - before < 12.0
+    def count_calls(lines):
+        drawing = b"BT /F1 4 Tf 5 790 Td " + (b"(" + b"an " * 100 + b") Tj 0 -4 Td ") * lines + b"ET"
+        with cProfile.Profile() as profile:
+            page = one_page(bare_pdf(drawing), "a.pdf")
+        assert page.text.count("an") == 100 * lines
+        return sum(entry.callcount for entry in profile.getstats())
+
+    count_calls(10)  # fills the caches
+    assert count_calls(80) < 6 * count_calls(20)
 
 
 def test_scans_are_read_with_ocr() -> None:

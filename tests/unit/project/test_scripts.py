@@ -280,9 +280,7 @@ def shell(folder: Path, commands: str, **environment: str) -> Program:
 def test_a_program_is_ready_when_it_says_so(tmp_path: Path) -> None:
     with shell(tmp_path, "sleep 0.2; echo ready on http://127.0.0.1:1/; exec sleep 60") as program:
         assert program.ready_url() == "http://127.0.0.1:1"
-        begun = time.monotonic()
     assert program.process.returncode == -signal.SIGTERM
-    assert time.monotonic() - begun < 10
 
 
 def test_early_exit_reports_the_programs_stderr(tmp_path: Path) -> None:

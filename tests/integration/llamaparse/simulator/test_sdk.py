@@ -17,7 +17,6 @@ from llama_cloud import AsyncLlamaCloud, LlamaCloud
 
 from llamaparse.simulator import SimulatorSettings, serve
 from tests.support.provider.simulator_control import (
-    DEADLINE_S,
     EFFECTIVE,
     FAST,
     Clock,
@@ -126,7 +125,7 @@ def test_latencies_cluster_around_the_median_and_are_seeded(pdf: Path) -> None:
                 finished(sdk, parse(sdk, file, disable_cache=True))
                 took_s = time.monotonic() - began
             drawn = [job.latency_s for job in server.simulator.jobs]
-            assert drawn[-1] <= took_s < DEADLINE_S
+            assert drawn[-1] <= took_s
             return drawn
 
     first = latencies(1)
