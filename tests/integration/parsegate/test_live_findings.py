@@ -325,7 +325,7 @@ def test_the_report_has_no_secrets_even_if_the_provider_quotes_them(run, provide
         each.response_json = json.loads(
             re.sub(r'"project_id": "[^"]+"', '"project_id": "acme_prod"', json.dumps(each.response_json))
         )
-        if each.path.startswith(f"{PARSE}/") and each.response_json.get("job", {}).get("status") == "FAILED":
+        if each.path.startswith(f"{PARSE}/") and (each.response_json or {}).get("job", {}).get("status") == "FAILED":
             each.response_json["job"]["error_message"] = (
                 f"Cannot read https://store.test/a?signature=abc of acme_prod ({KEY})"
             )
