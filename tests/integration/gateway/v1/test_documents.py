@@ -224,7 +224,7 @@ REFUSED_FORMS: dict[str, tuple[int, str, bytes]] = {
     "source_url in a form": (422, "order_refused", form(FILE, ("source_url", "", b"https://example.com"))),
     "a field twice": (422, "order_refused", form(("tier", "", b"fast"), FILE, ("tier", "", b"fast"))),
     "options that are no JSON": (422, "order_refused", form(FILE, ("options", "", b"{"))),
-    "options that are no object": (422, "order_refused", form(FILE, ("options", "", b"[]"))),
+    "options that are no object": (422, "order_refused", form(FILE, ("options", "", b"[1]"))),
     "unknown option": (422, "order_refused", form(FILE, ("options", "", b'{"configuration_id": "x"}'))),
     "unknown tier": (422, "order_refused", form(FILE, ("tier", "", b"best"))),
     "priority that is no number": (422, "order_refused", form(FILE, ("priority", "", b"high"))),
