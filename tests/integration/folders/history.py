@@ -324,7 +324,10 @@ class History:
         # On a running server, a job that ended between two runs counts in the second.
         most = total if self._was_stopped and not self.site.is_own_server else own + earlier + late
         require(5, billed <= outcome.cost <= most, f"the cost is {outcome.cost} credits, and {billed} were billed")
-        require(5, billed <= outcome.price, f"the price is {outcome.price} credits, and {billed} were billed")
+        # A running server has no estimate until it has counted a job's pages. The run must then say so.
+        has_uncounted_job = not self.site.is_own_server and any(job["estimate_credits"] is None for job in waiting)
+        if not (has_uncounted_job and "No quote for" in outcome.output):
+            require(5, billed <= outcome.price, f"the price is {outcome.price} credits, and {billed} were billed")
 
     def _document_in(self, file):
         return self._documents[hashlib.sha256(file.read_bytes()).hexdigest()]
