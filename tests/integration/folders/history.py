@@ -35,7 +35,7 @@ OPTIONS = {
 }
 """Routing is off with all but the first."""
 UNSENT = {"received", "deferred", "reserved"}
-MOST_CREDITS = 50
+MAX_CREDITS = 50
 """The price of a document on the most expensive tier."""
 
 
@@ -47,7 +47,7 @@ class Broken(AssertionError):
 
 def start_spending(site):
     """Pay for a document once. Only a budget that has paid for something defers a job instead of rejecting it."""
-    if site.billed() < MOST_CREDITS:
+    if site.billed() < MAX_CREDITS:
         history = History(site)
         history.write("in2/first.pdf")
         history.parse(Request(path="in2", output="first", tier="agentic_plus"))

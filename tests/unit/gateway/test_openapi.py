@@ -35,17 +35,17 @@ def table(tmp_path: Path) -> dict[str, Resource]:
 
 
 @pytest.fixture
-def said(table: dict[str, Resource]) -> dict[str, Any]:
+def spec(table: dict[str, Resource]) -> dict[str, Any]:
     return json.loads(json.dumps(document(table)))  # type: ignore[no-any-return]
 
 
-def operations(said: dict[str, Any]) -> Iterator[tuple[str, str, dict[str, Any]]]:
-    for path, item in said["paths"].items():
+def operations(spec: dict[str, Any]) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    for path, item in spec["paths"].items():
         for method, operation in item.items():
             yield path, method, operation
 
 
-def test_every_route_and_method_is_described(table: dict[str, Resource], said: dict[str, Any]) -> None:
+def test_every_route_and_method_is_described(table: dict[str, Resource], spec: dict[str, Any]) -> None:
     served = set()
     for template, resource in table.items():
         if is_page(template):
@@ -54,28 +54,28 @@ def test_every_route_and_method_is_described(table: dict[str, Resource], said: d
         assert methods <= METHODS, f"{template} serves a method that the document does not look for"
         assert set(resource.operations) == {method.upper() for method in methods}, template
         served |= {(re.sub(r"{(\w+)[^}]*}", r"{\1}", template), method) for method in methods}
-    assert {(path, method) for path, method, _ in operations(said)} == served
+    assert {(path, method) for path, method, _ in operations(spec)} == served
 
 
 @pytest.mark.slow
-def test_document_is_valid_openapi(said: dict[str, Any]) -> None:
+def test_document_is_valid_openapi(spec: dict[str, Any]) -> None:
     """By the metaschemas of OpenAPI 3.1 and of its JSON Schemas, and every reference leads somewhere."""
-    assert said["openapi"] == "3.1.0"
-    schemathesis.openapi.from_dict(said).validate()
-    for schema in said["components"]["schemas"].values():
+    assert spec["openapi"] == "3.1.0"
+    schemathesis.openapi.from_dict(spec).validate()
+    for schema in spec["components"]["schemas"].values():
         jsonschema_rs.meta.validate(schema)
-    for reference in re.findall(r'"\$ref": "#/([^"]+)"', json.dumps(said)):
-        found: Any = said
+    for reference in re.findall(r'"\$ref": "#/([^"]+)"', json.dumps(spec)):
+        found: Any = spec
         for part in reference.split("/"):
             found = found[part]
 
 
 def test_every_operation_has_an_id_parameters_summary_and_security(
-    table: dict[str, Resource], said: dict[str, Any]
+    table: dict[str, Resource], spec: dict[str, Any]
 ) -> None:
-    names = [operation["operationId"] for _, _, operation in operations(said)]
+    names = [operation["operationId"] for _, _, operation in operations(spec)]
     assert len(set(names)) == len(names)
-    for path, method, operation in operations(said):
+    for path, method, operation in operations(spec):
         named = {one["name"] for one in operation.get("parameters", ()) if one["in"] == "path"}
         assert named == set(re.findall(r"{(\w+)}", path)), path
         assert len(operation["summary"]) > 5, path
@@ -84,14 +84,14 @@ def test_every_operation_has_an_id_parameters_summary_and_security(
         assert ("401" in operation["responses"]) or scope is None, (path, method)
 
 
-def test_document_has_the_package_version(said: dict[str, Any]) -> None:
-    assert said["info"]["version"] == version("parsegate")
-    assert said["servers"] == [{"url": "/"}]
+def test_document_has_the_package_version(spec: dict[str, Any]) -> None:
+    assert spec["info"]["version"] == version("parsegate")
+    assert spec["servers"] == [{"url": "/"}]
 
 
-def test_everyday_responses_describe_their_fields_and_allow_new_ones(said: dict[str, Any]) -> None:
+def test_everyday_responses_describe_their_fields_and_allow_new_ones(spec: dict[str, Any]) -> None:
     for name in ("QuoteResponse", "FileQuote", "BudgetResponse", "UsageResponse", "BatchResponse", "ProblemDetails"):
-        schema = said["components"]["schemas"][name]
+        schema = spec["components"]["schemas"][name]
         assert [field for field, value in schema["properties"].items() if "description" not in value] == [], name
         assert "additionalProperties" not in schema, name
 
@@ -104,10 +104,10 @@ def schemas_in(value: Any) -> Iterator[dict[str, Any]]:
         yield from schemas_in(inner)
 
 
-def test_no_schema_has_a_shape_that_breaks_generated_clients(said: dict[str, Any]) -> None:
+def test_no_schema_has_a_shape_that_breaks_generated_clients(spec: dict[str, Any]) -> None:
     """With each of these, openapi-generator 7.26 writes Go or Java that does not compile, or overflows."""
-    named = said["components"]["schemas"]
-    for schema in schemas_in(said):
+    named = spec["components"]["schemas"]
+    for schema in schemas_in(spec):
         options = [named[one["$ref"].split("/")[-1]] if "$ref" in one else one for one in schema.get("anyOf", ())]
         types = {one.get("format") or one["type"] for one in options} - {"null"}
         assert len(types) < 2 or not types & {"array", "object", "date-time"}, schema
@@ -118,17 +118,17 @@ def test_no_schema_has_a_shape_that_breaks_generated_clients(said: dict[str, Any
             assert schema["format"] == "int64", schema
 
 
-def test_form_fields_and_parameters_have_one_type(said: dict[str, Any]) -> None:
+def test_form_fields_and_parameters_have_one_type(spec: dict[str, Any]) -> None:
     """A generated client sends a union as JSON, so an id would arrive in quotation marks."""
-    for path, _, operation in operations(said):
+    for path, _, operation in operations(spec):
         fields = [parameter["schema"] for parameter in operation.get("parameters", ())]
         if form := operation.get("requestBody", {}).get("content", {}).get("multipart/form-data"):
-            properties = said["components"]["schemas"][form["schema"]["$ref"].split("/")[-1]]["properties"]
+            properties = spec["components"]["schemas"][form["schema"]["$ref"].split("/")[-1]]["properties"]
             assert properties["file"].keys() & {"minLength", "items"} == set(), path
             fields += properties.values()
         for field in fields:
             assert len([one for one in field.get("anyOf", ()) if one != {"type": "null"}]) < 2, (path, field)
 
 
-def test_the_quote_body_has_a_name_of_its_own(said: dict[str, Any]) -> None:
-    assert "$ref" in said["paths"]["/v1/quote"]["post"]["requestBody"]["content"]["application/json"]["schema"]
+def test_the_quote_body_has_a_name_of_its_own(spec: dict[str, Any]) -> None:
+    assert "$ref" in spec["paths"]["/v1/quote"]["post"]["requestBody"]["content"]["application/json"]["schema"]
