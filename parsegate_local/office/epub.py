@@ -27,8 +27,8 @@ def _mark_chapter(package: Package, name: str) -> None:
     soup = parse_html(decode_text(raw, declared_encoding(raw)).replace("<![CDATA[", "").replace("]]>", ""))
     linked = (_resolve(name, str(link.get("href", ""))) for link in soup.find_all("link", rel="stylesheet"))
     is_styled = apply_styles(soup, [package.parts.get(sheet, b"").decode(errors="replace") for sheet in linked])
-    has_labels = number_lists(soup)
-    if is_styled or has_labels:
+    is_renumbered = number_lists(soup)
+    if is_styled or is_renumbered:
         for script in soup.find_all("script"):  # its text would not be escaped
             script.clear()
         package.parts[name] = soup.encode()

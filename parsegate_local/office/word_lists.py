@@ -14,7 +14,9 @@ from parsegate_local.office.word_numbers import ClauseNumbers, list_setting, rea
 _WORD: Final = re.compile(r"\w+")
 _LEADING_LETTERS: Final = re.compile(r"\s*[^\W\d]*")
 _CONTENT: Final = frozenset({"r", "hyperlink", "fldSimple", "smartTag", "oMath"})
-_WARNING: Final = "Some clause numbers may differ from those in Word, because a list restarts or continues another."
+_WARNING: Final = (
+    "Some clause numbers may differ from those in Word, because the local parser counts a list differently."
+)
 
 
 def join_lists(package: Package, main: str) -> list[str]:
@@ -23,9 +25,6 @@ def join_lists(package: Package, main: str) -> list[str]:
     if numbering is None:
         return []
     lists = {attribute(entry, "numId"): entry for entry in descendants(numbering, "num")}
-    is_shared = len(set(map(_definition_id, lists.values()))) < len(lists)
-    if not is_shared and not descendants(numbering, "numStyleLink", "startOverride"):
-        return []
     root, styles = package.read(main), read_styles(package, main)
     numbers = ClauseNumbers(numbering, styles)
     in_text_boxes = {inner for box in descendants(root, "txbxContent") for inner in box.iter()}
@@ -46,7 +45,8 @@ def join_lists(package: Package, main: str) -> list[str]:
         elif entry not in begun and list_setting(holders, "ilvl") in {"", "0"}:
             latest[_definition_id(entry)] = entry
         begun.add(entry)
-    package.write(main, root)
+    if len(latest) < len(begun):  # otherwise no lists share a definition, so no paragraph has moved
+        package.write(main, root)
     return list(filter(None, openings))
 
 

@@ -36,6 +36,8 @@ _CLASS_OR_ID: Final = re.compile(r"[#.][\w-]+")
 _ARGUMENTS: Final = re.compile(r"\[[^\[\]]*\]|\([^()]*\)")
 _COMBINATOR: Final = re.compile(r"[\s>+~]+")
 _IMPORTANT: Final = re.compile(r"\s*!\s*important$")
+_COUNTER: Final = re.compile(r"\bcounters?\(", re.I)
+_PSEUDO_ELEMENT: Final = re.compile(r"::?(?:before|after|marker)\b", re.I)
 _FONT_FAMILY: Final = re.compile(r"(?:[\d.](?:[a-z]+|%)|small|medium|large)(?: ?/ ?\S+)? (.+)")
 """In the shorthand `font`, the families follow the size and the height of a line."""
 _LENGTH: Final = re.compile(r"([-+]?(?:\d{1,9}(?:\.\d*)?|\.\d+))([a-z%]*)")
@@ -60,6 +62,8 @@ class Stylesheet:
         blocks = (block for sheet in sheets for block in _blocks(sheet))
         for order, (selectors, body) in enumerate(blocks):
             declarations = _declarations(body)
+            if _COUNTER.search(body):  # the element that shows the number gets the property "counter"
+                selectors, declarations = _PSEUDO_ELEMENT.sub("", selectors), {"counter": ""}
             for selector in map(str.strip, selectors.split(",") if declarations else ()):
                 if used.issuperset(_CLASS_OR_ID.findall(_ARGUMENTS.sub("", selector))):
                     rule = _Rule(_specificity(selector), order, selector, declarations)

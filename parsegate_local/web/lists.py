@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from bs4 import BeautifulSoup
 from bs4.element import Tag
 
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.markdown import numeral
 from parsegate_local.office.numerals import note_unknown_numerals
 
@@ -20,18 +21,37 @@ _MARKERS: Final = {
     **dict.fromkeys(("A", "upper-alpha", "upper-latin"), "upper_alpha"),
     **dict.fromkeys(("i", "lower-roman"), "lower_roman"),
     **dict.fromkeys(("I", "upper-roman"), "upper_roman"),
-    **dict.fromkeys(("1", "decimal", "decimal-leading-zero", "none", "disc", "circle", "square"), "decimal"),
+    **dict.fromkeys(("1", "decimal", "decimal-leading-zero"), "decimal"),
 }
+_UNNUMBERED: Final = frozenset({"none", "disc", "circle", "square"})
+_NO_NUMERALS: Final = re.compile(r"url\([^()]*\)|inside|outside|inherit|initial|unset|revert(?:-layer)?")
+"""The other parts of the shorthand `list-style`."""
+_COUNTER_WARNING: Final = "Some numbers may be missing or wrong, because the page generates them with CSS counters."
 _INTEGER: Final = re.compile(r"\s*([-+]?[0-9]{1,8})(?![0-9])")
 _TEXT_BLOCKS: Final = frozenset({"p", "div", "h1", "h2", "h3", "h4", "h5", "h6"})
 
 
-def number_lists(soup: BeautifulSoup) -> bool:
-    """Give each item its number in the attribute `NUMBER`. Return whether a list has more than Markdown's digits.
+def apply_list_style(tag: Tag, properties: Mapping[str, str]) -> None:
+    """Copy the CSS numerals of a list or an item to its attribute `type`. Note a caveat for a CSS counter."""
+    styles = _NO_NUMERALS.sub("", properties.get("list-style", "")).split()
+    if "counter" in properties:
+        note_caveat(Caveat.UNKNOWN_NUMBER_FORMAT, _COUNTER_WARNING)
+        styles = ["decimal"]  # the likeliest numerals
+    if styles and tag.name in {"ol", "ul", "li"}:
+        tag["type"] = next((style for style in styles if style != "none"), "none")  # "none" may refer to the image
+    elif tag.name == "ul":
+        del tag["type"]  # only CSS can number such a list
 
-    Such a list becomes one with bullets, and each item's text begins with its label.
+
+def number_lists(soup: BeautifulSoup) -> bool:
+    """Give each item its number in the attribute `NUMBER`. Return whether a list's tag changed.
+
+    A list with more than Markdown's digits becomes one with bullets, and each item's text begins with its label.
     """
-    has_labels = False
+    is_changed = False
+    for ordered in soup.find_all("ul", type=list(_MARKERS)):
+        ordered.name = "ol"
+        is_changed = True
     for ordered in soup.find_all("ol"):
         items = _items(ordered)
         labels = list(_labels(ordered, items))
@@ -39,11 +59,12 @@ def number_lists(soup: BeautifulSoup) -> bool:
             for item, label in zip(items, labels, strict=True):
                 item[NUMBER] = label
             continue
-        has_labels = True
+        is_changed = True
         ordered.name = "ul"
         for item, label in zip(items, labels, strict=True):
-            _first_block(item).insert(0, f"{label}. ")
-    return has_labels
+            if label:
+                _first_block(item).insert(0, f"{label}. ")
+    return is_changed
 
 
 def _items(ordered: Tag) -> list[Tag]:
@@ -68,6 +89,8 @@ def _labels(ordered: Tag, items: list[Tag]) -> Iterator[str]:
 
 
 def _label(style: str, number: int) -> str:
+    if style in _UNNUMBERED:
+        return ""
     if style not in _MARKERS:
         note_unknown_numerals(style[:40])
     marker = _MARKERS.get(style, "decimal")

@@ -17,6 +17,7 @@ from PIL import ImageColor
 
 from parsegate_local.web.css import Stylesheet, length_em
 from parsegate_local.web.gaps import Gaps
+from parsegate_local.web.lists import apply_list_style
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, READING_TAGS
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
@@ -29,8 +30,6 @@ _SCRIPTS: Final[Mapping[str, Script]] = {"sup": "sup", "super": "sup", "sub": "s
 _ZERO: Final = re.compile(r"(?:0+\.?0*|\.0+)(?:[a-z]+|%)?(?:/.*)?")
 _RELATIVE_SIZE: Final = re.compile(r"[\d.]+(?:em|%)|inherit|smaller|larger")
 _OFF_SCREEN: Final = re.compile(r"-\d{4,}(?:px|pt|r?em)|-\d{3}r?em")
-_NO_NUMERALS: Final = re.compile(r"url\([^()]*\)|inside|outside|inherit|initial|unset|revert(?:-layer)?")
-"""The other parts of the shorthand `list-style`."""
 _MIN_SHIFT_EM: Final = 0.18
 """Text that is moved by less is only aligned with its neighbours."""
 _MAX_SHIFTED_CHARACTERS: Final = 12
@@ -79,8 +78,7 @@ def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
             inherited = _inherit(tag, properties, outer)
             if lacks_styles and inherited.background is not None:
                 inherited = replace(inherited, colour=None, background=None)
-            if tag.name in {"ol", "li"} and (style := _NO_NUMERALS.sub("", properties.get("list-style", "")).strip()):
-                tag["type"] = style
+            apply_list_style(tag, properties)
             gaps.add(tag, properties, is_flex_item=outer.is_flex)
             is_changed |= _rewrite_text(tag, inherited)
             stack.extend((child, inherited) for child in tag.contents if isinstance(child, Tag))

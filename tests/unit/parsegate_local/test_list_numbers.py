@@ -61,6 +61,13 @@ WEB_FILES = {
         (f'<ol><li>item<ol><li value="4">item</li><li value="7">item</li></ol></li>{ITEM}</ol>', "1 4 7 2"),
         (f"<ol>{ITEM * 2}</ol><div><ol>{ITEM}</ol></div>", "1 2 1"),
         (f'<blockquote><ol>{ITEM}<li hidden="">item</li>{ITEM}<li value="5">item</li></ol></blockquote>', "1 2 5"),
+        (f'<ol style="list-style: lower-alpha outside none">{ITEM * 2}</ol>', "a b"),
+        (f'<ul style="list-style-type: lower-roman">{ITEM * 2}</ul>', "i ii"),
+        (f'<ul style="list-style-type: decimal">{ITEM * 2}</ul>', "1 2"),
+        (f'<ol style="list-style: none outside none">{ITEM * 2}</ol>', ""),
+        (f'<ol>{ITEM}<li style="list-style-type: none">item</li>{ITEM}</ol>', "1 3"),
+        (f'<ul type="a">{ITEM}</ul>', ""),
+        (f"<ul style=\"list-style-type: '>'\">{ITEM}</ul>", ""),
     ],
 )
 def test_a_web_list_has_the_numbers_that_a_browser_shows(name, markup, expected):
@@ -70,6 +77,23 @@ def test_a_web_list_has_the_numbers_that_a_browser_shows(name, markup, expected)
 @pytest.mark.parametrize("name", WEB_FILES)
 def test_unknown_numerals_of_a_web_list_get_a_warning(name):
     assert parse(WEB_FILES[name](f'<ol style="list-style-type: lower-greek">{ITEM}</ol>'), name).warnings
+
+
+@pytest.mark.parametrize("name", WEB_FILES)
+@pytest.mark.parametrize("selector", ["li:before", "ol > li::marker", "h2::before"])
+def test_numbers_from_css_counters_get_a_warning(name, selector):
+    style = f'<style>ol {{ list-style: none }} {selector} {{ content: counters(item, ".") " " }}</style>'
+    assert parse(WEB_FILES[name](f"{style}<h2>Terms</h2><ol>{ITEM}</ol>"), name).warnings
+
+
+def test_a_list_with_css_counters_stays_numbered():
+    style = "<style>ol { list-style: none } li::before { content: counter(item); display: none }</style>"
+    assert parse(f"{style}<ol>{ITEM * 2}</ol>".encode(), "a.html").pages[0].markdown == "1. item\n2. item"
+
+
+def test_a_css_counter_that_the_page_does_not_use_gets_no_warning():
+    style = "<style>.steps > li::before, h2::before { content: counter(step) }</style>"
+    assert_labels(parse(f"{style}<ol>{ITEM}</ol>".encode(), "a.html"), "1")
 
 
 def test_numbers_in_a_listing_are_left_alone():
@@ -82,7 +106,7 @@ def test_the_comment_between_two_lists_is_no_item():
     assert [item["value"] for item in result["pages"][0]["items"]] == ["1. a", "9. b"]
 
 
-def word_file(paragraphs):
+def word_file(paragraphs, *, has_other_lists=True):
     """Each paragraph is a list's id and a level. The styles use list 90, which 91 continues and the others restart."""
     document = docx.Document()
     numbering = document.part.numbering_part.element
@@ -95,7 +119,8 @@ def word_file(paragraphs):
     restart = '<w:lvlOverride w:ilvl="{}"><w:startOverride w:val="1"/></w:lvlOverride>'.format
     for list_id, override in {90: "", 91: "", 92: restart(0), 93: restart(0), 94: restart(1)}.items():
         entry = f'<w:num {nsdecls("w")} w:numId="{list_id}"><w:abstractNumId w:val="90"/>{override}</w:num>'
-        numbering.append(parse_xml(entry))
+        if has_other_lists or list_id == 90:
+            numbering.append(parse_xml(entry))
     setting = f'<w:numPr {nsdecls("w")}><w:ilvl w:val="{{1}}"/><w:numId w:val="{{0}}"/></w:numPr>'.format
     for level in (0, 1):
         document.styles.add_style(f"Clause{level}", 1).element.get_or_add_pPr().append(parse_xml(setting(90, level)))
@@ -127,6 +152,11 @@ def test_a_word_restart_that_the_reader_cannot_follow_gets_a_warning_and_is_not_
     content = word_file("style/0 style/0 style/1 style/1 94/1 style/1")
     assert parse(content, "a.docx").warnings
     assert not classify_file(io.BytesIO(content), "a.docx").pages
+
+
+def test_a_single_word_list_that_the_reader_miscounts_gets_a_warning():
+    """Word counts the skipped first level, so it shows 1.1, 2 and 2.1."""
+    assert parse(word_file("style/1 style/0 style/1", has_other_lists=False), "a.docx").warnings
 
 
 @pytest.mark.parametrize("label", ["Total", "Subtotal", "Grand total:", "Summe", "Gesamtbetrag", "合計"])
