@@ -63,7 +63,7 @@ class Stylesheet:
         for order, (selectors, body) in enumerate(blocks):
             declarations = _declarations(body)
             if _COUNTER.search(body):  # the element that shows the number gets the property "counter"
-                selectors, declarations = _PSEUDO_ELEMENT.sub("", selectors), {"counter": ""}
+                selectors, declarations = _PSEUDO_ELEMENT.sub("", selectors).strip() or "*", {"counter": ""}
             for selector in map(str.strip, selectors.split(",") if declarations else ()):
                 if used.issuperset(_CLASS_OR_ID.findall(_ARGUMENTS.sub("", selector))):
                     rule = _Rule(_specificity(selector), order, selector, declarations)

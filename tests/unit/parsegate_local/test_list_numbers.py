@@ -80,7 +80,7 @@ def test_unknown_numerals_of_a_web_list_get_a_warning(name):
 
 
 @pytest.mark.parametrize("name", WEB_FILES)
-@pytest.mark.parametrize("selector", ["li:before", "ol > li::marker", "h2::before"])
+@pytest.mark.parametrize("selector", ["li:before", "ol > li::marker", "::marker", "h2::before"])
 def test_numbers_from_css_counters_get_a_warning(name, selector):
     style = f'<style>ol {{ list-style: none }} {selector} {{ content: counters(item, ".") " " }}</style>'
     assert parse(WEB_FILES[name](f"{style}<h2>Terms</h2><ol>{ITEM}</ol>"), name).warnings
