@@ -204,8 +204,7 @@ def set_budget(amount: str | None, name: str, extra: str | None, until: str | No
     """Set a budget or grant a temporary increase.
 
     AMOUNT is dollars (12.50), credits (8000credits) or unlimited. The change applies to every process at once, and
-    waiting jobs start as soon as they fit. A limit in dollars follows the price of a credit. A temporary increase is
-    converted to credits when you grant it.
+    waiting jobs start as soon as they fit. A limit or an increase in dollars follows the price of a credit.
 
     each-user is the limit of every user who has none of their own, counted for each tenant and user. It does not apply
     to jobs without a user. A user's own limit wins, even if it is unlimited. The AMOUNT default removes it.
