@@ -125,12 +125,12 @@ class RefusedSubmission:
         return Submission.model_validate(fields)
 
     def describe(self, cause: str) -> str:
-        """The failed job's message."""
+        """The failed job's message. It begins with the cause, because a list of jobs shows only the beginning."""
         given_id = self.owner.get("document_id")
-        subject = "A submission" if given_id is None else f"A submission for document {given_id}"
+        subject = "The submission" if given_id is None else f"The submission for document {given_id}"
         # A URL truncated before its "@" makes the password look like a port, so hide whole URLs.
         detail = re.sub(r"://[^']*", "://...", cause[:MAX_CAUSE_CHARS])
-        return f"{subject} was refused (dead letter {self.letter.letter_id}): {detail}"
+        return f"{detail.removesuffix('.')}. {subject} was refused (dead letter {self.letter.letter_id})."
 
 
 def read_refused(letter: DeadLetter) -> RefusedSubmission:

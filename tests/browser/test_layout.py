@@ -64,6 +64,17 @@ def test_a_job_without_a_problem_takes_one_line(visit, request):
         page.screenshot(path=folder / "jobs-with-problems.png")
 
 
+def test_a_problem_has_the_width_of_its_row(visit):
+    seed_activity()
+    cause = "tier must be fast, cost_effective, agentic or agentic_plus, not 'premium'."
+    Job.update(reason="message_refused", message=cause).where(Job.state == "failed").execute()
+    page = visit.log_in()
+    visit.driver(page).navigate("Jobs")
+    problem = page.locator(".jobs .problem", has_text=cause).first
+    assert problem.evaluate("note => note.scrollWidth <= note.clientWidth")
+    assert page.locator(".scroll").evaluate("table => table.scrollWidth <= table.clientWidth")
+
+
 def test_first_steps_give_way_to_the_first_job_without_a_reload(empty, visit):
     page = visit.log_in()
     expect(page.locator("#start")).to_be_visible()

@@ -94,6 +94,12 @@ def test_worker_reports_a_malformed_message_with_the_id_of_its_dead_letter(world
         assert next(letters.take("submit")).letter.letter_id in event["data"]["message"]
 
 
+def test_the_message_of_a_refused_submission_begins_with_the_cause(world, queues):
+    publish(queues, document_id="letter-1")
+    [event] = until(lambda: failure_events(world), what="an event")
+    assert event["data"]["message"].startswith("source is required")
+
+
 @pytest.mark.parametrize("document_id", ["letter-1", "11111111-2222-4333-8444-555555555555"])
 @pytest.mark.parametrize(("changes", "reason"), [({}, "order_conflict"), ({"priority": "high"}, "message_refused")])
 def test_refusal_for_a_taken_id_shares_no_id_with_the_first_job(world, queues, document_id, changes, reason):
