@@ -7,6 +7,7 @@ import os
 import platform
 import re
 import time
+import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from importlib.util import find_spec
@@ -114,6 +115,7 @@ def machine() -> dict[str, Any]:
     """What the figures depend on."""
     cpu = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     return {
+        "version": tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"],
         "cores": os.cpu_count(),
         "processor": cpu[1] if cpu else platform.machine(),
         "python": platform.python_version(),
@@ -210,7 +212,7 @@ def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
         ValueError: the report has no place for it.
     """
     mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(<!-- end -->)", re.DOTALL)
-    where = "{cores} cores of {processor}; load average {load_before}.".format_map(before)
+    where = "Version {version} on {cores} cores of {processor}; load average {load_before}.".format_map(before)
     text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{where}\n\n{found[2]}", REPORT.read_text())
     if places != 1:
         raise ValueError(f"{REPORT.name} has {places} places for {table.name}")
