@@ -25,6 +25,7 @@ from domain.result.stored import decode_pages, encode_pages
 from domain.wire.messages import ACTORS, QUEUES, Message, validate_message
 from domain.wire.signatures import job_secret, lc_signature
 from domain.wire.webhook_003 import Malformed003, parse_003
+from gateway.app import EarlyRouting
 from gateway.http.bodies import ByteQuota
 from gateway.http.problems import Problem, add_error_handlers
 from gateway.webhooks.llamaparse import MAX_EVENT_BYTES, LlamaParseWebhook
@@ -197,7 +198,8 @@ class WebhookRoute:
     async def post(self, body: bytes) -> httpx.Response:
         """Post a correctly signed body."""
         signed = {"LC-Signature": lc_signature(job_secret(KEY, JOB), body)}
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(self.app), base_url="http://gateway") as client:
+        transport = httpx.ASGITransport(EarlyRouting(self.app))
+        async with httpx.AsyncClient(transport=transport, base_url="http://gateway") as client:
             return await client.post(f"/{JOB}", content=body, headers=signed)
 
     def __call__(self, body: bytes) -> None:
