@@ -10,7 +10,6 @@ from typing import Any, Final
 import falcon.asgi
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from gateway.dashboard.amounts import column_decimals
 from gateway.dashboard.assets import asset_url
 from gateway.dashboard.words.labels import counted, words
 from gateway.dashboard.words.reasons import describe_reason
@@ -35,8 +34,9 @@ HEADERS: Final[Mapping[str, str]] = {
 
 
 def _decimals(rows: Iterable[Any], name: str) -> int:
-    """The number of decimals for a column. `name` is that of each row's `Amount`, which may be None."""
-    return column_decimals(_TEMPLATES.getattr(row, name) for row in rows)
+    """The most decimals that the dollars in a column have. `name` is that of each row's `Amount`, which may be None."""
+    amounts = (_TEMPLATES.getattr(row, name) for row in rows)
+    return max((amount.decimals for amount in amounts if amount is not None), default=0)
 
 
 _TEMPLATES: Final = Environment(
@@ -47,7 +47,7 @@ _TEMPLATES: Final = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_TEMPLATES.globals.update(asset=asset_url, url=url, column_decimals=column_decimals)
+_TEMPLATES.globals.update(asset=asset_url, url=url)
 _TEMPLATES.filters.update(words=words, reason_words=describe_reason, counted=counted, decimals=_decimals)
 
 

@@ -14,8 +14,7 @@ from domain.job.states import JobState, Provenance
 from domain.money.savings import Saving
 from domain.reach import Reach
 from domain.result.completeness import Completeness
-from gateway.dashboard.amounts import Amount
-from gateway.dashboard.money import Formatter
+from gateway.dashboard.money import Amount, Formatter
 from gateway.dashboard.words.labels import words
 from models.jobs.unresolved import UNSUCCESSFUL
 from models.money.job_savings import saved_by_job

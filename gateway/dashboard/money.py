@@ -12,7 +12,7 @@ from typing import Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from domain.money.amounts import allowance_credits, format_usd_estimate, to_usd
+from domain.money.amounts import allowance_credits, format_credits_with_unit, format_usd, format_usd_estimate, to_usd
 from domain.money.budgets import (
     GLOBAL_DAY,
     BudgetKey,
@@ -28,7 +28,6 @@ from domain.money.prices import CreditRate
 from domain.money.settlement import DriftKind
 from domain.reach import Reach
 from domain.settings import SIMULATOR_KEY, Settings
-from gateway.dashboard.amounts import Amount
 from gateway.v1.money.budget import MAX_LISTED_USERS, can_see_budget, users_by_default, visible_balances
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.user_names import UserName, latest_user_names
@@ -54,6 +53,26 @@ DRIFT_LABELS: Final[Mapping[DriftKind, str]] = {
     DriftKind.NEVER_REPORTED: "Cost never reported",
     DriftKind.SURPLUS: "More provider jobs than submitted",
 }
+
+
+@dataclass(frozen=True)
+class Amount:
+    """An amount formatted in both units."""
+
+    usd: str
+    credits: str
+
+    @classmethod
+    def of(cls, usd: Decimal, millicredits: int) -> Amount:
+        return cls(format_usd(usd), format_credits_with_unit(millicredits))
+
+    @property
+    def decimals(self) -> int:
+        return len(self.usd.partition(".")[2])
+
+    def padded(self, decimals: int) -> str:
+        """The dollars with zeros added, so that they have as many decimals as the other amounts in their column."""
+        return self.usd + "0" * (decimals - self.decimals)
 
 
 @dataclass(frozen=True)

@@ -8,8 +8,7 @@ from typing import Final
 
 from domain.errors import RequestRejected
 from domain.job.submission import NO_USER
-from gateway.dashboard.amounts import Amount
-from gateway.dashboard.money import Viewer
+from gateway.dashboard.money import Amount, Viewer
 from models.jobs.user_names import UserName
 from models.money.usage import NO_TAG, NO_TOKEN, GroupBy, UsageRow
 

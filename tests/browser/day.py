@@ -37,7 +37,6 @@ NOON: Final = datetime(2026, 11, 24, 13, 20, tzinfo=UTC)
 USER: Final = UUID("5d1f2a34-8c1b-4f6e-a1b2-3c4d5e6f7081")
 HOURS: Final = (0, 0, 0, 0, 0, 120, 340, 610, 480, 720, 350, 810, 560, 240)
 """Credits settled in each hour of the day so far."""
-SHARES: Final = (("northlight", 0.55), ("harbour-claims", 0.30), ("default", 0.15))
 LONG_NAME: Final = "Harbour_Claims_2026-Q3_consolidated_loss_adjuster_report_with_appendices_FINAL_signed_v12.docx"
 FILENAMES: Final = (
     "invoice-{}.pdf",
@@ -183,6 +182,12 @@ def budgets(now: datetime) -> None:
     )
 
 
+def _shares_of(credits: int) -> dict[str, int]:
+    """Divide credits among the tenants. The shares are whole credits, as the prices of pages are."""
+    harbour, default = credits * 30 // 100, credits * 15 // 100
+    return {"northlight": credits - harbour - default, "harbour-claims": harbour, "default": default}
+
+
 def seed_day(now: datetime = NOON, past: Sequence[int] = (5200, 4700, 5900, 5100, 4900)) -> None:
     """Create budgets, spending for earlier days and for today, open reservations and two billing discrepancies."""
     budgets(now)
@@ -190,9 +195,9 @@ def seed_day(now: datetime = NOON, past: Sequence[int] = (5200, 4700, 5900, 5100
         spend(amount, now - timedelta(days=number))
     midnight = now.astimezone(BERLIN).replace(hour=0, minute=0, second=0, microsecond=0).astimezone(UTC)
     for hour, amount in enumerate(HOURS):
-        for tenant, share in SHARES:
-            if amount:
-                spend(amount * share, midnight + timedelta(hours=hour, minutes=20), tenant=tenant)
+        for tenant, credits in _shares_of(amount).items():
+            if credits:
+                spend(credits, midnight + timedelta(hours=hour, minutes=20), tenant=tenant)
     spend(190, now, settle=False, tenant="northlight", filename="annual-report.pdf")
     drifted(now - timedelta(hours=2), DriftKind.UNEXPLAINED_ZERO, 30, 0, "harbour-claims")
     drifted(now - timedelta(minutes=25), DriftKind.OVER_RESERVATION, 40, 45, "northlight")

@@ -312,7 +312,7 @@ def test_everything_but_live_updates_works_without_javascript(visit: Visit) -> N
     page = visit.log_in()
     assert total(page) == "4,305 credits"
     page.locator("#hours-details summary").click()
-    expect(page.get_by_role("row", name="11:00")).to_contain_text("$1.01 ")
+    expect(page.get_by_role("row", name="11:00")).to_contain_text("$1.0125")
     page.get_by_role("link", name="Review charges").click()
     page.get_by_role("link", name="Explain discrepancy 1").click()
     page.get_by_role("textbox", name="Explanation").fill("Without a script")
@@ -333,7 +333,7 @@ def test_the_chart_shows_what_the_table_says(visit: Visit) -> None:
     page.mouse.move(area["x"] + area["width"] * (hour + 0.6) / 24.2, area["y"] + area["height"] / 2)
     saved = page.locator("#hours tbody tr").nth(hour).locator(".usd").last.text_content()
     assert saved != "$0.00"
-    expect(page.locator("#chart .readout")).to_have_text(f"11:00: $1.01 spent, {saved} saved")
+    expect(page.locator("#chart .readout")).to_have_text(f"11:00: $1.01250 spent, {saved} saved")
 
 
 SAVED_PER_SPENT: Final = """() => {

@@ -11,6 +11,7 @@ from models.admin.runtime_settings import set_mode
 from tests.browser.conftest import NARROW, WIDE
 from tests.browser.day import NOON, seed_activity, seed_failures
 from tests.browser.forms import open_forms
+from tests.support.plan import DEFAULT_PLAN
 
 LOOKS: Final = [
     pytest.param({"viewport": size, "color_scheme": scheme}, id=f"{name}-{scheme}")
@@ -18,6 +19,8 @@ LOOKS: Final = [
     for scheme in ("light", "dark")
 ]
 PAGES: Final = ("overview", "budgets", "drifts", "deliveries", "tokens", "service", "dead-letters", "webhooks", "jobs")
+
+pytestmark = pytest.mark.parametrize("gateway", [pytest.param(DEFAULT_PLAN, id=pytest.HIDDEN_PARAM)], indirect=True)
 
 
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)

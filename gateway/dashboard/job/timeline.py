@@ -125,7 +125,7 @@ def _call_entry(call: Permit) -> TimelineEntry:
 def _ledger_entry(entry: LedgerEntry, formatter: Formatter) -> TimelineEntry:
     amount = formatter.priced_at(entry.at).amount(abs(entry.amount))
     budget = parse_budget_key(entry.budget).description
-    description = f"{amount.credits} ({amount.exact_usd}) {LEDGER_LABELS[entry.kind]} {budget}, {entry.window_name}"
+    description = f"{amount.credits} ({amount.usd}) {LEDGER_LABELS[entry.kind]} {budget}, {entry.window_name}"
     return TimelineEntry(entry.at, "money", f"{description}: {entry.why}")
 
 

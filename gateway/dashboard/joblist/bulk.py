@@ -18,12 +18,11 @@ from domain.job.states import FINAL, JobState
 from domain.money.page_limits import PagePlan, replan_again
 from domain.money.prices import Prices
 from domain.money.upper_bounds import covers_job
-from gateway.dashboard.amounts import Amount
 from gateway.dashboard.fields import parse_choice
 from gateway.dashboard.frame import Page
 from gateway.dashboard.joblist.outcomes import ITEM_ERRORS, ActionResult
 from gateway.dashboard.joblist.search import PARAMETERS, job_filter
-from gateway.dashboard.money import Formatter, Viewer
+from gateway.dashboard.money import Amount, Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of

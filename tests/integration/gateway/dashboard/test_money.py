@@ -104,11 +104,13 @@ def test_a_budget_is_what_the_books_say() -> None:
     spend(500.5, NOON, settle=False)
     found = only(seen())
     assert (found.name, found.ends) == ("Daily budget", "2026-11-25 00:00 CET")
-    assert (found.limit.usd, found.limit.credits) == ("$10.00", "8,000 credits")
-    assert (found.spent.usd, found.spent.credits) == ("$1.25", "1,000 credits")
-    assert (found.reserved.credits, found.reserved.usd) == ("500.5 credits", "$0.6256")
+    assert (found.limit, found.spent) == (
+        type(found.spent)("$10.00", "8,000 credits"),
+        type(found.spent)("$1.25", "1,000 credits"),
+    )
+    assert (found.reserved.credits, found.reserved.usd) == ("500.5 credits", "$0.625625")
     assert found.remaining is not None
-    assert (found.remaining.credits, found.remaining.usd) == ("6,499.5 credits", "$8.12")
+    assert (found.remaining.credits, found.remaining.usd) == ("6,499.5 credits", "$8.124375")
     assert (found.percent, found.spent_percent, found.reserved_percent) == ("18%", 12.5, 6.26)
     assert (found.level, found.alert, found.thresholds) == ("calm", None, [50, 80])
     assert (found.forecast.count("$"), "day" in found.forecast) == (3, True), "the expected amount and its range"
