@@ -15,6 +15,7 @@ from urllib.parse import unquote, urlsplit
 
 import click
 import playwright
+import pytest
 import yaml
 from click.testing import CliRunner
 
@@ -70,6 +71,7 @@ def test_the_help_lists_every_command():
     assert sorted(shown) == sorted({path[0] for path, _ in commands_of(cli)})
 
 
+@pytest.mark.slow  # Playwright's Node needs libatomic, and the quick tests install no system package.
 def test_every_code_block_is_valid_in_its_language(monkeypatch):
     monkeypatch.chdir(ROOT)
     blocks = {f"{file}:{line}": (kind, text) for file in FILES for line, kind, text in blocks_of(file)}
