@@ -102,7 +102,7 @@ def search(mutant: Mutant) -> Search:
     with tempfile.TemporaryDirectory(prefix="parsegate-mutant-") as name:
         folder = Path(name)
         for package in (*PRODUCTION_PACKAGES, "tests"):
-            shutil.copytree(ROOT / package, folder / package)
+            shutil.copytree(ROOT / package, folder / package, ignore=shutil.ignore_patterns("__pycache__"))
         for path, text in changed.items():
             (folder / path).write_text(text)
         done = _simulate(folder, try_first=mutant.seed)

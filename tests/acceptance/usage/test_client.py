@@ -178,7 +178,8 @@ def link_requirements(requirements, packages):
 
 
 def test_client_installed_alone_runs_the_documented_examples(site, tmp_path):
-    source = shutil.copytree(ROOT / "parsegate_client", tmp_path / "source", ignore=shutil.ignore_patterns("build"))
+    generated = shutil.ignore_patterns("build", "__pycache__")
+    source = shutil.copytree(ROOT / "parsegate_client", tmp_path / "source", ignore=generated)
     pip, python = [sys.executable, "-m", "pip", "--disable-pip-version-check", "-q"], tmp_path / "venv/bin/python"
     subprocess.run([*pip, "wheel", "--no-deps", "--no-build-isolation", "-w", tmp_path, source], check=True)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path / "venv"], check=True)

@@ -219,7 +219,7 @@ def test_package_data_includes_every_non_python_file() -> None:
         file
         for package in PACKAGES
         for file in (ROOT / package).rglob("*")
-        if file.is_file() and file.suffix not in {".py", ".pyc"}
+        if file.is_file() and file.suffix != ".py" and file.parent.name != "__pycache__"
     }
     assert {str(file.relative_to(ROOT)) for file in needed - named} == set()
 
