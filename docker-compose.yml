@@ -31,9 +31,16 @@ x-settings: &settings
   RABBITMQ_EVENTS_PASSWORD: ""
   GRAFANA_ADMIN_PASSWORD: ""
 
+x-logging: &logging # by default, Docker keeps a container's whole log
+  driver: json-file
+  options:
+    max-size: 20m
+    max-file: "5"
+
 x-parsegate: &parsegate
   build: . # one image tag per service, because parallel builds of a shared tag can fail
   restart: unless-stopped
+  logging: *logging
   env_file: .env # any setting from docs/settings.md; x-settings takes precedence
   environment: *settings
   init: true # reaps the programs that a stopped parser leaves behind, such as Tesseract
@@ -123,6 +130,7 @@ services:
     hostname: rabbitmq # RabbitMQ stores its data under the host name
     ulimits: { nofile: 65536 } # Erlang sizes a table by this limit, and some hosts default to a billion
     restart: unless-stopped
+    logging: *logging
     ports:
       - "127.0.0.1:15672:15672" # management UI
       # - "127.0.0.1:5672:5672" # for publishers or event consumers outside these containers
@@ -146,6 +154,7 @@ services:
   postgres:
     image: postgres:15
     restart: unless-stopped
+    logging: *logging
     environment:
       POSTGRES_USER: parsegate
       POSTGRES_DB: parsegate
@@ -163,6 +172,7 @@ services:
     image: prom/prometheus:v2.53.0
     profiles: ["monitoring"]
     restart: unless-stopped
+    logging: *logging
     ports:
       - "127.0.0.1:9090:9090"
     volumes:
@@ -180,6 +190,7 @@ services:
     image: grafana/grafana:11.1.0
     profiles: ["monitoring"]
     restart: unless-stopped
+    logging: *logging
     ports:
       - "127.0.0.1:3000:3000"
     environment:

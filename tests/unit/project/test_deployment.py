@@ -315,3 +315,8 @@ def test_file_validates_against_its_schema(file: str, schema: str) -> None:
     document = yaml.safe_load((ROOT / file).read_text())  # JSON is YAML too
     assert [error.message for error in validator.iter_errors(document)] == []
     assert not validator.is_valid({**document, "nonsense": 1})
+
+
+def test_every_service_rotates_its_log() -> None:
+    for name, service in yaml.safe_load(COMPOSE)["services"].items():
+        assert {"max-size", "max-file"} <= set(service["logging"]["options"]), name
