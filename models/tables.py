@@ -575,6 +575,10 @@ class Erasure(Base):
     asked_at = UtcField()
     asked_by = TextField()
     why = TextField()
+    is_routine = BooleanField(default=False)
+    """Retention deleted the document, and no user asked for that."""
+    awaited_rewrite = BigIntegerField(null=True)
+    """The number of the rewrite of SQLite's file that completes it. It is set once everything else is removed."""
     tries = IntegerField(default=0)
     due_at = OptionalUtcField()
     last_error = TextField(null=True)

@@ -38,7 +38,7 @@ def run_cleanup(context: Context, stop: Event) -> None:
             leftovers_at = boot_seconds() + INTERVAL_S
             remove_leftover_files(context)
         stop.wait(BATCH_PAUSE_S if has_more else INTERVAL_S)
-    # Only this process knows of the uploads that were deleted since the last pass.
+    # Otherwise the names of uploads that were deleted since the last pass would stay until the next start.
     with suppress(StoreUnavailable):
         files.purge_deleted(context.clock())
 
@@ -90,6 +90,6 @@ def _remove_upload(context: Context, file: UploadFile) -> bool:
     except StoreUnavailable as error:
         log.warning("could not remove uploaded file", file_id=str(file.file_id), error=str(error))
         return False
-    files.delete_file(file)
+    files.delete_file(file, has_expired=True)
     log.info("expired upload removed", file_id=str(file.file_id), days=context.settings.retention_days)
     return True

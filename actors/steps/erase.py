@@ -32,13 +32,16 @@ def erase_document(context: Context, document_id: UUID) -> None:
     blocker = _remove_at_provider(context, erasure) or _blank_payloads(document_id, context.clock())
     if blocker is None and context.store.remote and has_pending_writes(document_id):
         blocker = "A write of one of the document's files may still be in progress."
-    if blocker is None and (delay := erasures.purge_database(document_id, context.clock())) is not None:
-        erasures.postpone_erasure(document_id, delay.until, why=delay.why)
-        return
-    if blocker is None and not erasures.finish_erasure(document_id, context.clock()):
-        blocker = "More data for this document arrived during the deletion and will be removed next."
     if blocker is None:
-        log.info("document deleted", document_id=str(document_id), why=erasure.why)
+        is_purged = erasures.purge_database(document_id, context.clock())
+        if not is_purged:
+            return
+    if blocker is None and not erasures.finish_erasure(document_id, context.clock()):
+        blocker = erasures.MORE_DATA_ARRIVED
+    if blocker is None:
+        others = erasures.finish_erasures_sharing_rewrite(document_id, context.clock())
+        for finished in (erasure, *others):
+            log.info("document deleted", document_id=str(finished.document_id), why=finished.why)
     else:
         due_at = context.retry_at(erasure.tries, max_s=MAX_RETRY_DELAY_S)
         erasures.postpone_erasure(document_id, due_at, why=blocker)

@@ -19,7 +19,6 @@ from domain.job.states import FINAL
 from domain.job.submission import archive_path, pages_path, parsed_path
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.database import is_postgres, reading, transaction
-from models.db.purge import Delay, needs_purging, purge, request_purge
 from models.jobs import attempts
 from models.jobs.cancel import cancel_job
 from models.jobs.corrections import superseded_files
@@ -28,6 +27,7 @@ from models.jobs.records import lock_document, message_columns
 from models.outbox.deliveries import EVENTS
 from models.recovery.orphans import find_orphans
 from models.storage import partial_results
+from models.storage.purge import needs_purging, next_rewrite, purge
 from models.storage.store import Store
 from models.tables import Delivery, Document, ErasedItem, Erasure, History, Job, JobWebhook
 
@@ -35,6 +35,7 @@ DELETED_MESSAGE: Final = "its document was deleted"
 FIRST_RETRY: Final = timedelta(seconds=60)
 """When the scheduler picks up an erasure whose message was lost."""
 DELETED_FILENAME: Final = "deleted"
+MORE_DATA_ARRIVED: Final = "More data for this document arrived during the deletion and will be removed next."
 
 
 class ResourceKind(StrEnum):
@@ -82,7 +83,16 @@ def open_erasure(document_id: UUID, *, initiator: str, why: str, now: datetime, 
             for job in _lock_unfinished_jobs(document_id):
                 cancel_job(job.job_id, initiator=initiator, now=now, instance=instance, exchange=exchange)
             record_change(ChangeKind.DOCUMENT_DELETED, str(document.given_id), initiator=initiator, now=now, after=why)
-            _delete(document_id, initiator=initiator, why=why, now=now)
+            _delete(document_id, initiator=initiator, why=why, now=now, is_routine=False)
+        else:
+            _expedite(document_id, now)
+
+
+def _expedite(document_id: UUID, now: datetime) -> None:
+    """Make an unfinished erasure that retention began as prompt as a requested one."""
+    Erasure.update(is_routine=False, due_at=now + FIRST_RETRY).where(
+        Erasure.document == document_id, Erasure.is_routine, Erasure.due_at.is_null(False)
+    ).execute()
 
 
 def _lock_unfinished_jobs(document_id: UUID) -> Sequence[Job]:
@@ -102,14 +112,16 @@ def open_expired_erasure(document_id: UUID, until: datetime, *, why: str, now: d
             .exists()
         ):
             return False
-        _delete(document_id, initiator="retention", why=why, now=now)
+        _delete(document_id, initiator="retention", why=why, now=now, is_routine=True)
         return True
 
 
-def _delete(document_id: UUID, *, initiator: str, why: str, now: datetime) -> None:
+def _delete(document_id: UUID, *, initiator: str, why: str, now: datetime, is_routine: bool) -> None:
     _blank(document_id, now)
     # Not due yet: the caller enqueues the erasure or runs it, and concurrent runs would misreport files as absent.
-    Erasure.create(document=document_id, asked_at=now, asked_by=initiator, why=why, due_at=now + FIRST_RETRY)
+    Erasure.create(
+        document=document_id, asked_at=now, asked_by=initiator, why=why, is_routine=is_routine, due_at=now + FIRST_RETRY
+    )
 
 
 def _blank(document_id: UUID, now: datetime) -> None:
@@ -152,6 +164,12 @@ def count_due(until: datetime, limit: int) -> int:
     query = Erasure.select(Erasure.document).where(Erasure.due_at <= until).limit(limit)
     with reading():
         return int(query.count())
+
+
+def has_pending_removals() -> bool:
+    """True if an erasure needs more than a rewrite of the database file."""
+    with reading():
+        return bool(Erasure.select().where(Erasure.due_at.is_null(False), Erasure.awaited_rewrite.is_null()).exists())
 
 
 def get_erasure(document_id: UUID) -> Erasure | None:
@@ -274,16 +292,38 @@ def blank_deliveries(document_id: UUID) -> bool:
         return True
 
 
-def purge_database(document_id: UUID, now: datetime) -> Delay | None:
-    """Remove the remains of a document from SQLite's files, or say when to try again. Its attempts must be settled."""
+def purge_database(document_id: UUID, now: datetime) -> bool:
+    """Remove the remains of a document from SQLite's files. Return False if the erasure must run again for that."""
     if not needs_purging():
-        return None
+        return True
     with transaction():
-        for job in Job.select(Job.options, Job.message, Job.warnings).where(Job.document == document_id):
-            if job.options or job.warnings or job.message != DELETED_MESSAGE:
-                request_purge(document_id)
+        if _depends_on_provider(document_id):
+            postpone_erasure(document_id, now, why=MORE_DATA_ARRIVED)
+            return False
+        erasure = Erasure.get(Erasure.document == document_id)
+        rewrite = erasure.awaited_rewrite
+        if rewrite is None or _has_remaining_texts(document_id):
+            rewrite = next_rewrite()
+            Erasure.update(awaited_rewrite=rewrite).where(Erasure.document == document_id).execute()
         _blank_remaining(document_id)
-    return purge(document_id, now)
+    delay = purge(rewrite, now, is_routine=erasure.is_routine)
+    if delay is None:
+        return True
+    with transaction():
+        # An erasure that was reopened or expedited meanwhile keeps its earlier time.
+        current = Erasure.get(Erasure.document == document_id)
+        if (current.awaited_rewrite, current.is_routine) == (rewrite, erasure.is_routine):
+            postpone_erasure(document_id, delay.until, why=delay.why)
+    return False
+
+
+def _depends_on_provider(document_id: UUID) -> bool:
+    return bool(remaining_at_provider(document_id)) or has_unsettled_attempts(document_id)
+
+
+def _has_remaining_texts(document_id: UUID) -> bool:
+    jobs = list(Job.select(Job.options, Job.message, Job.warnings).where(Job.document == document_id))
+    return any(job.options or job.warnings or job.message != DELETED_MESSAGE for job in jobs)
 
 
 def _blank_remaining(document_id: UUID) -> None:
@@ -300,13 +340,28 @@ def finish_erasure(document_id: UUID, now: datetime) -> bool:
             # Lock the jobs first, as callers of `reopen_erasure` do, to avoid a deadlock.
             list(Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.job_id).for_update())
             Erasure.select().where(Erasure.document == document_id).for_update().get()
-        if remaining_at_provider(document_id) or has_unsettled_attempts(document_id):
+        if _depends_on_provider(document_id):
             return False
         _blank_remaining(document_id)
         Erasure.update(finished_at=now, due_at=None, last_error=None).where(
             Erasure.document == document_id, Erasure.due_at.is_null(False)
         ).execute()
         return True
+
+
+def finish_erasures_sharing_rewrite(document_id: UUID, now: datetime) -> Sequence[Erasure]:
+    """Finish and return the routine erasures that waited only for the rewrite that this document has just had.
+
+    They can be half a day's documents, whose messages would otherwise all reach the workers at once.
+    """
+    if not needs_purging():
+        return []
+    with transaction():
+        rewrite = Erasure.get(Erasure.document == document_id).awaited_rewrite
+        query = Erasure.update(finished_at=now, due_at=None, last_error=None).where(
+            Erasure.due_at.is_null(False), Erasure.is_routine, Erasure.awaited_rewrite <= rewrite
+        )
+        return list(query.returning(Erasure.document, Erasure.why).execute())
 
 
 def postpone_erasure(document_id: UUID, due_at: datetime, *, why: str) -> None:
@@ -319,4 +374,6 @@ def postpone_erasure(document_id: UUID, due_at: datetime, *, why: str) -> None:
 def reopen_erasure(document_id: UUID, now: datetime) -> None:
     """Make an erasure due again, for example after a late upload response. Does nothing for an undeleted document."""
     with transaction():
-        Erasure.update(due_at=now, finished_at=None).where(Erasure.document == document_id).execute()
+        Erasure.update(due_at=now, finished_at=None, awaited_rewrite=None).where(
+            Erasure.document == document_id
+        ).execute()

@@ -11,14 +11,17 @@ from uuid import UUID
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound
 from domain.reach import Reach
-from models.db.database import reading, transaction
-from models.db.purge import is_purge_pending, purge, request_purge
+from models.admin.runtime_settings import find_setting, put_setting
+from models.db.database import reading, server_now, transaction
+from models.service_tables import Setting
+from models.storage.purge import needs_purging, next_rewrite, purge
 from models.storage.usage import enforce_quota
 from models.tables import UploadFile
 
 SORT_KEYS: Final = ("created_at", "name", "id")
-_PURGE_KEY: Final = UUID(int=0)
-"""One purge covers all deleted files."""
+_REQUESTED_REWRITE: Final = "rewrite_for_deleted_files"
+_ROUTINE_REWRITE: Final = "rewrite_for_expired_files"
+"""These settings hold the number of the rewrite that the files' names wait for."""
 
 
 @dataclass(frozen=True)
@@ -48,17 +51,32 @@ def get_file(file_id: UUID | None, reach: Reach) -> UploadFile:
     return found
 
 
-def delete_file(file: UploadFile) -> None:
+def delete_file(file: UploadFile, *, has_expired: bool = False) -> None:
     """Delete a file's row. The caller deletes its content; documents created from it have their own copies."""
     with transaction():
         UploadFile.delete().where(UploadFile.file_id == file.file_id).execute()
-        request_purge(_PURGE_KEY)
+        if needs_purging():
+            name = _ROUTINE_REWRITE if has_expired else _REQUESTED_REWRITE
+            put_setting(name, next_rewrite(), "parsegate", server_now())
 
 
 def purge_deleted(now: datetime) -> None:
     """Remove the names of deleted files from SQLite's files. If that must wait, a later call does it."""
-    if is_purge_pending(_PURGE_KEY):
-        purge(_PURGE_KEY, now)
+    if needs_purging():
+        _purge_names(_REQUESTED_REWRITE, now, is_routine=False)
+        _purge_names(_ROUTINE_REWRITE, now, is_routine=True)
+
+
+def _purge_names(setting: str, now: datetime, *, is_routine: bool) -> None:
+    with reading():
+        awaited = find_setting(setting)
+    if awaited is None:
+        return
+    delay = purge(awaited.value, now, is_routine=is_routine)
+    if delay is None:
+        with transaction():
+            # A file that was deleted meanwhile has stored a higher number.
+            Setting.delete().where(Setting.name == setting, Setting.value == awaited.value).execute()
 
 
 def find_past_expiry(now: datetime, limit: int) -> Sequence[UploadFile]:

@@ -21,8 +21,9 @@ from models.admin.tokens import find_bearer
 from models.db.database import reading, server_now
 from models.db.startup import store_url
 from models.jobs.local_only import IDS_PER_QUERY, is_local_only
+from models.storage.erasures import has_pending_removals
 from models.storage.store import Store
-from models.tables import Attempt, Document, Erasure, Job
+from models.tables import Attempt, Document, Job
 from parsegate.cli.parse import records
 from parsegate.runtime.data_folder import read_line
 from parsegate.runtime.local_work import describe_leaving_work
@@ -52,7 +53,7 @@ class OwnServer:
             return bool(
                 Job.select().where(Job.state.not_in(list(FINAL)), is_not_local).exists()
                 or Attempt.select().where(Attempt.due_at.is_null(False), Attempt.base_url.is_null(False)).exists()
-                or Erasure.select().where(Erasure.due_at.is_null(False)).exists()
+                or has_pending_removals()
             )
 
     def start_work(self) -> None:

@@ -13,6 +13,7 @@ from actors.scheduler.loop import sweep
 from actors.scheduler.retention import apply_retention, run_cleanup
 from actors.steps.erase import erase_document
 from models.db.database import database, transaction
+from models.db.engines import EmbeddedDatabase
 from models.jobs.records import accept_submission
 from models.storage import erasures
 from models.tables import Document, Job
@@ -146,3 +147,88 @@ def test_deletion_stays_open_if_the_database_cannot_be_rewritten(world):
     run_after(world, minutes=1)
     assert is_finished(job)
     assert files_with("secret-", world.folder) == []
+
+
+def make_large():
+    database.execute_sql("CREATE TABLE ballast AS SELECT zeroblob(8000000)")
+
+
+def expire_one_an_hour(world, count):
+    """Let retention delete documents from a large database. Return their jobs, and the number of rewrites."""
+    jobs = []
+    for _ in range(count):
+        jobs.append(world.run_until(world.submit_sample(**PRIVATE)))
+        world.ahead += timedelta(hours=1)
+    make_large()
+    before = schema_version()
+    world.ahead += timedelta(days=3, hours=-count, minutes=-30)
+    for _ in jobs:
+        run_after(world, hours=1)
+        apply_retention(world.services)
+        world.drain()
+    return jobs, schema_version() - before
+
+
+def test_retention_in_a_large_database_waits_only_with_the_rewrite(world):
+    jobs, rewrites = expire_one_an_hour(world, 3)
+    assert (rewrites, [is_finished(job) for job in jobs]) == (1, [True, False, False])
+    for job in jobs:
+        assert not world.services.store.exists(job.document.raw_path)
+        assert erasures.remaining_at_provider(job.document_id) == []
+    assert {document.filename for document in Document.select()} == {"deleted"}
+    assert not erasures.has_pending_removals()
+
+
+def test_expired_documents_share_a_rewrite_after_twelve_hours_despite_restarts(world):
+    jobs, _ = expire_one_an_hour(world, 3)
+    before = schema_version()
+    rewrites = []
+    for hours in (9, 2):
+        database.close()
+        database.initialize(EmbeddedDatabase(database.database))
+        world.ahead += timedelta(hours=hours)
+        erase_document(world.services, jobs[1].document_id)
+        rewrites.append(schema_version() - before)
+    assert rewrites == [0, 1]
+    assert all(map(is_finished, jobs))
+    assert files_with("secret-", world.folder) == []
+
+
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_requested_deletion_does_not_wait_for_the_rewrite_of_retention(world, has_expired):
+    jobs, _ = expire_one_an_hour(world, 3)
+    job = jobs[-1] if has_expired else world.run_until(world.submit_sample(**PRIVATE))
+    delete(world, job)
+    assert all(map(is_finished, [job, *jobs]))
+    assert files_with("secret-", world.folder) == []
+
+
+def test_rewrite_does_not_finish_an_erasure_that_was_reopened(world):
+    (_, reopened, other), _ = expire_one_an_hour(world, 3)
+    erasures.reopen_erasure(reopened.document_id, world.now())
+    delete(world, other)
+    assert not is_finished(reopened)
+    assert erasures.has_pending_removals()
+
+
+def test_expired_uploads_share_rewrites_but_a_deleted_one_does_not_wait(simulator, tmp_path):
+    with site_of(simulator, tmp_path, PARSEGATE_RETENTION_DAYS="3") as site:
+
+        def upload():
+            return site.sdk.files.create(file=("secret-name.txt", b"Some text."), purpose="parse")
+
+        def rewrites_after(**delay):
+            before = schema_version()
+            site.world.ahead += timedelta(**delay)
+            run_cleanup(site.world.services, Mock(is_set=Mock(side_effect=[False, True])))
+            return schema_version() - before
+
+        make_large()
+        for _ in range(2):
+            upload()
+            site.world.ahead += timedelta(hours=1)
+        assert [rewrites_after(hours=hours) for hours in (70.5, 1, 12, 12)] == [1, 0, 1, 0]
+        for _ in range(2):
+            site.sdk.files.delete(upload().id)
+            assert rewrites_after(minutes=1) == 1
+        assert files_with("secret-", tmp_path) == []
