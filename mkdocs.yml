@@ -48,6 +48,7 @@ nav:
       - operate.md
       - recover.md
       - upgrade.md
+      - move-to-postgresql.md
       - security.md
   - Look-up:
       - settings.md

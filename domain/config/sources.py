@@ -19,6 +19,8 @@ IGNORED_PREFIXES: Final = ("PARSEGATE_DEBUG", "PARSEGATE_PORT", "PARSEGATE_TEST_
 """Variables that are read elsewhere: by the command line, docker-compose.yml and the tests."""
 MAX_SHOWN_CHARS: Final = 60
 
+DATABASE_FILE: Final = "parsegate.db"
+STORE_FOLDER: Final = "store"
 SECRET_KEY_FILE: Final = "secret-key"
 TOKEN_FILE: Final = "admin-token"
 URL_FILE: Final = "url"

@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 
 from domain.backoff import backoff_s
 from domain.config.servers import display_address
+from domain.config.sources import DATABASE_FILE, STORE_FOLDER
 from domain.config.trial_locations import trial_store_url
 from domain.errors import BadSetting, Misconfigured, StoreRefused, StoreUnavailable
 from domain.money.amounts import ZERO, from_usd
@@ -34,14 +35,14 @@ def store_url(settings: Settings) -> str:
 
 def configured_store_url(settings: Settings) -> str:
     """Return the file store's location, by default a folder in the data directory."""
-    return settings.results_url or str(settings.data_dir.absolute() / "store")
+    return settings.results_url or str(settings.data_dir.absolute() / STORE_FOLDER)
 
 
 def database_url(settings: Settings) -> str:
     """Return the database's URL, by default SQLite in the data directory."""
     if settings.database_url is not None:
         return settings.database_url.get_secret_value()
-    return f"sqlite:///{settings.data_dir.absolute() / 'parsegate.db'}"
+    return f"sqlite:///{settings.data_dir.absolute() / DATABASE_FILE}"
 
 
 _HINTS: Final = {

@@ -21,6 +21,7 @@ from peewee import DatabaseError, OperationalError, ProgrammingError
 from domain.clock import format_utc
 from domain.errors import WrongSchema
 from models.db.database import database, is_postgres, reading, transaction
+from models.db.moved import MOVED_NUMBER, read_moved_mark
 from models.db.schemas import check_search_path
 
 _LOCK: Final = 0x70617273
@@ -130,6 +131,8 @@ def check_schema() -> None:
 
 
 def _too_new(current: int) -> str:
+    if current == MOVED_NUMBER and not is_postgres() and (mark := read_moved_mark()) is not None:
+        return mark.describe()
     return f"The database has schema version {current}, but Parsegate supports up to {newest()}. Upgrade Parsegate."
 
 

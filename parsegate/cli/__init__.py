@@ -71,7 +71,7 @@ COMMAND_GROUPS: Final = {
         "gateway": LazyCommand("commands.run", "gateway", "Run only the HTTP gateway."),
         "worker": LazyCommand("commands.run", "worker", "Run only workers."),
         "clock": LazyCommand("commands.run", "clock", "Run only the scheduler."),
-        "db": LazyCommand("commands.operate", "db", "Migrate the database, or mark it as restored."),
+        "db": LazyCommand("commands.operate", "db", "Migrate or import a database, or mark it as restored."),
         "secrets": LazyCommand("commands.secrets", "secrets", "Show signing secrets and rotate the secret key."),
         "completion": LazyCommand("commands.completion", "completion", "Print a shell completion script."),
     },

@@ -32,6 +32,7 @@ from models.db.database import (
     server_version,
 )
 from models.db.startup import check_startup_settings, database_url, store_url
+from models.importing.startup import check_import_finished, describe_unimported_data
 from models.migrations import check_schema
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.recovery.checkpoint import read_restored
@@ -89,6 +90,8 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         "database", lambda: _check_database(settings), "start the database, or check PARSEGATE_DATABASE_URL"
     )
     yield reachable
+    if (unimported := describe_unimported_data(settings)) is not None:
+        yield Finding("SQLite data", True, *unimported, is_warning=True)
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
     if reachable.ok:
         yield from _check_connection()
@@ -265,6 +268,7 @@ def _check_database(settings: Settings) -> str:
     except (peewee.DatabaseError, psycopg.ProgrammingError) as error:
         message = " ".join(str(error).split())
         raise BadSetting(f"Cannot use the database in PARSEGATE_DATABASE_URL: {message}") from None
+    check_import_finished()
     version = server_version()
     if is_postgres() and int(version.partition(".")[0]) < MIN_POSTGRESQL_VERSION:
         raise BadSetting(f"PostgreSQL {version} is not supported. Upgrade to {MIN_POSTGRESQL_VERSION} or newer.")

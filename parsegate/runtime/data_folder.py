@@ -13,7 +13,7 @@ from typing import Final, TextIO
 
 from pydantic import SecretStr
 
-from domain.config.sources import LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE
+from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRET_KEY_FILE, STORE_FOLDER
 from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
@@ -22,16 +22,15 @@ USERS_LOCK_FILE: Final = "parse-lock"
 """Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
 OFFLINE_MARK: Final = " (for --mode local only)"
 """Follows the URL in the lock file if the server was started without the API key, for a local run."""
-_DATABASE_FILE: Final = "parsegate.db"
-_DATABASE_FILES: Final = (_DATABASE_FILE, trial_file(Path(_DATABASE_FILE)).name)
-_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, SIMULATED_SINCE_FILE, "store")
+_DATABASE_FILES: Final = (DATABASE_FILE, trial_file(Path(DATABASE_FILE)).name)
+_INTERNAL_NAMES: Final = (*PRIVATE_FILES, USERS_LOCK_FILE, SIMULATED_SINCE_FILE, STORE_FOLDER)
 
 
 def is_internal(path: Path, data_dir: Path) -> bool:
     """Whether an absolute path is, or is below, something that Parsegate keeps in this or another data directory."""
     return any(
         (part.name in _INTERNAL_NAMES or part.name.startswith(_DATABASE_FILES))
-        and (part.parent == data_dir or os.path.exists(part.parent / _DATABASE_FILE))
+        and (part.parent == data_dir or os.path.exists(part.parent / DATABASE_FILE))
         for part in (path, *path.parents)
     )
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import datetime
 from decimal import Decimal
+from pathlib import Path
 from typing import Any, Final
 
 import click
@@ -21,6 +22,7 @@ from models.admin.audit_log import OPERATOR
 from models.admin.tokens import TokenScope, create_token, list_tokens, revoke_token
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.db.startup import database_url
+from models.importing.startup import warn_of_unimported_data
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
@@ -227,7 +229,7 @@ def revoke(name: str) -> None:
 
 @click.group()
 def db() -> None:
-    """Migrate the database, or mark it as restored from a backup.
+    """Migrate the database, move it to PostgreSQL, or mark it as restored from a backup.
 
     Example: parsegate db migrate
     """
@@ -249,6 +251,24 @@ def migrate_schema(new_installation: bool) -> None:
     applied = migrate(new_installation=new_installation)
     close_connection()
     click.echo("\n".join(f"Applied {name}" for name in applied) if applied else "The schema is up to date.")
+    warn_of_unimported_data(settings)
+
+
+@db.command("import")
+@click.argument("data_dir", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.option("--yes", is_flag=True, help="Skip the confirmation.")
+def import_data(data_dir: Path, yes: bool) -> None:
+    """Move a stopped SQLite installation to PostgreSQL.
+
+    Run this with the new installation's settings. It copies the live data of DATA_DIR into PARSEGATE_DATABASE_URL,
+    which must have no jobs, and the files if the store is another one. DATA_DIR then refuses to start on SQLite.
+    If the import is interrupted, run it again.
+
+    Example: parsegate db import parsegate-data
+    """
+    from parsegate.cli.commands.db_import import run_import
+
+    run_import(data_dir, is_confirmed=yes)
 
 
 @db.command("restored")

@@ -1,0 +1,51 @@
+"""What a process on PostgreSQL must know about imports before it starts."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import suppress
+
+from domain.errors import BadSetting, ParsegateError
+from domain.settings import Settings
+from models.db.moved import read_moved_mark
+from models.db.startup import database_url
+from models.importing.source import Source
+from models.importing.target import read_claim
+from models.tables import Job
+from models.trial.marker import DataSet
+
+
+def check_import_finished() -> None:
+    """Raise `BadSetting` if the open database still waits for its data. Its empty ledger would pay for pages again."""
+    claim = read_claim()
+    if claim is not None and not claim.is_complete:
+        raise BadSetting(claim.describe_unfinished())
+
+
+def describe_unimported_data(settings: Settings) -> tuple[str, str] | None:
+    """Return a warning and its fix if the database is PostgreSQL, and the data folder has live jobs in SQLite."""
+    source = Source(settings.data_dir)
+    if database_url(settings).startswith("sqlite:") or not _has_live_jobs(source):
+        return None
+    return (
+        f"{source.file} has live SQLite data that was not imported into PostgreSQL, "
+        "so its results are not reused, and its spending and tokens do not count",
+        f"stop Parsegate and run 'parsegate db import {source.folder}', or move that file away if it is obsolete",
+    )
+
+
+def warn_of_unimported_data(settings: Settings) -> None:
+    """Print `describe_unimported_data` on standard error."""
+    if (found := describe_unimported_data(settings)) is not None:
+        problem, fix = found
+        print(f"warning: {problem}. To fix it, {fix}.", file=sys.stderr, flush=True)
+
+
+def _has_live_jobs(source: Source) -> bool:
+    if not os.path.isfile(source.file):
+        return False
+    # A file that this process does not use must not keep it from starting.
+    with suppress(ParsegateError), source.opened():
+        return source.holds() is DataSet.LIVE and read_moved_mark() is None and Job.select().exists()
+    return False

@@ -1,0 +1,1 @@
+"""Moves an SQLite installation to PostgreSQL: `plan` checks, and `move` acts."""

@@ -1,0 +1,83 @@
+"""Carries out an import, in an order that never lets both installations pay.
+
+The source can start until it is marked, and the target has no data until it commits. The mark comes first, so a kill
+between the two leaves neither able to start. The claim then lets the same command finish, in this target only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, suppress
+from dataclasses import dataclass, replace
+from uuid import uuid4
+
+from domain.errors import ParsegateError
+from models.db.moved import MovedMark, read_moved_mark, write_moved_mark
+from models.importing import target
+from models.importing.files import copy_files
+from models.importing.rows import RowCopy
+from models.importing.target import Claim
+from models.migrations import migrate
+from parsegate.runtime.db_import.keys import copy_secrets
+from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped
+
+ShowProgress = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
+"""Takes a step's name and total, and yields the function that advances it."""
+
+
+@dataclass(frozen=True)
+class Moved:
+    """The outcome of an import. For `repaired`, see `RowCopy`."""
+
+    rows: int
+    repaired: Mapping[str, int]
+
+
+def move(plan: Plan, show_progress: ShowProgress) -> Moved:
+    """Move the installation. Call it inside `planned_import`."""
+    plan.store.check()
+    migrate()
+    instance = plan.source.upgrade(plan.settings)
+    claim = _claim_target(plan, instance)
+    try:
+        # A process may have started while the operator read the preview. Now the claim keeps new ones out.
+        check_target_is_stopped(plan.source, plan.settings)
+        file_count, _ = plan.files.measure()
+        if file_count:
+            with show_progress("Copying files", file_count) as advance:
+                copy_files(plan.files, plan.store, advance)
+        return _move_rows(plan, claim, show_progress)
+    except BaseException:
+        with suppress(ParsegateError):
+            _release_unless_marked(plan, claim)
+        raise
+
+
+def _claim_target(plan: Plan, instance: str) -> Claim:
+    with target.importing():
+        claim = check_target(instance, plan.mark) or Claim(uuid4().hex, instance, str(plan.source.folder))
+        target.write_claim(claim)
+    return claim
+
+
+def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
+    with plan.source.frozen() as old, target.importing() as new:
+        # A copy of the same folder may have been imported meanwhile.
+        check_target(claim.instance, mark=None)
+        rows = RowCopy(old, new)
+        count = rows.count()
+        with show_progress("Copying rows", count) as advance:
+            rows.copy(advance)
+        rows.compare()
+        copy_secrets(plan.source.folder, plan.settings)
+        target.write_claim(replace(claim, is_complete=True))
+        write_moved_mark(old, MovedMark(claim.import_id, plan.address))
+        old.commit()
+    return Moved(count, rows.repaired)
+
+
+def _release_unless_marked(plan: Plan, claim: Claim) -> None:
+    with plan.source.opened():
+        mark = read_moved_mark()
+    if mark is None:
+        target.release_claim(claim)
