@@ -51,6 +51,8 @@ PAGES_KEY: Final = "parsegate_pages"
 MAX_TAG_CHARS: Final = 64
 """The provider's limit for a value is not documented."""
 WEBHOOK_EVENTS: Final = ("parse.success", "parse.error", "parse.partial_success", "parse.cancelled")
+MAX_IDS_PER_LISTING: Final = 40
+"""The provider documents no limit. So many keep the query under 2 KiB, above which some firewalls refuse it."""
 MAX_DELETE_ROUNDS: Final = 20
 MAX_FAILURE_CHARS: Final = 290
 _NOT_SUPPORTED: Final = {HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.UNPROCESSABLE_ENTITY}
@@ -138,6 +140,15 @@ class LlamaParseProvider:
         fetch_page = partial(self._list, created_on_or_after=since, created_on_or_before=until)
         return map(to_provider_job, follow_pages(fetch_page))
 
+    def iter_jobs_by_id(self, job_ids: Sequence[str]) -> Iterator[ProviderJob]:
+        missing = set(job_ids)
+        for start in range(0, len(job_ids), MAX_IDS_PER_LISTING):
+            batch = job_ids[start : start + MAX_IDS_PER_LISTING]
+            for job in follow_pages(partial(self._list_by_id, batch)):
+                if job.id in missing:
+                    missing.remove(job.id)
+                    yield to_provider_job(job)
+
     def time_since_progress(self, job: ProviderJob, now: datetime) -> timedelta | None:
         page = self._list(status=JobStatus.RUNNING, created_on_or_before=job.created_at)
         times = [row.updated_at for row in page.items if row.status is JobStatus.RUNNING and row.updated_at is not None]
@@ -187,6 +198,13 @@ class LlamaParseProvider:
     def _list(self, **filters: Any) -> JobPage:
         with self._gate(EndpointGroup.READ, True):
             return self.client.list_jobs(**filters)
+
+    def _list_by_id(self, job_ids: Sequence[str], page_token: str | None) -> JobPage:
+        page = self._list(job_ids=job_ids, page_token=page_token)
+        if any(job.id not in job_ids for job in page.items):
+            # The server ignores the filter, so the further pages would hold the whole project.
+            return page.model_copy(update={"next_page_token": None})
+        return page
 
     def _delete(self, delete: Callable[[str], object], resource_id: str) -> bool:
         try:

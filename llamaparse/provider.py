@@ -233,6 +233,9 @@ class Provider(Protocol):
     def iter_jobs(self, since: datetime, until: datetime | None = None) -> Iterator[ProviderJob]:
         """Yield the project's jobs created in this period, inclusive. It raises instead of ending early."""
 
+    def iter_jobs_by_id(self, job_ids: Sequence[str]) -> Iterator[ProviderJob]:
+        """Yield those of these jobs that the provider lists, each once. A job that is omitted may still exist."""
+
     def time_since_progress(self, job: ProviderJob, now: datetime) -> timedelta | None:
         """How long ago a running job that is ahead of `job` in the provider's queue last made progress."""
 

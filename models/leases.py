@@ -12,7 +12,7 @@ from peewee import SQL
 
 from domain.clock import Clock
 from models.db.compiled_queries import Prepared, PreparedUpdate
-from models.db.database import writing
+from models.db.database import reading, writing
 from models.service_tables import Setting
 
 _T = TypeVar("_T")
@@ -37,6 +37,12 @@ class Lease:
         with writing():
             return bool(_ACQUIRE.run(self.name, now, now - self.duration, now + self.duration))
 
+    def is_held(self, now: datetime) -> bool:
+        """True if `acquire` would fail."""
+        is_current = (Setting.changed_at > now - self.duration) & (Setting.changed_at <= now + self.duration)
+        with reading():
+            return bool(Setting.select().where(Setting.name == self.name, is_current).exists())
+
     def renew(self, now: datetime) -> None:
         """Restart the lease's duration."""
         with writing():
@@ -56,6 +62,10 @@ ADMISSION_ENQUEUED: Final = Lease("waiting_nudged")
 """Held while a `check_waiting` message is in its queue."""
 RECONCILE_ENQUEUED: Final = Lease("asking_nudged")
 """Held while a `reconcile` message is in its queue."""
+LIST_FAILED: Final = Lease("list_failed")
+"""Taken when the provider's job list fails. Until it expires, jobs are polled one by one."""
+SCAN_REQUESTED: Final = Lease("scan_requested")
+"""Held from the scheduler's request for an orphan scan until a worker starts it."""
 ORPHAN_SCAN: Final = Lease("round_claimed")
 """Held while the provider's job list is compared with the database."""
 SHARED_SEARCH: Final = Lease("list_claimed")

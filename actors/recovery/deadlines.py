@@ -12,7 +12,15 @@ from typing import Final
 from actors.context import Context, log
 from actors.results.settlement import provider_for
 from domain.errors import Misconfigured, ProviderBusy, ProviderRejected, Transient
-from domain.job.polling import aligned_poll_at, deadline_of, next_poll_at, poll_delay_s, tries_at
+from domain.job.polling import (
+    MIN_DELAY_S,
+    aligned_poll_at,
+    deadline_of,
+    next_poll_at,
+    poll_delay_s,
+    scarce_poll_at,
+    tries_at,
+)
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
 from llamaparse.provider import JobStatus, ProviderJob
@@ -51,7 +59,10 @@ def schedule_poll(
     settings, now = context.settings, context.clock()
     awaits_result_by_poll = settings.public_url is None and message is None and due_at is None
     backoff_s = poll_delay_s(settings, attempt, job.tries + 1)
-    if awaits_result_by_poll and backoff_s > (delay_s := context.max_poll_delay_s()):
+    if awaits_result_by_poll and settings.hourly_limit:
+        poll_at = scarce_poll_at(settings, now, attempt, context.max_poll_delay_s())
+        records.postpone_with_tries(job, poll_at, tries_at(max(MIN_DELAY_S, (poll_at - now).total_seconds())))
+    elif awaits_result_by_poll and backoff_s > (delay_s := context.max_poll_delay_s()):
         # `tries` stops growing too, or a single failed poll of a long job would be retried after minutes.
         records.postpone_with_tries(job, aligned_poll_at(settings, now, attempt, delay_s), tries_at(delay_s))
     else:

@@ -1,61 +1,72 @@
-"""Check many due jobs with one search of the provider's job list, and scan the same list for orphans."""
+"""Checks all due jobs together: polls the known ones, and searches the list for those in doubt and for orphans."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, timedelta
 from typing import Final
 
 from actors.context import Context, log
 from actors.crashes import attribute_errors_to
-from actors.recovery.deadlines import is_overdue, schedule_poll, start_timeout
+from actors.recovery.batch_poll import poll_batch
+from actors.recovery.deadlines import is_overdue
 from actors.recovery.in_doubt import bind_provider_job, handle_list_failure, handle_missing, postpone
 from actors.recovery.orphans import handle_orphans, select_orphans
-from actors.recovery.search import (
-    Search,
-    has_same_key,
-    is_in_doubt,
-    is_same_project,
-    next_shared_retry,
-    search_lease,
-    search_start,
-)
-from domain.errors import InvalidResponse, Misconfigured, ParsegateError, ProviderRejected, Transient
+from actors.recovery.search import Search, has_same_key, is_in_doubt, is_same_project, next_shared_retry, search_lease
+from domain.errors import Misconfigured, ProviderRejected, Transient
 from domain.job.states import AttemptState, JobState, Provenance
 from llamaparse.provider import Provider, ProviderJob
-from models.jobs.attempts import count_sent_since, last_sent_before
+from models.jobs.attempts import last_sent_before
 from models.jobs.schedule import claim_polls
 from models.jobs.snapshot import get_snapshot
-from models.leases import LEASE, ORPHAN_SCAN, RECONCILE_ENQUEUED, SHARED_SEARCH
+from models.leases import LEASE, ORPHAN_SCAN, RECONCILE_ENQUEUED, SCAN_REQUESTED, SHARED_SEARCH
+from models.ratelimit.waiters import RATE_LIMITED
 from models.recovery.checkpoint import Scan, finish_scan, next_scan
 from models.tables import Attempt, Job
 
 MAX_JOBS_PER_LISTING: Final = 1000
-MIN_PAGE_SIZE: Final = 20
-"""Rows per page of the provider's list, at least. Used to weigh a listing against polling each job."""
 
 
 def reconcile(context: Context) -> None:
-    """List the provider's jobs once, for all due jobs and for orphans. Idempotent."""
+    """Check all due jobs, and scan for orphans if that is due. Idempotent."""
     began, provider = context.clock(), context.provider
-    RECONCILE_ENQUEUED.release()
-    wanted = _claim_due(context, began)
+    try:
+        claimed = _claim_due(context, began)
+    finally:
+        # Not earlier, or the scheduler would send a second message for the same jobs.
+        RECONCILE_ENQUEUED.release()
     if provider is None:
         return
-    scan = next_scan(began, timedelta(seconds=context.settings.doubt_seconds))
-    if scan is not None and not (scan.at <= began and ORPHAN_SCAN.acquire(context.clock())):
-        scan = None
-    in_doubt = list(filter(is_in_doubt, wanted))
+    sent = [attempt for attempt in claimed if not is_in_doubt(attempt)]
+    in_doubt = [attempt for attempt in claimed if is_in_doubt(attempt)]
+    poll_batch(context, provider, sent)
+    if len(in_doubt) == 1:
+        _enqueue_single_check(context, in_doubt.pop().job)
+    scan = _claim_scan(context, began, has_polled=bool(sent))
     with search_lease(context, SHARED_SEARCH, in_doubt) as renew_lease:
         if renew_lease is None:
             due_at = next_shared_retry(context.clock(), waiting=len(in_doubt))
             for attempt in in_doubt:
                 postpone(attempt, due_at)
-            wanted = _share_or_enqueue(context, [attempt for attempt in wanted if not is_in_doubt(attempt)])
-        if wanted or scan is not None:
-            _run(context, Search(context, provider, wanted, scan), scan, began, renew_lease)
+            in_doubt = []
+        if in_doubt or scan is not None:
+            _run(context, Search(context, provider, in_doubt, scan), scan, began, renew_lease)
     if scan is not None:
         ORPHAN_SCAN.release()
+
+
+def _claim_scan(context: Context, now: datetime, *, has_polled: bool) -> Scan | None:
+    """Return the scan for orphans if it is due and no other worker runs it."""
+    scan = next_scan(now, timedelta(seconds=context.settings.doubt_seconds))
+    if scan is None or scan.at > now:
+        return None
+    # A scan reads other programs' jobs too, and one that fails stays due. So polls alone do not start it.
+    if has_polled and not SCAN_REQUESTED.is_held(now):
+        return None
+    if not ORPHAN_SCAN.acquire(context.clock()):
+        return None
+    SCAN_REQUESTED.release()
+    return scan
 
 
 def _claim_due(context: Context, now: datetime) -> list[Attempt]:
@@ -67,7 +78,7 @@ def _claim_due(context: Context, now: datetime) -> list[Attempt]:
             shared.append(attempt)
         else:
             _enqueue_single_check(context, snapshot.job)
-    return _share_or_enqueue(context, shared)
+    return shared
 
 
 def _can_share(context: Context, provider: Provider, attempt: Attempt) -> bool:
@@ -75,25 +86,11 @@ def _can_share(context: Context, provider: Provider, attempt: Attempt) -> bool:
     if attempt.provenance != Provenance.REAL or attempt.submitted_at is None or attempt.base_url != provider.base_url:
         return False
     if attempt.state == AttemptState.SENT:
-        return not attempt.borrowed and not is_overdue(context, attempt)
+        # A job that has waited for a permit uses it. That call may be the probe that closes the circuit breaker.
+        awaits_permit = attempt.job.message_code == RATE_LIMITED
+        return not (awaits_permit or attempt.borrowed or is_overdue(context, attempt))
     # After a key change the list may be another project's, so reading it again would not help.
     return is_in_doubt(attempt) and has_same_key(provider, attempt)
-
-
-def _share_or_enqueue(context: Context, wanted: list[Attempt]) -> list[Attempt]:
-    """Return the attempts if a shared listing is worthwhile; otherwise enqueue a single check for each."""
-    if wanted and _is_listing_cheaper(wanted):
-        return wanted
-    for attempt in wanted:
-        _enqueue_single_check(context, attempt.job)
-    return []
-
-
-def _is_listing_cheaper(wanted: Sequence[Attempt]) -> bool:
-    """Compare one listing with single checks, which cost a listing per in-doubt attempt and a call per other."""
-    if sum(map(is_in_doubt, wanted)) > 1:
-        return True
-    return len(wanted) > 1 + count_sent_since(min(map(search_start, wanted))) / MIN_PAGE_SIZE
 
 
 def _enqueue_single_check(context: Context, job: Job) -> None:
@@ -120,10 +117,11 @@ def _run(
     except (Transient, Misconfigured, ProviderRejected) as error:
         log.warning("could not list the provider's jobs", asked=len(search.missing), error=str(error))
         for attempt in search.missing.values():
-            _handle_failure(context, attempt, error)
+            handle_list_failure(context, attempt, error)
         return
     for attempt in search.missing.values():
-        _handle_missing(context, search, attempt)
+        with attribute_errors_to(attempt.job_id):
+            handle_missing(context, search, attempt)
     all_cancelled = handle_orphans(context, orphans)
     if not same_project:
         log.error(
@@ -135,38 +133,16 @@ def _run(
 
 
 def _handle_matches(context: Context, listed: Iterable[tuple[Attempt | None, ProviderJob]]) -> Iterator[ProviderJob]:
-    """Act on the provider jobs of the wanted attempts, and yield the others."""
+    """Bind the provider jobs of the attempts in doubt, and yield the others."""
     for attempt, provider_job in listed:
         if attempt is None:
             yield provider_job
             continue
         job = attempt.job
         with attribute_errors_to(job.job_id):
-            if is_in_doubt(attempt):
-                bind_provider_job(context, job.job_id, attempt.attempt_id, provider_job)
+            bind_provider_job(context, job.job_id, attempt.attempt_id, provider_job)
             if provider_job.status.is_final:
                 context.enqueue("ingest_result", job_id=job.job_id)
-            elif attempt.state == AttemptState.SENT:
-                schedule_poll(context, job, start_timeout(context, job, attempt, provider_job.status), None)
-
-
-def _handle_missing(context: Context, search: Search, attempt: Attempt) -> None:
-    with attribute_errors_to(attempt.job_id):
-        if is_in_doubt(attempt):
-            handle_missing(context, search, attempt)
-        else:
-            context.enqueue("ingest_result", job_id=attempt.job_id)  # The list lags, so poll by id.
-
-
-def _handle_failure(context: Context, attempt: Attempt, error: ParsegateError) -> None:
-    if is_in_doubt(attempt):
-        handle_list_failure(context, attempt, error)
-    elif isinstance(error, InvalidResponse):
-        # Another job's row may be the unreadable one, every time, so poll this job by its id.
-        context.enqueue("ingest_result", job_id=attempt.job_id)
-    else:
-        due_at = context.retry_at(attempt.job.tries)
-        schedule_poll(context, attempt.job, attempt, f"Will poll again: {error}", due_at=due_at)
 
 
 def _covers_restore_gap(search: Search, restored_at: datetime) -> bool:

@@ -22,8 +22,6 @@ MAX_CREATE_CALL_S: Final = 150.0
 """Seconds after which an unanswered create request is in doubt. Longer than the client's own deadline."""
 LIST_MARGIN: Final = timedelta(hours=1)
 """Added to both ends of the searched period, for clock skew."""
-POLL_MARGIN: Final = timedelta(seconds=10)
-"""Replaces it at the start for a known provider job, which is polled by its id if the list lacks it."""
 ONE_DAY: Final = timedelta(days=1)
 LONG_LIST: Final = 200
 """Rows from which a search needs a lease."""
@@ -32,7 +30,7 @@ JOBS_PER_INTERVAL: Final = 50
 
 
 class Search:
-    """One search for the provider jobs of submitted attempts, and for everything that `scan` covers.
+    """One search for the provider jobs of attempts in doubt, and for everything that `scan` covers.
 
     Attributes:
         missing: the attempts that have not been found so far, by id.
@@ -74,7 +72,7 @@ class Search:
         yield from self._list(since, None if is_complete else likely_end)
 
         provable = set[UUID]()
-        for attempt in filter(is_in_doubt, wanted):
+        for attempt in wanted:
             if not is_same_project(self.provider, attempt):
                 self.in_other_project.add(attempt.attempt_id)
             elif is_absence_conclusive(self._context, attempt, self.began):
@@ -106,8 +104,7 @@ def search_start(attempt: Attempt) -> datetime:
     # Use the provider's clock unless it is ahead of ours, when the filter would hide the job. That clock was read at
     # the upload, which may be long ago.
     provider_time = max(attempt.provider_date or attempt.submitted_at, attempt.submitted_at - ONE_DAY)
-    margin = POLL_MARGIN if attempt.state == AttemptState.SENT else LIST_MARGIN
-    return min(provider_time, attempt.submitted_at) - margin
+    return min(provider_time, attempt.submitted_at) - LIST_MARGIN
 
 
 def _likely_end(context: Context, attempt: Attempt) -> datetime:

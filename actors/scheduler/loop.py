@@ -19,7 +19,7 @@ from domain.wire.messages import ActorName
 from models.jobs.idempotency import delete_expired_keys
 from models.jobs.queue import wake_deferred, wake_next
 from models.jobs.schedule import claim_due, has_due_polls, next_due, next_waiting_due, wake_all
-from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED
+from models.leases import ADMISSION_ENQUEUED, LEASE, RECONCILE_ENQUEUED, SCAN_REQUESTED
 from models.money.dollar_limits import apply_current_rate
 from models.recovery.checkpoint import next_scan
 from models.storage.usage import merge_changes
@@ -104,9 +104,13 @@ def schedule_reconciliation(context: Context) -> datetime | None:
     """Enqueue a reconciliation if one is due. Return when the next one is due, if that is known."""
     now = context.clock()
     upcoming = next_scan(now, timedelta(seconds=context.settings.doubt_seconds))
-    if upcoming is not None and now < upcoming.at:
+    if upcoming is None:
+        return None
+    if now < upcoming.at:
         return upcoming.at
-    if upcoming is not None and RECONCILE_ENQUEUED.acquire(now):
+    if not SCAN_REQUESTED.acquire(now):
+        SCAN_REQUESTED.renew(now)
+    if RECONCILE_ENQUEUED.acquire(now):
         _enqueue(context, "reconcile")
     return None
 

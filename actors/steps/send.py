@@ -332,7 +332,7 @@ def _record_created(
             provider_job_id=provider_job.id,
             project_id=provider_job.project_id,
             is_finished=provider_job.status.is_final,
-            poll_at=first_poll_at(context.settings, context.clock(), attempt),
+            poll_at=first_poll_at(context.settings, context.clock(), attempt, context.max_poll_delay_s),
         )
         if apply(context, snapshot, created):
             return

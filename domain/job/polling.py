@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from math import ceil, log2
 from typing import Final
@@ -16,6 +17,14 @@ SMALL_FOLDER_JOBS: Final = range(2, 6)
 """So few can finish within one minute of the free plan's 20 calls, unless polls use those up. A lone job has enough."""
 SMALL_FOLDER_DELAY_S: Final = 3.0
 """Their delay on every plan, because only a 429 reveals the free one. A result waits half as long on average."""
+MIN_SCARCE_INTERVAL_S: Final = 4.0
+"""Under a limit over all calls. Five jobs leave five of the free plan's 20 calls for polls, which then cover 16 s."""
+MAX_SCARCE_INTERVAL_S: Final = 256.0
+"""The last doubling within the five minutes that any backoff may reach."""
+SCARCE_INTERVAL_PER_AGE: Final = 2 / 3
+"""The interval grows up to this share of a job's age, so it doubles after 12 s, 24 s, 48 s and so on."""
+MIN_GAP_S: Final = 1.0
+"""A poll that follows the create call or another poll more closely is unlikely to find anything new."""
 FEW_JOBS: Final = 100
 """As many as the provider's largest plan runs at once. More would mostly wait in its queue."""
 MANY_JOBS: Final = 1200
@@ -49,11 +58,25 @@ def aligned_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, dela
     return _by_deadline(settings, now, attempt, poll_at)
 
 
-def first_poll_at(settings: Settings, now: datetime, attempt: AttemptRow) -> datetime:
-    """When to poll a new provider job. A limit over all calls makes later polls rare, so the first is not hurried."""
-    if settings.public_url is None and not settings.hourly_limit:
-        return aligned_poll_at(settings, now, attempt, MIN_DELAY_S)
-    return next_poll_at(settings, now, attempt, 0)
+def scarce_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_delay_s: float) -> datetime:
+    """When to poll without webhooks under a limit over all calls: at the next multiple of a growing interval.
+
+    Each interval divides the longer ones, so older jobs are due together with newer ones and share their listing.
+    """
+    age_s = (now - (attempt.submitted_at or now)).total_seconds()
+    by_age_s = max(MIN_SCARCE_INTERVAL_S, age_s * SCARCE_INTERVAL_PER_AGE)
+    interval_s = min(2.0 ** int(log2(by_age_s)), max_delay_s, MAX_SCARCE_INTERVAL_S)
+    poll_at = datetime.fromtimestamp(ceil((now.timestamp() + MIN_GAP_S) / interval_s) * interval_s, UTC)
+    return _by_deadline(settings, now, attempt, poll_at)
+
+
+def first_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_delay_s: Callable[[], float]) -> datetime:
+    """When to poll a new provider job. `max_delay_s` reads `max_poll_delay_s`, and is called only if that is needed."""
+    if settings.public_url is not None:
+        return next_poll_at(settings, now, attempt, 0)
+    if settings.hourly_limit:
+        return scarce_poll_at(settings, now, attempt, max_delay_s())
+    return aligned_poll_at(settings, now, attempt, MIN_DELAY_S)
 
 
 def _by_deadline(settings: Settings, now: datetime, attempt: AttemptRow, poll_at: datetime) -> datetime:
@@ -64,7 +87,7 @@ def _by_deadline(settings: Settings, now: datetime, attempt: AttemptRow, poll_at
 def max_poll_delay_s(jobs: int, polls_per_s: float) -> float:
     """The delay at which the doubling stops without webhooks, with `jobs` at the provider and this rate for polls."""
     # The square makes the polls of all jobs together rarer as their number grows, which saves CPU.
-    delay_s = max(MIN_DELAY_S, MIN_DELAY_S * (jobs / FEW_JOBS) ** 2, jobs / polls_per_s)
+    delay_s = max(MIN_DELAY_S, MIN_DELAY_S * (jobs / FEW_JOBS) ** 2, max(jobs, 1) / polls_per_s)
     if jobs in SMALL_FOLDER_JOBS and delay_s <= SMALL_FOLDER_DELAY_S:
         return SMALL_FOLDER_DELAY_S
     return MIN_DELAY_S * 2.0 ** ceil(log2(delay_s / MIN_DELAY_S))

@@ -1,8 +1,7 @@
 """How often unfinished jobs are polled, by their number, the rate limits and whether webhooks come."""
 
 from contextlib import contextmanager
-from datetime import datetime, timedelta
-from urllib.parse import parse_qs
+from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 
 import pytest
@@ -59,10 +58,10 @@ def delays_s(world, job, polls):
         ({}, [2, 2, 2, 2, 2]),
         ({"PARSEGATE_POLL_AFTER_SECONDS": "600"}, [2, 2, 2, 2, 2]),
         ({"PARSEGATE_READ_LIMIT": "80/1,15/60"}, [4, 8, 8, 8, 8]),
-        ({"PARSEGATE_HOURLY_LIMIT": "20/60"}, [4, 8, 16, 16, 16]),
+        ({"PARSEGATE_HOURLY_LIMIT": "100000/3600"}, [2, 2, 2, 2, 2]),
         ({"PARSEGATE_PUBLIC_URL": "https://parsegate.example"}, [120, 240, 300, 300, 300]),
     ],
-    ids=["default", "webhook setting", "low read limit", "free plan", "webhooks"],
+    ids=["default", "webhook setting", "low read limit", "high total limit", "webhooks"],
 )
 def test_delays_between_the_polls_of_one_job(stuck_world, environment, expected):
     with stuck_world(**environment) as world:
@@ -128,20 +127,30 @@ def test_small_folder_fits_into_one_minute_of_the_free_plan(stuck_world, files, 
         assert world.stats()["requests"] + fetches <= 20
 
 
-def test_listing_leaves_out_the_jobs_of_earlier_minutes(world, hooks):
-    world.faults(job_stuck=1)
-    submit_documents(world)
-    world.ahead += timedelta(seconds=3)
-    sweep(world.services)
-    world.drain()  # This listing is also the first scan for orphans, which reads a whole day.
-    queries = []
-    hooks.on_request = lambda each: queries.append(parse_qs(each.query))
-    world.ahead += timedelta(seconds=3)
-    sweep(world.services)
-    world.drain()
-    [[since]] = [query["created_at_on_or_after"] for query in queries]
-    first_sent_at = min(attempt.submitted_at for attempt in Attempt.select())
-    assert first_sent_at - timedelta(minutes=1) < datetime.fromisoformat(since) < first_sent_at
+def test_polls_under_the_free_plans_limit_slow_down_to_their_share(stuck_world):
+    with stuck_world(PARSEGATE_HOURLY_LIMIT="20/60") as world:
+        (job,) = submit_documents(world, 1)
+        delays = delays_s(world, job, 8)
+        assert delays == sorted(delays)
+        assert (delays[0], delays[-2:]) == (4, [16, 16])
+
+
+@pytest.mark.parametrize("start_s", [0, 1.5, 2.5, 6.5, 12])
+def test_five_short_jobs_share_their_polls_under_the_free_plans_limit(stuck_world, start_s):
+    with stuck_world(PARSEGATE_HOURLY_LIMIT="20/60") as world:
+        clock = [datetime.fromtimestamp(world.now().timestamp() // 16 * 16 + start_s, UTC)]
+        object.__setattr__(world.services, "clock", lambda: clock[0])
+        for _ in range(5):
+            submit_documents(world, 1)
+            clock[0] += timedelta(seconds=0.2)
+        finished_at = clock[0] + timedelta(seconds=9)
+        while clock[0] < finished_at:
+            clock[0] = max(clock[0], next_due())
+            sweep(world.services)
+            world.drain()
+        fetches = 5
+        assert world.stats()["requests"] + fetches <= 20
+        assert clock[0] - finished_at <= timedelta(seconds=4)
 
 
 def test_failed_polls_back_off_from_the_start_until_one_succeeds(world, hooks):
