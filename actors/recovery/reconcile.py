@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import Final
+from uuid import UUID
 
 from actors.context import Context, log
 from actors.crashes import attribute_errors_to
@@ -20,7 +21,7 @@ from models.jobs.attempts import last_sent_before
 from models.jobs.schedule import claim_polls
 from models.jobs.snapshot import get_snapshot
 from models.leases import LEASE, ORPHAN_SCAN, RECONCILE_ENQUEUED, SCAN_REQUESTED, SHARED_SEARCH
-from models.ratelimit.waiters import RATE_LIMITED
+from models.ratelimit.waiters import RATE_LIMITED, is_poll_awaiting_probe
 from models.recovery.checkpoint import Scan, finish_scan, next_scan
 from models.tables import Attempt, Job
 
@@ -31,23 +32,25 @@ def reconcile(context: Context) -> None:
     """Check all due jobs, and scan for orphans if that is due. Idempotent."""
     began, provider = context.clock(), context.provider
     try:
-        claimed = _claim_due(context, began)
+        job_ids = claim_polls(began, began + LEASE, MAX_JOBS_PER_LISTING)
     finally:
         # Not earlier, or the scheduler would send a second message for the same jobs.
         RECONCILE_ENQUEUED.release()
+    shared = _share_or_enqueue(context, job_ids)
     if provider is None:
         return
-    sent = [attempt for attempt in claimed if not is_in_doubt(attempt)]
-    in_doubt = [attempt for attempt in claimed if is_in_doubt(attempt)]
-    poll_batch(context, provider, sent)
+    poll_batch(context, provider, [attempt for attempt in shared if not is_in_doubt(attempt)])
+    in_doubt = [attempt for attempt in shared if is_in_doubt(attempt)]
+    if is_poll_awaiting_probe():
+        # A search would take the breaker's one probe, and keep it open for as long as only the list is down.
+        _postpone_together(context, in_doubt)
+        return
     if len(in_doubt) == 1:
         _enqueue_single_check(context, in_doubt.pop().job)
-    scan = _claim_scan(context, began, has_polled=bool(sent))
+    scan = _claim_scan(context, began, has_due_jobs=bool(job_ids))
     with search_lease(context, SHARED_SEARCH, in_doubt) as renew_lease:
         if renew_lease is None:
-            due_at = next_shared_retry(context.clock(), waiting=len(in_doubt))
-            for attempt in in_doubt:
-                postpone(attempt, due_at)
+            _postpone_together(context, in_doubt)
             in_doubt = []
         if in_doubt or scan is not None:
             _run(context, Search(context, provider, in_doubt, scan), scan, began, renew_lease)
@@ -55,13 +58,19 @@ def reconcile(context: Context) -> None:
         ORPHAN_SCAN.release()
 
 
-def _claim_scan(context: Context, now: datetime, *, has_polled: bool) -> Scan | None:
+def _postpone_together(context: Context, in_doubt: Sequence[Attempt]) -> None:
+    due_at = next_shared_retry(context.clock(), waiting=len(in_doubt))
+    for attempt in in_doubt:
+        postpone(attempt, due_at)
+
+
+def _claim_scan(context: Context, now: datetime, *, has_due_jobs: bool) -> Scan | None:
     """Return the scan for orphans if it is due and no other worker runs it."""
     scan = next_scan(now, timedelta(seconds=context.settings.doubt_seconds))
     if scan is None or scan.at > now:
         return None
-    # A scan reads other programs' jobs too, and one that fails stays due. So polls alone do not start it.
-    if has_polled and not SCAN_REQUESTED.is_held(now):
+    # A scan reads other programs' jobs too, and one that fails stays due. So due jobs alone do not start it.
+    if has_due_jobs and not SCAN_REQUESTED.is_held(now):
         return None
     if not ORPHAN_SCAN.acquire(context.clock()):
         return None
@@ -69,10 +78,10 @@ def _claim_scan(context: Context, now: datetime, *, has_polled: bool) -> Scan | 
     return scan
 
 
-def _claim_due(context: Context, now: datetime) -> list[Attempt]:
-    """Claim the due jobs, and enqueue a single check for those that a listing would not help."""
+def _share_or_enqueue(context: Context, job_ids: Sequence[UUID]) -> list[Attempt]:
+    """Return the attempts that a listing can answer for, and enqueue a single check for the other jobs."""
     shared = []
-    for snapshot in map(get_snapshot, claim_polls(now, now + LEASE, MAX_JOBS_PER_LISTING)):
+    for snapshot in map(get_snapshot, job_ids):
         attempt = snapshot.attempt
         if context.provider is not None and attempt is not None and _can_share(context, context.provider, attempt):
             shared.append(attempt)

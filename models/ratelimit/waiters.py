@@ -9,7 +9,9 @@ from uuid import UUID
 from domain.job.states import AttemptState, JobState
 from domain.ratelimit.policy import EndpointGroup, Opening
 from models.db.compiled_queries import Prepared
+from models.db.database import reading
 from models.jobs.records import message_columns
+from models.ratelimit.overrides import read_rows
 from models.ratelimit.permits import IS_IN_PROGRESS, IS_WAITING, WAITING_ORDER
 from models.service_tables import Permit
 from models.tables import Attempt, Job
@@ -31,6 +33,15 @@ def groups_with_waiters() -> list[EndpointGroup]:
 def select_waiting(group: EndpointGroup) -> Any:
     """The query for a group's waiting permits, in order."""
     return Permit.select().where(Permit.group == group, IS_WAITING).order_by(*WAITING_ORDER)
+
+
+def is_poll_awaiting_probe() -> bool:
+    """True if the read breaker is open, and a job at the provider waits for a permit. Needs no transaction."""
+    with reading():
+        if read_rows()[EndpointGroup.READ].broken_at is None:
+            return False
+        waiting = select_waiting(EndpointGroup.READ).join(Job, on=(Job.job_id == Permit.job_id))
+        return bool(waiting.where(Job.state == JobState.PARSING).exists())
 
 
 def reschedule_job(group: EndpointGroup, job_id: UUID | None, at: datetime, **columns: str | None) -> None:

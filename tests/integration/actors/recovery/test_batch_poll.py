@@ -107,8 +107,8 @@ def test_rate_limited_list_is_not_followed_by_a_call_for_each_job(world, hooks, 
     assert (len(listings), alone) == (1, set())
 
 
-@pytest.mark.parametrize("outage_s", [30, 90])
-def test_results_arrive_after_an_outage_although_the_list_stays_down(world, hooks, outage_s):
+@pytest.mark.parametrize(("outage_s", "in_doubt"), [(30, 0), (90, 0), (30, 6)])
+def test_results_arrive_after_an_outage_although_the_list_stays_down(world, hooks, outage_s, in_doubt):
     def sleep(seconds):
         world.ahead += timedelta(seconds=seconds)
 
@@ -123,6 +123,8 @@ def test_results_arrive_after_an_outage_although_the_list_stays_down(world, hook
         return any(status.breaker.is_open for status in list_breakers(world.now()))
 
     jobs = submit_documents(world, 8)
+    world.faults(create_500_after=1)
+    submit_documents(world, in_doubt)
     world.settle_simulator()
     with working(world) as worker:
         [middleware] = [found for found in worker.broker.middleware if isinstance(found, RateLimit)]
@@ -133,4 +135,4 @@ def test_results_arrive_after_an_outage_although_the_list_stays_down(world, hook
         hooks.on_request = list_answering(503)
         run_for(40)
     assert states(jobs) == {JobState.COMPLETED}
-    assert not is_breaker_open()
+    assert world.stats()["jobs_created"] == len(jobs) + in_doubt

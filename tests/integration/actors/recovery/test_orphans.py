@@ -132,6 +132,7 @@ def test_restored_database_waits_for_its_original_provider_url(world: World) -> 
 def test_duplicate_reconcile_message_makes_no_requests(world: World) -> None:
     world.faults(job_stuck=1)
     submit_documents(world)
+    request_scan(world.services)
     run_due_polls(world)
     before = world.stats()["requests"]
     reconcile(world.services)
