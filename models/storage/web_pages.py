@@ -40,6 +40,17 @@ _SIGN_IN_ACTION: Final = re.compile(r"sessions?/new\b(?!-)|[?&](?:action|do|mode
 _RETURN_ADDRESS: Final = re.compile(
     r"\b(?:continue|next|service|(?:return|redirect)(?:_?(?:ur[il]|to))?)=(?:/|%2F|http)|\bSAMLRequest=", re.I
 )
+_ARTICLE_ADDRESS: Final = re.compile(
+    r"\b(?:(?:blog|article|post|doc|guide|tutorial|topic|resource|insight|question|feature|product)s?"
+    r"|news|wiki|help|support|kb|learn|manual|glossary|20\d\d)[./]|single[-_]?sign",
+    re.I,
+)
+"""A site's section for reading, or a name that is more often a subject than a form."""
+_MARKUP: Final = re.compile(rb"<(script|style|template)\b.*?(?:</\1\s*>|\Z)|<!--.*?(?:-->|\Z)|<[^<>]*>", re.I | re.S)
+_MIN_PROSE_RUN_BYTES: Final = 40
+"""Shorter runs of text are mostly menus, labels and buttons."""
+_MIN_ARTICLE_BYTES: Final = 1000
+"""About 170 words of prose: more than the instructions around a sign-in form."""
 _VIEWER_PATH: Final = re.compile(
     r"/(?:file|document|spreadsheets|presentation)(?:/u/\d+)?/d/[^/]+/(?:view|edit|preview)$"
     r"|/_layouts/15/(?:onedrive|doc2?|wopiframe)\.aspx$",
@@ -79,15 +90,27 @@ def _is_sent_to_sign_in(hops: Sequence[httpx.URL], head: bytes) -> bool:
     """Whether a redirect led to a sign-in page.
 
     That takes two of three signs. A real page may have one, such as a login box. A sign-in page may lack one, as when
-    a script draws its form.
+    a script draws its form. An article about signing in has the name only as its subject.
     """
     source, target = hops[0], hops[-1]
     # A redirect that only adds HTTPS, "www." or a language leads to the page that was asked for.
     has_same_name = PurePosixPath(source.path).name == PurePosixPath(target.path).name
     if has_same_name and _address_signs(source) == _address_signs(target):
         return False
+    has_name, has_return_address = _address_signs(target)
     has_password_field = _PASSWORD_FIELD.search(head) is not None
-    return sum(_address_signs(target)) + has_password_field >= 2
+    if has_return_address:
+        return has_name or has_password_field
+    return has_name and has_password_field and not _is_article(target, head)
+
+
+def _is_article(url: httpx.URL, head: bytes) -> bool:
+    """Whether a page is a long text at an article's address. Length is not enough: a form may come with its terms."""
+    if not _ARTICLE_ADDRESS.search(url.host + url.path):
+        return False
+    runs = _MARKUP.sub(b"\0", head).split(b"\0")
+    lengths = (len(b" ".join(run.split())) for run in runs)
+    return sum(length for length in lengths if length >= _MIN_PROSE_RUN_BYTES) >= _MIN_ARTICLE_BYTES
 
 
 def _address_signs(url: httpx.URL) -> tuple[bool, bool]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from http.cookiejar import CookieJar, DefaultCookiePolicy
 from typing import Final
 
 import httpx
@@ -15,22 +15,25 @@ MAX_REDIRECTS: Final = 5
 class RedirectCookies:
     """The cookies of one download. SharePoint's public links need the one that their redirect sets.
 
-    A cookie goes only to the host that set it, whatever its `Domain`, and never from HTTPS to HTTP.
+    As in a browser, a cookie goes to the host that set it, or to its `Domain`. It never goes from HTTPS to HTTP.
+    There is no list of public suffixes: the jar holds only what this link's own redirects have set.
     """
 
     def __init__(self) -> None:
-        self._by_host: defaultdict[bytes, httpx.Cookies] = defaultdict(httpx.Cookies)
+        # By default, a cookie without `Domain` would also go to its host's subdomains.
+        policy = DefaultCookiePolicy(strict_ns_domain=DefaultCookiePolicy.DomainStrictNonDomain)
+        self._cookies = httpx.Cookies(CookieJar(policy))
 
     def send(self, http: httpx.Client, request: httpx.Request) -> httpx.Response:
-        """Send a request with its host's cookies, and keep the response's. The body is left unread."""
-        cookies = self._by_host[request.url.netloc]
-        if cookies:
+        """Send a request with its cookies, and keep the response's. The body is left unread."""
+        if self._cookies:
             request.headers.encoding = "utf-8"  # Servers do not keep their cookies to ASCII.
-            cookies.set_cookie_header(request)
+            self._cookies.set_cookie_header(request)
         response = http.send(request, stream=True)
-        cookies.extract_cookies(response)
+        earlier = set(self._cookies.jar)
+        self._cookies.extract_cookies(response)
         if request.url.scheme == "https":
-            for cookie in cookies.jar:
+            for cookie in set(self._cookies.jar) - earlier:
                 cookie.secure = True
         return response
 

@@ -178,6 +178,34 @@ def test_a_page_with_a_login_box_may_move_or_mention_signing_in(source, target):
     assert fetch_redirected(source, target, SIGN_IN) == SIGN_IN
 
 
+PROSE = "<p>One account opens every tool that the staff of the depot use.</p>" * 30
+
+
+@pytest.mark.parametrize(
+    "target",
+    ["/blog/single-sign-on", "/single-sign-on", "/docs/oauth2/", "/2026/05/social-login", "https://blog.a.example/sso"],
+)
+def test_a_long_article_about_signing_in_may_have_a_login_box(target):
+    assert fetch_redirected("https://a.example/s/1", target, SIGN_IN + PROSE) == SIGN_IN + PROSE
+
+
+@pytest.mark.parametrize(
+    ("target", "text"),
+    [
+        ("/single-sign-on", ""),
+        ("/users/sign_in", PROSE),
+        ("/blog/login?next=/s/1", PROSE),
+        ("/blog/wp-login.php", f"<script>{PROSE}</script><!-- {PROSE} -->"),
+        ("/news/login", "<li><a href='/'>Local sports</a></li>" * 300),
+    ],
+    ids=["short", "terms of use", "return address", "script", "menu"],
+)
+def test_a_sign_in_page_does_not_pass_for_an_article(target, text):
+    with pytest.raises(RequestRejected) as refused:
+        fetch_redirected("https://a.example/s/1", target, SIGN_IN + text)
+    assert refused.value.reason == "source_is_web_page"
+
+
 def test_an_error_does_not_quote_a_malformed_cookie():
     malformed = answering(b"HTTP/1.1 302 Found\r\nLocation: /b\r\nSet-Cookie: k=hush\x00\r\n\r\n")
     with RawServer(malformed) as server, pytest.raises(SourceUnavailable) as failure:
@@ -230,11 +258,20 @@ def test_a_cookie_lasts_for_one_download():
         (["https://a.example/1", "https://b.example/2", "https://a.example/3"], "k=v", True),
         (["https://a.example/1", "http://a.example/2"], "k=v", False),
         (["https://a.example/1", "https://b.example/2"], "k=v; Domain=b.example", False),
-        (["https://a.example/1", "https://www.a.example/2"], "k=v; Domain=a.example", False),
-        (["https://a.example/1", "https://a.example:8443/2"], "k=v", False),
+        (["https://a.example/1", "https://www.a.example/2"], "k=v; Domain=a.example", True),
+        (["https://idp.a.example/1", "https://www.a.example/2"], "k=v; Domain=.a.example", True),
+        (["https://idp.a.example/1", "https://a.example/2"], "k=v; Domain=.a.example", True),
+        (["https://idp.a.example/1", "http://www.a.example/2"], "k=v; Domain=.a.example", False),
+        (["https://idp.a.example/1", "https://nota.example/2"], "k=v; Domain=a.example", False),
+        (["https://a.example/1", "https://b.example/2"], "k=v; Domain=.example", False),
+        (["https://a.example/1", "https://www.a.example/2"], "k=v", False),
+        (["http://a.example/1", "https://b.example/2", "http://a.example/3"], "k=v", True),
+        (["http://intranet/1", "http://intranet/2"], "k=v", True),
+        (["http://127.0.0.1:81/1", "http://127.0.0.1:81/2"], "k=v", True),
+        (["https://a.example/1", "https://a.example:8443/2"], "k=v", True),
     ],
 )
-def test_a_cookie_goes_only_to_its_host_and_never_from_https_to_http(urls, cookie, is_sent):
+def test_a_cookie_goes_only_to_its_host_or_domain_and_never_from_https_to_http(urls, cookie, is_sent):
     received = []
 
     def handler(request):
