@@ -106,6 +106,8 @@ def _fail_refused(context: Context, letter: DeadLetter, reason: str, cause: str)
     job = None if refused.document_id is None else records.latest_job(refused.document_id)
     if job is not None and _is_outdated(letter, job):
         return False
+    if job is not None and job.document.deleted_at is not None:
+        refused = refused.without_user_data()
     # A conflicting message has another submission's id, even if a restored database does not know that one yet.
     placeholder = refused.placeholder(is_id_taken=job is not None or reason == RequestConflict.reason)
     return _fail(context, placeholder, Permanent(refused.describe(cause), reason=reason), letter.placeholder_id)

@@ -112,6 +112,11 @@ class RefusedSubmission:
         given_id = self.owner.get("document_id")
         return None if given_id is None else internal_id(self.owner.get("tenant", DEFAULT_TENANT), given_id)
 
+    def without_user_data(self) -> RefusedSubmission:
+        """The same without its user and `metadata`, which must not be stored again for a deleted document."""
+        owner = {name: value for name, value in self.owner.items() if name not in {"user_id", "metadata"}}
+        return RefusedSubmission(self.letter, owner)
+
     def placeholder(self, *, is_id_taken: bool) -> Submission:
         """A submission without a source, for the failed job that is stored under the letter's `placeholder_id`.
 
