@@ -14,16 +14,25 @@ from email.header import decode_header, make_header
 from typing import Final
 
 import webencodings
+from falcon import MediaMalformedError
 from falcon.asgi.multipart import BodyPart, MultipartForm
 from falcon.asgi.reader import BufferedReader
 from falcon.media.multipart import MultipartFormHandler, MultipartParseOptions
 
 from domain.job.submission import safe_filename
 from domain.wire.charsets import stated_charset
+from gateway.http.bodies import parse_json
 
 MAX_FIELD_BYTES: Final = 64 * 1024
 _END_OF_HEADERS: Final = b"\r\n\r\n"
 _IDENTITY_ENCODING: Final = re.compile(rb"(?im)^content-transfer-encoding:[ \t]*(?:7bit|8bit|binary)[ \t]*(?:\r\n|\Z)")
+_JSON_TYPE: Final = re.compile(r"(?i)\s*(?:application|text)/(?:[\w.-]+\+)?json\s*(?:;|$)")
+
+
+class WholeTag(str):
+    """A tag from a JSON array. Unlike a field's text, it is not split at commas."""
+
+    __slots__ = ()
 
 
 async def form_parts(body: AsyncIterator[bytes], content_type: str | None, max_parts: int) -> AsyncIterator[BodyPart]:
@@ -53,6 +62,25 @@ def decode_text(data: bytes, charset: str | None) -> str:
         with suppress(UnicodeDecodeError):
             return data.decode()
     return str(webencodings.decode(data, encoding, errors="strict")[0])
+
+
+def decode_json_field(part: BodyPart, text: str) -> list[str]:
+    """Return a field's values. Spring sends whatever is not a `String`, such as a UUID or a list, labelled as JSON.
+
+    Only a JSON string is decoded, and an array of strings in `tags`. Any other field is its text.
+    """
+    try:
+        value = parse_json(text) if _JSON_TYPE.match(part.content_type) else None
+    except (ValueError, MediaMalformedError):
+        return [text]
+    if isinstance(value, str):
+        return [value]
+    is_string_array = isinstance(value, list) and all(isinstance(item, str) for item in value)
+    if part.name != "tags" or not is_string_array:
+        return [text]
+    if not value:
+        return [""]  # An empty field counts as omitted.
+    return [WholeTag(tag) for tag in value]
 
 
 def file_name(part: BodyPart) -> str | None:

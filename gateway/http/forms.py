@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterable, Awaitable, Callable, Collection
 from typing import Final
 
@@ -13,25 +12,14 @@ from domain.errors import RequestRejected
 from domain.wire.charsets import stated_charset
 from gateway.http.bodies import check_text, media_type, refuse_compressed
 from gateway.http.connection import whole_body
-from gateway.http.form_parts import decode_text, file_name, form_parts
+from gateway.http.form_parts import decode_json_field, decode_text, file_name, form_parts
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
+from gateway.http.slips import MAX_SLIP_BYTES, refuse_slip
 from gateway.openapi.description import FORM
-from llamaparse.file_names import has_document_extension
 
-MAX_SLIP_BYTES: Final = 2048
-"""Room for a path or a signed URL that was sent in place of a file."""
 _DEFAULT_NAMES: Final = frozenset({None, "blob", "file", "upload"})
 """What JavaScript, requests and httpx call content that was given no name."""
-_SLIP: Final = re.compile(
-    r"""(?ax)
-    [\w-]+\.[a-z]\w{1,4}                                    # a file name
-    | [\w.~@:-]* ([/\\][\w.-]*)+ | \w+://\S+                # a path or a URL
-    | \[object\ \w+\] | undefined | null                    # JavaScript's text for a value that is no Blob
-    | [\w.$\[]+@[0-9a-f]{1,8} | \#<\w+:0x\w+> | <_io\..+>   # Java's, Ruby's and Python's text for a stream
-    | Resource\ id\ \#\d+ | System\.IO\.\w+                 # PHP's and .NET's
-    """
-)
 
 Fields = dict[str, list[str]]
 """Text values by name, in the order received."""
@@ -53,6 +41,7 @@ async def read_form(
     refuse_compressed(req)
     content_type = header_text(req, "Content-Type")
     fields: Fields = {}
+    unnamed_starts = []
     async for part in form_parts(whole_body(req), content_type, max_parts):
         try:
             name, filename = part.name or "", file_name(part)
@@ -61,30 +50,21 @@ async def read_form(
             raise Problem(400, "malformed_form", detail) from None
         if name == "file":
             if filename in _DEFAULT_NAMES:
-                _refuse_slip(await part.stream.peek(MAX_SLIP_BYTES))
+                unnamed_starts.append(await part.stream.peek(MAX_SLIP_BYTES))
             await on_file(part.stream, filename, _charset(part))
         elif allowed is None or name in allowed:
-            fields.setdefault(name, []).append(await _text(part, name, stated_charset(content_type)))
+            text = await _text(part, name, stated_charset(content_type))
+            fields.setdefault(name, []).extend(decode_json_field(part, text))
         else:
             raise RequestRejected(f"Unknown field {name[:80]!r}. Valid fields: file, {', '.join(sorted(allowed))}.")
+    # Only now, because the field `filename` may follow the file.
+    for start in unnamed_starts:
+        refuse_slip(start, fields.get("filename", [""])[0])
     return fields
 
 
 def file_missing() -> RequestRejected:
     return RequestRejected("The form has no file. Send it in a part named 'file'.", reason="file_missing")
-
-
-def _refuse_slip(start: bytes) -> None:
-    """Refuse a part whose whole content only names a file. Some clients send real files without a name too."""
-    text = start.decode(errors="replace")
-    is_one_short_line = len(start) < MAX_SLIP_BYTES and "\n" not in text
-    if is_one_short_line and (has_document_extension(text) or _SLIP.fullmatch(text)):
-        raise RequestRejected(
-            "The part named 'file' holds a name, an address or an object's description instead of a file. Send the "
-            "file's content: -F file=@letter.pdf in curl, or a Blob in JavaScript's FormData. If this text is the "
-            "document, give the part a file name such as note.txt.",
-            reason="file_missing",
-        )
 
 
 def _charset(part: BodyPart) -> str | None:

@@ -12,7 +12,7 @@ import falcon.asgi
 
 from domain.job.price_fields import PRICE_FIELDS
 from gateway.http.bodies import media_type, parse_json, read_body
-from gateway.http.form_parts import form_parts
+from gateway.http.form_parts import decode_json_field, form_parts
 from gateway.http.middleware import header_text
 from gateway.http.problems import Problem
 
@@ -44,8 +44,7 @@ async def read_loose_fields(req: falcon.asgi.Request) -> list[tuple[str, Any]]:
 async def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str, Any]] | None:
     try:
         if media_type(req) == "multipart/form-data":
-            parts = form_parts(_as_stream(body), header_text(req, "Content-Type"), MAX_PARTS)
-            return [(part.name or "", (await part.stream.read()).decode(errors="replace")) async for part in parts]
+            return await _form_fields(req, body)
         # The declared type is no guide: `curl -d` calls JSON a form.
         if re.match(rb"\s*[\w.%\[\]-]+=", body):
             return list(parse_qsl(body.decode().strip()))
@@ -53,6 +52,14 @@ async def _body_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str,
     except (ValueError, falcon.HTTPError):
         return None
     return list(parsed.items()) if isinstance(parsed, dict) else None
+
+
+async def _form_fields(req: falcon.asgi.Request, body: bytes) -> list[tuple[str, Any]]:
+    fields = []
+    async for part in form_parts(_as_stream(body), header_text(req, "Content-Type"), MAX_PARTS):
+        text = (await part.stream.read()).decode(errors="replace")
+        fields += [(part.name or "", value) for value in decode_json_field(part, text)]
+    return fields
 
 
 async def _as_stream(body: bytes) -> AsyncIterator[bytes]:

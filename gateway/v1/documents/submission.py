@@ -21,6 +21,7 @@ from domain.settings import Settings
 from domain.wire.messages import describe_validation_error, normalize_fields, read_submission
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, parse_json, parse_json_body
+from gateway.http.form_parts import WholeTag
 from gateway.http.idempotency import derived_id
 from gateway.http.loose_fields import query_fields
 from gateway.http.middleware import correlation_id
@@ -207,8 +208,13 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
     except ValueError as error:
         raise RequestRejected(f"Invalid field {name!r}: {error}") from None
     if name == "tags":
-        return [tag.strip() for text in texts for tag in text.split(",") if tag.strip()]
+        return [tag for text in texts for tag in _split_tags(text)]
     return texts[0]
+
+
+def _split_tags(text: str) -> list[str]:
+    tags = [str(text)] if isinstance(text, WholeTag) else text.split(",")
+    return [tag.strip() for tag in tags if tag.strip()]
 
 
 def _tenant(req: falcon.asgi.Request, requested: Any) -> Any:

@@ -1,5 +1,6 @@
 """Requests as clients in other languages send them."""
 
+import base64
 import gzip
 import json
 import select
@@ -57,6 +58,10 @@ def named(filename):
 
 def stored_files(gateway):
     return [(gateway.folder / path).read_bytes() for path in gateway.files()]
+
+
+def job_of(gateway, answer):
+    return gateway.client().get(f"/v1/documents/{answer.json()['job_id']}").json()
 
 
 def failed_job():
@@ -222,6 +227,92 @@ def test_a_slip_is_refused_with_advice_on_every_route_and_under_a_default_name(g
 def test_a_real_file_needs_no_name(gateway, headers, content):
     assert post(gateway, form((headers, content))).status_code == 202
     assert stored_files(gateway) == [content]
+
+
+def field(name, text, content_type="text/plain"):
+    return f'Content-Disposition: form-data; name="{name}"\r\nContent-Type: {content_type}\r\n'.encode(), text.encode()
+
+
+@pytest.mark.parametrize("filename", ["note.txt", "Note.MD", "note"])
+def test_a_sentence_may_end_in_a_file_name_if_a_field_names_the_text(gateway, filename):
+    parts = [(UNNAMED, b"The prices are in offer.pdf"), field("filename", filename)]
+    for ordered in (parts, parts[::-1]):
+        assert post(gateway, form(*ordered)).status_code == 202
+    assert stored_files(gateway) == [b"The prices are in offer.pdf"] * 2
+
+
+@pytest.mark.parametrize(
+    ("content", "filename"),
+    [(b"My Files/scan 1.pdf", "offer.pdf"), (b"My Files/note.txt", "note.txt"), (b"[object Object]", "note.txt")],
+)
+def test_a_filename_field_does_not_excuse_a_slip(gateway, content, filename):
+    answer = post(gateway, form((UNNAMED, content), field("filename", filename)))
+    assert (answer.status_code, answer.json()["type"], gateway.files()) == (422, "/problems/file_missing", set())
+
+
+ENCODINGS = {
+    "Base64": base64.b64encode,
+    "wrapped": base64.encodebytes,
+    "URL-safe": base64.urlsafe_b64encode,
+    "data URL": lambda data: b"data:application/octet-stream;base64," + base64.b64encode(data),
+    "JSON string": lambda data: json.dumps(base64.encodebytes(data).decode()).encode(),
+    "Uint8Array": lambda data: ",".join(map(str, data)).encode(),
+    "signed list": lambda data: str(memoryview(data).cast("b").tolist()).encode(),
+    "Buffer": lambda data: json.dumps({"type": "Buffer", "data": list(data)}, separators=(",", ":")).encode(),
+}
+
+
+@pytest.mark.parametrize("encode", ENCODINGS.values(), ids=ENCODINGS)
+def test_a_file_that_is_encoded_as_text_is_refused(gateway, encode):
+    rest = bytes(range(256))
+    for content in (b"%PDF-1.7" + rest, b"PK\x03\x04" + rest * 20, bytes.fromhex("d0cf11e0a1b11ae1") + rest * 20):
+        answer = post(gateway, form((UNNAMED, encode(content))))
+        assert (answer.status_code, "Base64" in answer.text) == (422, True)
+    assert (gateway.files(), Job.select().count()) == (set(), 0)
+
+
+def test_text_that_is_not_certainly_a_misencoded_file_is_accepted(gateway):
+    encoded = base64.b64encode(b"%PDF-1.7 and the rest")
+    for parts in (
+        [(UNNAMED, base64.b64encode(b"The depot opens at seven."))],
+        [(UNNAMED, encoded + b" is how a PDF begins")],
+        [(UNNAMED, b"37,80,68,71,45\n1,2,3,4,5")],
+        [(UNNAMED, b"80,75,3,4,1200")],
+        [(named(b"dump.txt"), encoded)],
+        [(UNNAMED, encoded), field("filename", "dump.txt")],
+    ):
+        assert post(gateway, form(*parts)).status_code == 202, parts
+
+
+SPRING_JSON = "application/json;charset=UTF-8"
+USER = "11111111-2222-4333-8444-555555555555"
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "content_type", "expected"),
+    [
+        ("user_id", f'"{USER}"', SPRING_JSON, USER),
+        ("tier", '"agentic"', "application/json", "agentic"),
+        ("tags", '["fleet","Lee, Ann"]', SPRING_JSON, ["fleet", "Lee, Ann"]),
+        ("tags", "[]", SPRING_JSON, []),
+        ("tags", '"a,b"', SPRING_JSON, ["a", "b"]),
+        ("tags", "[1]", SPRING_JSON, ["[1]"]),
+        ("user_id", '"ann"', "text/plain", '"ann"'),
+        ("user_id", "ann", SPRING_JSON, "ann"),
+        ("user_id", "1.50", SPRING_JSON, "1.50"),
+        ("user_id", '["ann"]', SPRING_JSON, '["ann"]'),
+        ("metadata", '{"case": "7"}', SPRING_JSON, {"case": "7"}),
+    ],
+)
+def test_only_strings_and_tags_are_decoded_in_a_field_labelled_json(gateway, name, text, content_type, expected):
+    answer = post(gateway, form(field(name, text, content_type), field("file", '"A quotation."', SPRING_JSON)))
+    assert job_of(gateway, answer)[name] == expected
+    assert stored_files(gateway) == [b'"A quotation."']
+
+
+def test_a_retry_takes_its_tier_from_a_field_labelled_json(gateway):
+    answer = post(gateway, form(field("tier", '"agentic"', SPRING_JSON)), f"/v1/documents/{failed_job()}/retry")
+    assert job_of(gateway, answer)["tier"] == "agentic"
 
 
 def test_a_compressed_body_is_refused_by_name_on_every_route(gateway):
