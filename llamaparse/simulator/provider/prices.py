@@ -7,6 +7,7 @@ Prices come from the provider's price page, and versions from `llama_cloud.types
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import date
 from typing import Final, Literal
 
 Tier = Literal["fast", "cost_effective", "agentic", "agentic_plus"]
@@ -45,7 +46,18 @@ VERSIONS: Final[Mapping[Tier, tuple[str, ...]]] = {tier: tuple(dates.split()) fo
 
 
 def resolve_version(tier: Tier, version: str) -> str | None:
-    """Return the dated version for `version`, or None if the tier does not have it."""
+    """Return the dated version for `version`, or None if the tier does not have it.
+
+    The provider adds versions about monthly, so any date after the newest known one is accepted.
+    """
     if version == "latest":
         return VERSIONS[tier][0]
-    return version if version in VERSIONS[tier] else None
+    is_later = _is_date(version) and version > VERSIONS[tier][0]
+    return version if is_later or version in VERSIONS[tier] else None
+
+
+def _is_date(text: str) -> bool:
+    try:
+        return date.fromisoformat(text).isoformat() == text
+    except ValueError:
+        return False

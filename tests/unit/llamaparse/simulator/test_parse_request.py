@@ -125,3 +125,14 @@ def test_a_fault_that_is_off_never_strikes_and_one_at_rate_1_always_does() -> No
     faults.update({"reset": 0})
     assert not faults.fires("reset")
     assert faults.fired == {"reset": 1}
+
+
+@pytest.mark.parametrize("tier", VERSIONS)
+def test_a_version_later_than_the_known_ones_is_accepted(tier: str) -> None:
+    assert parse_params(tier=tier, version="2026-11-09").fingerprint() != parse_params(tier=tier).fingerprint()
+
+
+@pytest.mark.parametrize("version", ["2026-10-14", "2026-13-01", "20271109", "2027-W01-1", "newest"])
+def test_an_unknown_version_that_is_no_later_date_is_refused(version: str) -> None:
+    with pytest.raises(ValueError, match="parse_version"):
+        parse_params(version=version)
