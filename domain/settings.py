@@ -269,7 +269,7 @@ class Settings(BaseModel):
     """
     poll_after_seconds: Seconds = _setting("PARSEGATE_POLL_AFTER_SECONDS", default=60)
     """How long to wait for a webhook before polling the job. Without `PARSEGATE_PUBLIC_URL`, polling always starts
-    within two seconds.
+    within a few seconds.
     """
     stuck_after_seconds: Seconds = _setting("PARSEGATE_STUCK_AFTER_SECONDS", default=7200)
     """How long a job may make no progress at the provider before it is cancelled and sent once more. For a pending job

@@ -83,7 +83,7 @@ ADVICE_BY_REASON: Final[Mapping[str, str]] = {
 
 DESCRIPTIONS: Final[Mapping[str, str]] = {
     "bad_parameter": "A query parameter is invalid or repeated. The response names it.",
-    "file_missing": "The form has no part named 'file', or that part holds a file's name instead of its content.",
+    "file_missing": "The form has no part named 'file', or that part holds a file's name or a file encoded as text.",
     "foreign_form": "The dashboard form belongs to another session.",
     "foreign_tenant": "The request concerns another tenant, which requires the admin scope.",
     "foreign_user": "The token is bound to a user, and the request would submit or change data of another.",
