@@ -23,6 +23,8 @@ from models.admin.amqp_url import read_amqp_url
 TIMEOUT_S: Final = 5.0
 MIN_VERSION: Final = (3, 10)
 """The first version whose quorum queues dead-letter at least once, reject when full and accept policies."""
+_ACCESS_REFUSED: Final = 403
+_NOT_FOUND: Final = 404
 _ALL_QUEUES: Final = (*QUEUES, *(f"{name}.XQ" for name in QUEUES))
 _ANY_QUEUE: Final = f"({'|'.join(QUEUES)})"
 POLICIES: Final = {
@@ -62,6 +64,7 @@ def check_workers(url: str) -> str:
     """Check that each queue has a consumer, and return a summary.
 
     Raises:
+        BadSetting: the user lacks a permission.
         StoreUnavailable: a queue has messages but no consumer, or RabbitMQ is unavailable.
     """
     with _connect(url) as connection:
@@ -152,20 +155,28 @@ def _check_permissions(connection: Any) -> None:
     except UnroutableError:
         return
     except ChannelClosedByBroker as error:
-        message = "Grant the user the permissions in" if error.reply_code == 403 else "See"
-        raise BadSetting(
-            f"RabbitMQ refused a required operation ({error.reply_text}). {message} docs/deploy.md."
-        ) from None
+        raise _refusal(error) from None
+
+
+def _refusal(error: ChannelClosedByBroker) -> BadSetting:
+    advice = "Grant the user the permissions in" if error.reply_code == _ACCESS_REFUSED else "See"
+    return BadSetting(f"RabbitMQ refused a required operation ({error.reply_text}). {advice} docs/deploy.md.")
 
 
 def _find_missing(connection: Any) -> list[str]:
-    """Return the queues and exchanges that do not exist."""
+    """Return the queues and exchanges that do not exist.
+
+    Raises:
+        BadSetting: RabbitMQ does not say. From 4.2.6, even a passive declaration needs a permission.
+    """
     missing = []
     for method, arguments in declarations():
         if method != "queue_bind":
             try:
                 getattr(connection.channel(), method)(**arguments, passive=True)
-            except ChannelClosedByBroker:
+            except ChannelClosedByBroker as error:
+                if error.reply_code != _NOT_FOUND:
+                    raise _refusal(error) from None
                 missing.append(arguments.get("queue") or arguments["exchange"])
     return missing
 
