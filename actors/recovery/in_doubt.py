@@ -50,6 +50,8 @@ from models.tables import Attempt
 
 UNSHARED_RETRY_S: Final = 60.0
 """Attempts that cannot share a listing cost a message each, so they ask for the search lease rarely."""
+LISTED_FOR: Final = timedelta(hours=48)
+"""The provider keeps a job's data for this long. It does not promise to list an older job."""
 
 
 def bind_provider_job(
@@ -198,7 +200,7 @@ def handle_list_failure(context: Context, attempt: Attempt, error: ParsegateErro
 def handle_missing(context: Context, search: Search, attempt: Attempt) -> None:
     """Handle an in-doubt attempt that a finished search did not find.
 
-    It was never created if its absence is proven and no webhook named its job. Otherwise search again later.
+    The job is retried if its absence is proven and no webhook named its job. Otherwise search again later.
     """
     if attempt.attempt_id in search.in_other_project:
         message = "In doubt. The API key belongs to another project. Set the key that the job was sent with."
@@ -217,14 +219,25 @@ def handle_missing(context: Context, search: Search, attempt: Attempt) -> None:
     if hinted is not None:
         bind_provider_job(context, attempt.job_id, attempt.attempt_id, hinted)
     elif attempt.attempt_id in search.proven_absent:
-        why = "not in the provider's job list"
-        outcome = retry_job(
-            context, get_snapshot(attempt.job_id), attempt, AttemptState.NEVER_MADE, Bill(ZERO), why=why
-        )
+        outcome = _send_again(context, attempt)
         if not outcome and is_in_doubt(current := outcome.snapshot.get(attempt.attempt_id)):
             postpone(current, context.clock())  # A webhook has named a provider job meanwhile.
     else:
         _search_later(context, attempt, None, first_s=1.0, max_s=30.0)
+
+
+def _send_again(context: Context, attempt: Attempt) -> Outcome:
+    """End an attempt that the provider's list lacks, and retry its job.
+
+    An old one may have been billed and dropped from the list. Its cost is assumed, which records a discrepancy.
+    """
+    assert attempt.submitted_at is not None
+    snapshot = get_snapshot(attempt.job_id)
+    if context.clock() - attempt.submitted_at < LISTED_FOR:
+        why = "not in the provider's job list"
+        return retry_job(context, snapshot, attempt, AttemptState.NEVER_MADE, Bill(ZERO), why=why)
+    why = "too old for the provider's job list, so it may have been billed"
+    return retry_job(context, snapshot, attempt, AttemptState.CANCELLED, Bill(None), why=why)
 
 
 def fetch_hinted_job(provider: Provider, attempt: Attempt, instance: str) -> ProviderJob | None:
