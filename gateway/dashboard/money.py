@@ -181,6 +181,7 @@ class MoneyOverview:
         users: for an admin, the users under each ``each-user`` budget, by its key.
         others: the number of tenants beyond those shown and their total, if any.
         open_drifts: the number of unexplained discrepancies.
+        differs_from_budget: a daily budget for the same jobs has spent another amount than `total`.
     """
 
     day: str
@@ -193,6 +194,7 @@ class MoneyOverview:
     budgets: Sequence[BudgetView]
     users: Mapping[str, UsersView]
     total: Amount
+    differs_from_budget: bool
     hours: Sequence[HourView]
     tenants: Sequence[TenantView]
     others: tuple[int, Amount] | None
@@ -293,12 +295,24 @@ def load_overview(bearer: Bearer, now: datetime, settings: Settings, *, all_user
         budgets=[budget_view(each, by_budget[each.key], settings.thresholds, formatter) for each in visible],
         users={str(key): _users_view(key.period, found, formatter, all_users) for key, found in users.items()},
         total=Amount.of(spent.total.usd, spent.total.billed),
+        differs_from_budget=_differs_from_budget(spent, visible, viewer),
         hours=hour_views(day, spent.days, formatter),
         tenants=tenants,
         others=others,
         open_drifts=drifts.count_open(reach=viewer.reach),
         is_admin=viewer.is_admin,
     )
+
+
+def _differs_from_budget(spent: Breakdown, balances: Sequence[Balance], viewer: Viewer) -> bool:
+    """True if a bill was settled on another day than its job started, as far as the viewer's daily budgets show."""
+    daily = [balance for balance in balances if balance.key.period is Period.DAY]
+    total = spent.total.billed
+    if viewer.is_admin:
+        return any(balance.spent != total for balance in daily if balance.key == GLOBAL_DAY)
+    # These cover at least the viewer's jobs, so only a lower amount is surprising.
+    covering = {BudgetScope.GLOBAL, BudgetScope.TENANT, BudgetScope.USER}
+    return any(balance.spent < total for balance in daily if balance.key.scope in covering)
 
 
 def _users_view(period: Period, balances: Sequence[Balance], formatter: Formatter, all_users: bool) -> UsersView:

@@ -26,6 +26,7 @@ from models.tables import Job
 from tests.browser.day import BERLIN, NOON, complete_job, drifted, failed_job, spend
 from tests.integration.gateway.dashboard.test_overview import credits_by
 from tests.integration.gateway.dashboard.test_pages import shown
+from tests.support import arrange
 from tests.support.gateway_harness import stop_endpoint
 from tests.support.money import create_job, defer
 
@@ -70,6 +71,24 @@ def test_spending_is_shown_against_the_budget_and_savings_by_kind(site):
     for figure in ("November $1.00 25% less", "reused$0.25 200 credits", "locally$0.75 600 credits"):
         assert figure in saved.replace("View usage", "")
     assert "Simulated" not in page
+
+
+def test_spending_is_explained_when_it_includes_a_job_that_started_yesterday(site):
+    set_limit(GLOBAL_DAY, 12)
+    spend(9, NOON, tenant="acme")
+    spend(3, NOON, tenant="other")
+    sessions = [site.log_in(), *(site.log_in(TokenScope.READ, tenant=tenant) for tenant in ("acme", "other"))]
+    late = spend(6, NOON - timedelta(days=1), settle=False, tenant="acme")
+    assert ['id="other-day"' in home(session) for session in sessions] == [False, False, False]
+    arrange.settle(late, 6000, now=NOON, why="billed by the provider")
+    assert ['id="other-day"' in home(session) for session in sessions] == [True, True, False]
+
+
+def test_a_budget_that_was_set_during_the_day_needs_no_explanation(site):
+    set_limit(GLOBAL_DAY, 12)
+    spend(3, NOON, tenant="acme")
+    set_budget(BudgetKey(BudgetScope.TENANT, Period.DAY, "acme"), 9000, initiator="test", now=NOON, zone=BERLIN)
+    assert 'id="other-day"' not in home(site.log_in(TokenScope.READ, tenant="acme"))
 
 
 def test_trial_amounts_are_marked_as_simulated(site, monkeypatch):
