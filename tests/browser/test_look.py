@@ -18,7 +18,18 @@ LOOKS: Final = [
     for name, size in (("wide", WIDE), ("narrow", NARROW))
     for scheme in ("light", "dark")
 ]
-PAGES: Final = ("overview", "budgets", "drifts", "deliveries", "tokens", "service", "dead-letters", "webhooks", "jobs")
+PAGES: Final = {
+    "overview": "Usage",
+    "budgets": "Budgets",
+    "drifts": "Billing discrepancies",
+    "deliveries": "Deliveries",
+    "tokens": "Tokens",
+    "service": "Status",
+    "dead-letters": "Dead letters",
+    "webhooks": "Rejected webhooks",
+    "jobs": "Jobs",
+}
+"""The heading of each page, by its path."""
 
 pytestmark = pytest.mark.parametrize("gateway", [pytest.param(DEFAULT_PLAN, id=pytest.HIDDEN_PARAM)], indirect=True)
 
@@ -52,7 +63,11 @@ def test_every_page_can_be_seen(visit, dead_queues, capture):
 @pytest.mark.parametrize("visit", LOOKS, indirect=True)
 def test_every_page_of_a_new_installation_can_be_seen(empty, visit, capture):
     page = visit.log_in()
+    assert page.locator("#start").is_visible()
+    assert page.locator("#spent .big").inner_text() == "$0.00"
+    assert page.locator("#attention .all-clear").is_visible()
     capture(page, "empty-dashboard")
-    for name in PAGES:
-        page.goto(f"{visit.gateway.url}/dashboard/{name}")
+    for name, heading in PAGES.items():
+        response = page.goto(f"{visit.gateway.url}/dashboard/{name}")
+        assert (response.status, page.get_by_role("heading", level=1).inner_text()) == (200, heading)
         capture(page, f"empty-{name}")
