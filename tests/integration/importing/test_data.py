@@ -124,12 +124,12 @@ def test_the_target_keeps_its_triggers_keys_and_indexes(move):
 
 
 def test_ids_of_deleted_rows_are_not_used_again(move):
-    [(highest,)] = move.in_source("SELECT max(slot_id) FROM past_call")
-    move.in_source("DELETE FROM slot")
+    [(highest,)] = move.in_source("SELECT max(history_id) FROM history")
+    move.in_source("DELETE FROM history")
 
     move.run()
 
-    assert move.in_target("SELECT nextval('slot_slot_id_seq') > %s", highest) == [(True,)]
+    assert move.in_target("SELECT nextval('history_history_id_seq') > %s", highest) == [(True,)]
 
 
 def test_tables_of_other_applications_are_left_alone(move):
