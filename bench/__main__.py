@@ -17,6 +17,7 @@ import structlog
 
 from bench import (
     ceilings,
+    db_import,
     flight,
     folder,
     growth,
@@ -44,6 +45,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "pace": pace.run,
     "latency": latency.run,
     "growth": growth.run,
+    "import": db_import.run,
     "scale": scale.run,
     "ceilings": ceilings.run,
     "memory": memory.run,
@@ -56,7 +58,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "local-folder": local.run_folder,
     "local-long": local.run_long,
 }
-SLOW: Final = frozenset({"flight", "folder", "reports", "scans"})
+SLOW: Final = frozenset({"flight", "folder", "import", "reports", "scans"})
 """Each of these takes up to half an hour, so it runs only when it is named."""
 USUAL: Final = tuple(name for name in COMPARISONS if name not in SLOW)
 ROUNDS: Final = 3

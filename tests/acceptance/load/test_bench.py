@@ -40,6 +40,7 @@ EXPECTED_OUTPUT = {
         "| a budget check |",
         "| a budget's balance |",
     ],
+    "import": ["| 1,000 |", "- Reached: under 300 MB"],
     "flight": ["| 4 in flight |", "- Reached: all are completed, and none is paid twice: 0"],
     "folder": ["| 12 files, embedded server |", "- Reached: files without exactly one job and one result: 0"],
     "large-results": ["| `items`, five at once |", "- Reached: the server stays under 800 MB"],
