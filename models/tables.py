@@ -18,6 +18,7 @@ from peewee import (
 )
 
 from domain.ids import CallerId
+from domain.job.callers import Caller
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.job.submission import pending_path
 from domain.settings import Mode, Routing
@@ -143,6 +144,10 @@ class Job(Base):
     """`auto` if easy pages may be parsed locally."""
     correlation_id = UUIDField()
     """Included in the job's log lines and events."""
+    requested_by = OptionalEnumField(Caller)
+    """The caller whose request created the job. None if an earlier release left that unknown."""
+    joined_by = OptionalEnumField(Caller)
+    """A later caller that waits for the job too. It is `command` only if all of them are commands."""
     callback_url = TextField(null=True)
     has_webhooks = BooleanField(default=False)
     """The job has rows in `JobWebhook`."""

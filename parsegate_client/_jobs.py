@@ -88,10 +88,14 @@ def submit(connection: Connection, source: Source, fields: Mapping[str, Any]) ->
     return (yield from _with_details(connection, job))
 
 
-def retry(connection: Connection, job_id: JobId, tier: str | None) -> Operation[Job]:
+def retry(connection: Connection, job_id: JobId, tier: str | None, request_id: str | None) -> Operation[Job]:
+    options: dict[str, Any] = {}
+    if tier is not None:
+        options["json"] = {"tier": tier}
+    if request_id is not None:
+        options["headers"] = {"Correlation-Id": str(request_id)}
     # The server answers a repeated retry with the same new job.
-    body: dict[str, Any] = {} if tier is None else {"json": {"tier": tier}}
-    job = yield from connection.json("POST", f"{job_path(job_id)}/retry", Job.from_json, repeatable=True, **body)
+    job = yield from connection.json("POST", f"{job_path(job_id)}/retry", Job.from_json, repeatable=True, **options)
     return (yield from _with_details(connection, job))
 
 

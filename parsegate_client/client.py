@@ -167,9 +167,12 @@ class Client:
         """Cancel a job only if that is free. Raises `Conflict` if the provider has it, or it has ended."""
         return self._run(_jobs.cancel_unsent(self._connection, job_id))
 
-    def retry(self, job_id: JobId, *, tier: str | None = None) -> Job:
-        """Create a new job (billable) for a document whose job ended without a result, optionally on another tier."""
-        return self._run(_jobs.retry(self._connection, job_id, tier))
+    def retry(self, job_id: JobId, *, tier: str | None = None, request_id: str | None = None) -> Job:
+        """Create a new job (billable) for a document whose job ended without a result, optionally on another tier.
+
+        `request_id` is a UUID for the request's `Correlation-Id` header. It does not change the job's correlation id.
+        """
+        return self._run(_jobs.retry(self._connection, job_id, tier, request_id))
 
     def result(self, job_id: JobId, *, include: Collection[Part] = ()) -> Result:
         """Get a job's result. `include` adds any of `items`, `metadata`, `forms` and the list of `artifacts`.

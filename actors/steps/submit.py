@@ -14,6 +14,7 @@ from actors.context import LEASE, Context, log
 from actors.transitions import apply, continue_with
 from domain.errors import NotFound, RequestRejected, SourceUnavailable, StorageQuotaExceeded, StoreUnavailable, Waiting
 from domain.job import events
+from domain.job.callers import Caller
 from domain.job.states import WAITING, JobState
 from domain.job.submission import Submission
 from domain.wire.dead_letters import DEAD_SUBMISSION
@@ -22,6 +23,7 @@ from models.jobs import records
 from models.jobs.corrections import Corrects, clear_pending_bytes, superseded_files
 from models.jobs.correlation import remember_labels
 from models.jobs.redo import create_retry
+from models.jobs.repeats import record_repeat
 from models.jobs.snapshot import Snapshot, get_snapshot
 from models.storage.placement import placing
 from models.storage.remote.urls import split_s3_url
@@ -69,6 +71,7 @@ def submit_document(context: Context, submission: Submission) -> None:
     # Use the job's correlation id: a submission may have none, or be repeated with another.
     bind_contextvars(job_id=str(job.job_id), **remember_labels(job))
     if not accepted.created and job.job_id == accepted.job.job_id:
+        record_repeat(job, Caller.OTHER, now, submission.correlation_id)
         log.info("duplicate submission", job_id=str(job.job_id), document_id=str(submission.document_id))
     fetch_source(context, snapshot)
 

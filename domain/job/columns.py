@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, TypedDict
 from uuid import UUID
 
+from domain.job.callers import Caller
 from domain.job.states import AttemptState, JobState, Provenance
 
 
@@ -23,6 +24,7 @@ class JobColumns(TypedDict, total=False):
 
     state: JobState
     tags: Sequence[str]
+    joined_by: Caller
     pages: int | None
     pages_guessed: bool
     page_count: Mapping[str, Any] | None

@@ -8,6 +8,7 @@ from typing import Any, Final, dataclass_transform
 from uuid import UUID, uuid4
 
 from domain.errors import ParsegateError
+from domain.job.callers import Caller
 from domain.job.columns import JobColumns, ResultColumns
 from domain.job.offers import Offer
 from domain.job.states import AttemptState, Provenance
@@ -448,9 +449,10 @@ class Cancelled(Event):
 
 
 class Joined(Event):
-    """Another caller repeated the job's submission, and so waits for it too."""
+    """Another caller repeated the job's submission or retry, and so waits for it too."""
 
-    correlation_id: UUID
+    caller: Caller = Caller.OTHER
+    correlation_id: UUID | None = None
 
 
 class Failed(Event):

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, Protocol
 from uuid import UUID
 
+from domain.job.callers import Caller
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode, Routing
 
@@ -30,6 +31,7 @@ class JobRow(Protocol):
     tier: str
     options: Mapping[str, Any]
     tags: Sequence[str]
+    joined_by: Caller | None
     pages: int | None
     pages_guessed: bool
     page_count: Mapping[str, Any] | None

@@ -14,6 +14,7 @@ from uuid import UUID
 
 from domain.errors import ParsegateError
 from domain.job import events
+from domain.job.callers import Caller
 from domain.job.change import Change, Drift, HistoryEntry, NextCheck, Posting, PostingKind, Snapshot, Stale
 from domain.job.columns import AttemptColumns, JobColumns, ResultColumns
 from domain.job.coverage import offer_of, requested_pages_of
@@ -543,7 +544,11 @@ def _cancelled(event: events.Cancelled, change: Change) -> None:
 @_rule.register
 def _joined(event: events.Joined, change: Change) -> None:
     _require(change.state not in FINAL)
-    why = f"submitted again, with the correlation id {event.correlation_id}"
+    if event.caller is Caller.OTHER or change.snapshot.job.joined_by is None:
+        change.job["joined_by"] = event.caller
+    why = "submitted again"
+    if event.correlation_id is not None:
+        why = f"{why}, with the correlation id {event.correlation_id}"
     change.history.append(HistoryEntry(None, change.state, change.state, JOINED, why))
 
 

@@ -91,6 +91,14 @@ def find_settled(jobs: Sequence[Job]) -> set[UUID]:
         return {row.job_id for row in query if row.cost == costs[row.job_id]}
 
 
+def find_uploaded(jobs: Sequence[Job]) -> set[UUID]:
+    """The ids of the jobs that have begun to upload their file to the provider."""
+    job_ids = [job.job_id for job in jobs]
+    query = Attempt.select(Attempt.job).where(Attempt.job.in_(job_ids), Attempt.base_url.is_null(False)).distinct()
+    with reading():
+        return {attempt.job_id for attempt in query}
+
+
 def billed_below_reservation(job_id: UUID) -> bool:
     """True if an attempt of the job cost less than it reserved."""
     with reading():

@@ -12,6 +12,7 @@ from uuid import UUID
 from domain.config.storage_quotas import NO_QUOTAS, StorageQuotas
 from domain.errors import NotFound, RequestConflict
 from domain.ids import external_id
+from domain.job.callers import caller_of
 from domain.job.local_only import LOCAL_ONLY_TAG, has_local_only_tag, with_local_only_tag
 from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
@@ -178,7 +179,7 @@ def _document_columns(submission: Submission, document_id: UUID, content_sha256:
 
 
 def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
-    """The job's columns that come from its submission. A redo copies them too."""
+    """The job's columns that come from its submission. A redo copies most of them."""
     return {
         "tenant": submission.tenant,
         "is_private": submission.is_private,
@@ -190,6 +191,7 @@ def _job_columns(submission: Submission, document_id: UUID) -> dict[str, Any]:
         "split": submission.split,
         "routing": submission.effective_routing,
         "correlation_id": submission.correlation_id or document_id,
+        "requested_by": caller_of(submission.correlation_id),
         "callback_url": submission.callback_url,
     }
 

@@ -10,6 +10,7 @@ from uuid import UUID
 from peewee import fn
 
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
+from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_outdated_pages
@@ -24,6 +25,7 @@ from models.jobs.attempts import active_attempt
 from models.jobs.corrections import expect_new_file, of_same_submission
 from models.jobs.local_only import is_local_only
 from models.jobs.records import get_job, latest_job, lock_document, time_after
+from models.jobs.repeats import record_repeat
 from models.lifecycle import create_job
 from models.outbox.job_webhooks import add_webhooks, webhooks_of
 from models.tables import Attempt, Document, Job
@@ -112,6 +114,7 @@ def create_retry(
     due_at: datetime,
     tier: str | None = None,
     only_once: bool = False,
+    caller: Caller = Caller.OTHER,
 ) -> Job:
     """Create a job that retries a document, or return the later job that already does.
 
@@ -136,6 +139,7 @@ def create_retry(
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
             _check_same_tier(last, tier)
+            record_repeat(last, caller, now)
             return get_job(last.job_id)
         _check_no_open_attempt(last)
         why = f"retry of job {last.job_id}"
@@ -160,6 +164,7 @@ def create_retry(
             now=now,
             due_at=due_at,
             tier=tier,
+            caller=caller,
         )
         add_webhooks(retry, webhooks_of(last.job_id), now)
         return get_job(retry.job_id)
@@ -217,10 +222,12 @@ def _resubmit(
     now: datetime,
     due_at: datetime,
     tier: str | None = None,
+    caller: Caller = Caller.OTHER,
 ) -> Job:
     """Create the job. With `pages`, it parses only those, and takes the others over from `last_job_with_pages`."""
     columns = {name: getattr(job, name) for name in _INHERITED} | {"mode": mode, "redoes": job.job_id, "token": token}
     columns["tier"] = tier or job.tier
+    columns["requested_by"] = caller
     columns["is_private"] = job.is_private or is_private_token(token)
     # A job that lacks no page is retried for its outdated local ones, and keeps those that were paid for.
     has_paid_pages = job.paid_pages > 0 or inherited_pages(job) is not None

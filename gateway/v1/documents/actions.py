@@ -9,12 +9,14 @@ import falcon.asgi
 from pydantic import BaseModel, Field
 
 from domain.errors import RequestRejected
+from domain.job.callers import Caller, caller_of
 from domain.job.price_fields import Fields, field_name, price_terms, refuse_ignored
 from domain.money.pricing import TIERS
 from domain.spelling import canonical_name
 from gateway.http.auth import bearer_of
 from gateway.http.authorization import changeable_job
 from gateway.http.loose_fields import read_loose_fields
+from gateway.http.middleware import correlation_id
 from gateway.http.responses import (
     Id,
 )
@@ -126,7 +128,8 @@ class JobRetry(Resource):
             RequestConflict: 409, there is nothing to retry, or not yet.
             RequestRejected: 422, the tier is invalid, or another field would change the price.
         """
-        job = await self.retry(job_id, bearer_of(req), fields=await read_loose_fields(req))
+        fields = await read_loose_fields(req)
+        job = await self.retry(job_id, bearer_of(req), fields=fields, request_id=correlation_id(req))
         resp.status = falcon.HTTP_202
         resp.location = url("/v1/documents", job.job_id)
         resp.media = RetryResponse(
@@ -136,13 +139,26 @@ class JobRetry(Resource):
             redoes=job_id,
         )
 
-    async def retry(self, job_id: UUID, bearer: Bearer, *, fields: Fields = (), only_once: bool = False) -> Job:
-        """Create and enqueue the new job. `fields` are the request's. For `only_once`, see `create_retry`."""
-        job = await run_in(self._pool, self._create_retry, job_id, bearer, fields, only_once)
+    async def retry(
+        self,
+        job_id: UUID,
+        bearer: Bearer,
+        *,
+        fields: Fields = (),
+        only_once: bool = False,
+        request_id: str | None = None,
+    ) -> Job:
+        """Create and enqueue the new job.
+
+        `fields` are the request's, and `request_id` is its correlation id. For `only_once`, see `create_retry`.
+        """
+        job = await run_in(self._pool, self._create_retry, job_id, bearer, fields, only_once, request_id)
         await self._dependencies.enqueue_job(first_step(job), job)
         return job
 
-    def _create_retry(self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool) -> Job:
+    def _create_retry(
+        self, job_id: UUID, bearer: Bearer, fields: Fields, only_once: bool, request_id: str | None
+    ) -> Job:
         job = changeable_job(job_id, bearer)
         now = self._clock()
         tier = _requested_tier(fields)
@@ -153,8 +169,18 @@ class JobRetry(Resource):
         terms |= {"source": last.document.source, "source_url": last.document.source, "tags": last.tags}
         refuse_ignored(fields, terms, ONLY_THE_TIER)
         due_at = now + FIRST_CHECK_DELAY
+        caller = caller_of(request_id)
+        if request_id == str(job.correlation_id):
+            caller = Caller.OTHER  # A command chooses a new id. Another program may pass on the job's.
         return create_retry(
-            job, initiator=bearer.name, token=bearer.name, now=now, due_at=due_at, tier=tier, only_once=only_once
+            job,
+            initiator=bearer.name,
+            token=bearer.name,
+            now=now,
+            due_at=due_at,
+            tier=tier,
+            only_once=only_once,
+            caller=caller,
         )
 
 

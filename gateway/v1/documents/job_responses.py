@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import datetime, timedelta
 from decimal import Decimal
 from typing import Self
 
 from pydantic import Field
 
 from domain.errors import RequestRejected
+from domain.job.callers import Caller
 from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
 from domain.job.earlier_releases import sources_of
 from domain.job.fallback import is_fallback
@@ -41,7 +43,7 @@ from gateway.http.responses import (
     UsdSoFar,
     Warnings,
 )
-from models.jobs.attempts import find_settled
+from models.jobs.attempts import find_settled, find_uploaded
 from models.jobs.visibility import hidden_jobs, without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.money.price_history import past_prices
@@ -105,6 +107,7 @@ class JobResponse(ResponseModel):
     credits: CreditsSoFar
     usd: UsdSoFar
     settled: bool = Field(description="False while the job has a reservation, for example until its bill is reported.")
+    uploaded: bool = Field(description="True once this job has begun to upload its file to the provider.")
     provenance: Provenance | None = Field(description=PROVENANCE)
     is_fallback: bool = Field(
         description="True if the local parser stood in for pages that were meant for the provider, as in an outage."
@@ -121,10 +124,22 @@ class JobResponse(ResponseModel):
     metadata: dict[str, str] = Field(description="The string pairs given with the submission.")
     priority: int = Field(description="Jobs with a higher priority start first.")
     correlation_id: Id = Field(description="An id that is included in the job's log lines and events.")
+    requested_by: Caller | None = Field(
+        description="`command` if `parse` or `compare` asked for this job, and `other` for any other caller. "
+        "Null if an earlier release left that unknown."
+    )
+    joined_by: Caller | None = Field(
+        description="Set if another caller repeated the request, and so waits for the job too. "
+        "It is `command` only if every such caller is `parse` or `compare`."
+    )
     due_at: Time | None = Field(description="When Parsegate next checks the job. Null in a final state.")
     created_at: Time = Field(description="When the job was created.")
     updated_at: Time = Field(description="When the job last changed.")
     finished_at: Time | None = Field(description="When the job reached a final state.")
+    kept_until: Time | None = Field(
+        description="When retention deletes the document, unless it has a later job. "
+        "Null if the job has not ended, or retention is off."
+    )
     parsed_at: Time | None = Field(
         description="When the oldest of the result's pages was parsed. It is before the job if pages were reused."
     )
@@ -139,7 +154,9 @@ class JobResponse(ResponseModel):
     batch_id: Id | None = Field(description="The batch that the job belongs to.")
 
     @classmethod
-    def from_job(cls, job: Job, settings: Settings, completeness: Completeness, saved: int, *, settled: bool) -> Self:
+    def from_job(
+        cls, job: Job, settings: Settings, completeness: Completeness, saved: int, *, settled: bool, uploaded: bool
+    ) -> Self:
         """Describe a job.
 
         Dollars use the price at the time that it finished or was last updated. `saved` is in millicredits.
@@ -174,6 +191,7 @@ class JobResponse(ResponseModel):
             credits=to_credits(job.cost),
             usd=to_usd(job.cost, prices.usd_per_credit),
             settled=settled,
+            uploaded=uploaded,
             provenance=job.provenance if has_result else None,
             is_fallback=has_result and is_fallback(job),
             simulated=is_simulated(job),
@@ -184,10 +202,13 @@ class JobResponse(ResponseModel):
             metadata=job.document.metadata or {},
             priority=job.priority,
             correlation_id=job.correlation_id,
+            requested_by=job.requested_by,
+            joined_by=job.joined_by,
             due_at=job.due_at,
             created_at=job.created_at,
             updated_at=job.updated_at,
             finished_at=job.finished_at,
+            kept_until=_kept_until(job, settings),
             parsed_at=parsed_at_of(job) if has_result else None,
             # A partial result's files are replaced as it grows, so their path is not published.
             parsed_path=job.parsed_path if job.state == JobState.COMPLETED else None,
@@ -198,6 +219,15 @@ class JobResponse(ResponseModel):
             redoes=job.redoes,
             batch_id=job.batch_id,
         )
+
+
+def _kept_until(job: Job, settings: Settings) -> datetime | None:
+    if job.finished_at is None or settings.retention_days is None:
+        return None
+    try:
+        return job.finished_at + timedelta(days=settings.retention_days)
+    except OverflowError:
+        return None  # The period ends after the year 9999.
 
 
 def _estimate_credits(job: Job, prices: Prices) -> Decimal | None:
@@ -247,7 +277,9 @@ class JobListResponse(ResponseModel):
 def job_response(job: Job, settings: Settings, reach: Reach) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
     saved = saved_by_job([job], reach)[job.job_id].total
-    response = JobResponse.from_job(job, settings, completeness_of(job), saved, settled=bool(find_settled([job])))
+    settled = bool(find_settled([job]))
+    uploaded = bool(find_uploaded([job]))
+    response = JobResponse.from_job(job, settings, completeness_of(job), saved, settled=settled, uploaded=uploaded)
     _remove_hidden_jobs([response], reach)
     return response
 
@@ -257,9 +289,15 @@ def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list
     completeness = completeness_by_job(jobs)
     saved = saved_by_job(jobs, reach)
     settled = find_settled(jobs)
+    uploaded = find_uploaded(jobs)
     responses = [
         JobResponse.from_job(
-            job, settings, completeness[job.job_id], saved[job.job_id].total, settled=job.job_id in settled
+            job,
+            settings,
+            completeness[job.job_id],
+            saved[job.job_id].total,
+            settled=job.job_id in settled,
+            uploaded=job.job_id in uploaded,
         )
         for job in jobs
     ]

@@ -12,7 +12,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.config.storage_quotas import StorageQuotas
-from domain.job.events import Joined
+from domain.job.callers import Caller, caller_of
 from domain.job.submission import Submission
 from domain.ratelimit.policy import configured_limits
 from domain.wire.messages import ActorName
@@ -60,7 +60,7 @@ from models.jobs.idempotency import response_for_key
 from models.jobs.listing import find_by_id_prefix, list_jobs
 from models.jobs.queue_position import estimate_start
 from models.jobs.records import Accepted, accept_submission, history, upload_path, with_known_id
-from models.lifecycle import Environment, apply
+from models.jobs.repeats import record_repeat
 from models.storage.store import Store
 from models.tables import Job
 
@@ -191,10 +191,8 @@ class Documents(Resource):
                     submission, upload, self._store, quotas, initiator=initiator, now=now, corrects=corrects
                 )
             job_id, state = response_for_key(key_id, accepted, is_new_key=is_new_key)
-            # The request's own id is only the default, and differs between one caller's retries.
-            known_ids = {str(accepted.job.correlation_id), correlation_id(req)}
-            if submission.correlation_id is not None and str(submission.correlation_id) not in known_ids:
-                apply(accepted.job.job_id, Joined(correlation_id=submission.correlation_id), Environment(now))
+            if not accepted.created:
+                _record_repeat(req, submission, accepted.job, now)
         return accepted, SubmissionResponse(job_id=job_id, document_id=submission.document_id, state=state)
 
 
@@ -242,6 +240,16 @@ class DocumentJob(Resource):
             expected_start_at=position.starts_at,
             history=HistoryEntryResponse.from_entries(history(job_id), bearer.reach),
         )
+
+
+def _record_repeat(req: falcon.asgi.Request, submission: Submission, job: Job, now: datetime) -> None:
+    caller = caller_of(submission.correlation_id)
+    if derived_id(req) is None:
+        caller = Caller.OTHER  # A command always sends a key. Another program may pass on the job's correlation id.
+    chosen_id = submission.correlation_id
+    if str(chosen_id) == correlation_id(req):
+        chosen_id = None  # The request's own id is only the default, and differs between one caller's retries.
+    record_repeat(job, caller, now, chosen_id)
 
 
 def accept_upload(

@@ -138,7 +138,7 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
 
     Example: parsegate jobs cancel 0b9f6c1e
     """
-    from parsegate.cli.parse.cancelling import cancel_if_unsent, describe_upload, jobs_of_folder
+    from parsegate.cli.parse.cancelling import cancel_if_unsent, describe_withdrawal, jobs_of_folder
     from parsegate.cli.tables import printable
 
     if bool(job_ids) == (folder is not None):
@@ -154,8 +154,8 @@ def cancel_jobs(job_ids: Sequence[str], unsent: bool, folder: Path | None, as_js
                 cancelled.append(job.raw)
                 if not as_json:
                     click.echo(f"{job_id}  {job.state}")
-                    if warning := describe_upload(job):
-                        click.echo(printable(warning), err=True)
+                    if unsent and (note := describe_withdrawal(client, job)):
+                        click.echo(printable(note), err=True)
         finally:
             if as_json:
                 print_json(cancelled)

@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import shlex
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -13,10 +14,10 @@ import click
 
 from domain.errors import RequestRejected
 from domain.job.states import UNSENT, WAITING, JobState
-from domain.job.transitions import JOINED, WAS_UPLOADED
+from domain.job.transitions import WAS_UPLOADED
 from parsegate.cli.parse.manifest import STATE_FOLDER, Entry, Manifest, open_manifest
 from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import count
+from parsegate.cli.parse.report import count, format_time
 from parsegate.cli.parse.server import UNFINISHED_STATES, Server
 from parsegate_client import Client, Conflict, NotFound, ParsegateError
 from parsegate_client import Job as ClientJob
@@ -46,11 +47,6 @@ def entries_by_job(manifest: Manifest, jobs: Iterable[Job]) -> dict[Job, list[En
     return found
 
 
-def later_callers(client: Client, job_id: str) -> list[str]:
-    """Return the correlation ids of the requests that got this job after the first one, and so wait for it too."""
-    return [step["why"].split()[-1] for step in client.job(job_id).raw["history"] if step["who"] == JOINED]
-
-
 def jobs_of_folder(client: Client, folder: Path) -> Iterator[str]:
     """Yield the unfinished jobs that only this output folder waits for. Raises `RequestRejected` for another folder."""
     if not (folder / STATE_FOLDER).is_dir():
@@ -59,17 +55,56 @@ def jobs_of_folder(client: Client, folder: Path) -> Iterator[str]:
     with open_manifest(folder, note) as manifest:
         jobs = entries_by_job(manifest, unfinished_jobs(client))
     for job in jobs:
-        if later_callers(client, job.job_id):
+        if Job.from_json(client.job(job.job_id).raw).joined_by is not None:
             note(f"{job.job_id} stays, because another output folder or caller waits for it.")
         else:
             yield job.job_id
 
 
-def describe_upload(job: ClientJob) -> str | None:
-    """Return a warning if the provider has the file of a job that was cancelled while it was unsent."""
-    if WAS_UPLOADED not in (job.message or ""):
+@dataclass(frozen=True)
+class Withdrawal:
+    """A job that is cancelled while that is free, and what its document keeps.
+
+    Args:
+        paid_pages: the stored pages that the provider parsed, also for the document's earlier jobs.
+        may_be_billed: one of the document's jobs has a bill, or may get one. A retry may still get that result.
+    """
+
+    job: Job
+    paid_pages: int
+    may_be_billed: bool
+
+    @classmethod
+    def of(cls, client: Client, job: Job) -> Withdrawal:
+        jobs = [job]
+        if job.redoes is not None:  # A retry takes the earlier pages over only when a worker starts on it.
+            listed = client.jobs(document_id=job.document_id, tenant=job.tenant)
+            jobs += [Job.from_json(other.raw) for other in listed]
+        paid_pages = max(other.paid_pages for other in jobs)
+        may_be_billed = any(other.credits or not other.settled for other in jobs)
+        return cls(job, paid_pages, may_be_billed)
+
+    def describe(self) -> str | None:
+        """Say which paid pages are kept, or else warn if the provider has the file."""
+        job = self.job
+        if self.paid_pages:
+            kept = f"Parsegate keeps its {count(self.paid_pages, 'paid page')}"
+            if job.kept_until is not None:
+                kept += f" until {format_time(job.kept_until)}"
+            return f"kept      {job.filename}: {kept}. A run that resumes it pays only for the rest."
+        if not job.uploaded:
+            return None
+        warning = f"warning   {job.filename}: {WAS_UPLOADED}"
+        if self.may_be_billed:
+            return warning
+        return f"{warning} 'parsegate jobs delete {job.job_id}' removes it sooner."
+
+
+def describe_withdrawal(client: Client, job: ClientJob) -> str | None:
+    """Return the note, if there is one, for a job that `cancel_if_unsent` returned."""
+    if job.state != JobState.CANCELLED.value:
         return None
-    return f"warning   {job.filename}: {WAS_UPLOADED} 'parsegate jobs delete {job.job_id}' removes it sooner."
+    return Withdrawal.of(client, Job.from_json(job.raw)).describe()
 
 
 def cancel_if_unsent(client: Client, job_id: str) -> ClientJob:

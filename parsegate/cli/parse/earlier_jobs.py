@@ -7,22 +7,23 @@ there a run withdraws only its output folder's jobs whose file it names, exclude
 
 from __future__ import annotations
 
-import contextlib
 import os
-from collections.abc import Collection, Iterator, Sequence
-from pathlib import Path
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Final
 
+from domain.job.callers import Caller
 from domain.job.states import UNSENT, JobState
 from domain.settings import Mode
 from parsegate.cli.parse import cancelling
+from parsegate.cli.parse.cancelling import Withdrawal
 from parsegate.cli.parse.decision import Action, Decision
-from parsegate.cli.parse.inputs import Input
+from parsegate.cli.parse.excluded import Excluded
 from parsegate.cli.parse.jobs import Jobs
-from parsegate.cli.parse.manifest import Entry, Manifest, filename_of
-from parsegate.cli.parse.outputs import FileFailed
-from parsegate.cli.parse.plan import Plan, Task, read_input
-from parsegate.cli.parse.records import COMMAND_MARK, Job, JobPrice
+from parsegate.cli.parse.manifest import Entry, Manifest
+from parsegate.cli.parse.plan import Plan, Task
+from parsegate.cli.parse.records import Job, JobPrice
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError, NotFound
@@ -34,8 +35,12 @@ SAMPLE_JOBS: Final = 100
 class EarlierJobs:
     """The jobs that are unfinished when a run starts. A dry run plans for them too, but withdraws none.
 
-    After `settle`, `continued` has those that the price and the cost include, and `left_out` the server's others.
-    For `excluded`, see `Finder`.
+    For `excluded`, see `Finder`. `apply_plan` sorts the jobs that go on into the attributes.
+
+    Attributes:
+        continued: the run waits for them, and its price and its cost include them.
+        left_out: a running server's other jobs that may be billed.
+        background: the free jobs that the run does not need, and so does not wait for.
     """
 
     def __init__(
@@ -43,135 +48,173 @@ class EarlierJobs:
     ) -> None:
         self.continued: list[Job] = []
         self.left_out: list[Job] = []
+        self.background: list[Job] = []
         self._server = server
         self._report = report
         self._dry_run = dry_run
-        # An input's source has the links in its folder resolved.
-        self._excluded = {os.path.realpath(path) if os.path.isdir(path) else path for path in excluded}
+        self._excluded = Excluded(excluded)
         needs_all = server.is_temporary or excluded or manifest.may_have_unfinished_jobs()
         self._jobs = cancelling.unfinished_jobs(server.client, None if needs_all else SAMPLE_JOBS)
         self._entries = cancelling.entries_by_job(manifest, self._jobs)
         self._resubmitted: set[Job] = set()
-        requests = manifest.requests()
-        for request_id in requests.keys() - {job.request_id for job in self._jobs}:
-            if not dry_run and requests[request_id].server == server.name:
-                manifest.remove_request(request_id)
+        if not dry_run:
+            self._forget_finished_requests(manifest)
 
     def resume(self, decisions: dict[Task, Decision], jobs: Jobs) -> None:
         """Decide again for each task whose job was submitted, but never recorded."""
         submitted = {task.entry.name: task for task, decision in decisions.items() if decision.action is Action.SUBMIT}
         for job, [entry, *_] in self._entries.items():
             task = submitted.get(entry.name)
-            if task is not None and jobs.resume(task, job, entry):
+            if task is None:
+                continue
+            is_resumed = jobs.resume(task, job, entry)
+            if is_resumed:
                 decisions[task] = jobs.preview(task)
                 del submitted[entry.name]
 
-    def settle(self, plan: Plan) -> None:
+    def apply_plan(self, plan: Plan) -> None:
         """Keep the jobs that the plan collects, withdraw those that the run must not send, and note which go on."""
-        planned = self._find_planned(plan)
-        unwanted = {job for job in self._jobs if job not in planned and self._is_unwanted(job, plan)}
-        remaining = [job for job in self._jobs if job not in unwanted or not self._withdraw(job)]
-        if withdrawn := len(self._jobs) - len(remaining):
-            verb = "Would cancel" if self._dry_run else "Cancelled"
-            self._report.note(
-                f"{verb} {count(withdrawn, 'unsent job')} that this run does not need. "
-                "That is free, and a run that needs one submits it again."
-            )
-        # Looking for excluded files by their content is slow, so it comes after the withdrawals.
-        self._warn_of_uploads([job for job in remaining if job not in planned and not self._is_free(job)])
-        for job in remaining:
-            if self._server.is_temporary:
-                if self._server.has_key or self._is_free(job):
-                    self.continued.append(job)
-            elif job in planned or job in unwanted:
-                self.continued.append(job)
-            elif not self._is_free(job):
+        self._resubmitted = self._find_resubmitted(plan)
+        planned = self._resubmitted | self._find_collected(plan)
+        withdrawals = []
+        unplanned = []
+        for job in self._jobs:
+            if job in planned:
+                self._continue(job)
+                continue
+            is_unwanted = self._is_unwanted(job, plan)
+            withdrawal = self._withdraw(job) if is_unwanted else None
+            if withdrawal is not None:
+                withdrawals.append(withdrawal)
+            elif self._is_free(job):
+                self.background.append(job)
+            elif is_unwanted or self._server.is_temporary:
+                unplanned.append(job)
+                self._continue(job)
+            else:
+                unplanned.append(job)
                 self.left_out.append(job)
+        self._report_withdrawals(withdrawals)
+        # Looking for excluded files by their content is slow, so it comes after the withdrawals.
+        self._warn_of_uploads(unplanned)
 
     def prices(self) -> Sequence[JobPrice | None]:
         """Price the continued jobs that go to the provider, apart from those whose file is in the quote."""
-        billable = [job for job in self.continued if not self._is_free(job) and job not in self._resubmitted]
+        billable = [job for job in self.continued if not self._is_free(job) and not self._is_in_quote(job)]
         if self._server.own is not None:
             billable = self._server.own.with_estimates(billable)
         return [job.price for job in billable]
 
-    def _find_planned(self, plan: Plan) -> set[Job]:
-        """Return the jobs that the plan collects, by their id or by submitting the same request."""
-        if self._server.own is not None:
-            document_ids = self._server.own.document_ids(plan.keys)
-            self._resubmitted = {job for job in self._jobs if job.document_id in document_ids}
-        collected = (decision.job for decision in plan.decisions.values() if decision.action is Action.COLLECT)
-        job_ids = {job.job_id for job in collected if job is not None}
-        return self._resubmitted | {job for job in self._jobs if job.job_id in job_ids}
+    def _forget_finished_requests(self, manifest: Manifest) -> None:
+        unfinished = {job.request_id for job in self._jobs}
+        for request_id, entry in manifest.requests().items():
+            if entry.server == self._server.name and request_id not in unfinished:
+                manifest.remove_request(request_id)
+
+    def _find_resubmitted(self, plan: Plan) -> set[Job]:
+        """Return the jobs that the plan brings back by submitting the same request."""
+        if self._server.own is None:
+            return set()
+        document_ids = self._server.own.document_ids(plan.keys)
+        return {job for job in self._jobs if job.document_id in document_ids}
+
+    def _find_collected(self, plan: Plan) -> set[Job]:
+        """Return the jobs that the plan collects by their id."""
+        job_ids = set()
+        for decision in plan.decisions.values():
+            if decision.action is Action.COLLECT and decision.job is not None:
+                job_ids.add(decision.job.job_id)
+        return {job for job in self._jobs if job.job_id in job_ids}
+
+    def _is_in_quote(self, job: Job) -> bool:
+        """Whether the quote of one of the run's files covers the job. It does not cover a retry on another tier."""
+        if job not in self._resubmitted:
+            return False
+        if job.redoes is None:
+            return True
+        return all(other.tier == job.tier for other in self._server.jobs_of(job.document_id))
+
+    def _continue(self, job: Job) -> None:
+        """Have the run wait for a job, unless its own server lacks the API key to finish it."""
+        lacks_key = self._server.is_temporary and not self._server.has_key
+        if self._is_free(job) or not lacks_key:
+            self.continued.append(job)
 
     def _is_unwanted(self, job: Job, plan: Plan) -> bool:
         """Whether a job that the plan does not collect is this run's to withdraw."""
-        entries = self._entries.get(job)
         # A run without inputs starts no work, so even its own server sends nothing.
-        if self._server.is_temporary and plan.named:
-            return entries is not None or self._is_of_any_command([job.correlation_id])
-        return entries is not None and all(self._is_dropped(entry, plan) for entry in entries)
+        starts_own_server = self._server.is_temporary and bool(plan.named)
+        entries = self._entries.get(job)
+        if entries is None:
+            return starts_own_server and self._is_of_any_command(job)
+        # An output folder also collects a retry or a redo that another caller asked for.
+        if starts_own_server and job.requested_by is not Caller.OTHER:
+            return True
+        return all(self._is_dropped(entry, plan) for entry in entries)
 
-    def _is_of_any_command(self, correlation_ids: Sequence[str]) -> bool:
-        """Whether only commands made these requests, and this run's own server would send their job."""
-        is_marked = all(one.startswith(COMMAND_MARK) for one in correlation_ids)
-        return is_marked and self._server.is_temporary and self._server.has_key
+    def _is_of_any_command(self, job: Job) -> bool:
+        """Whether only commands of the run's tenant asked for a job, and the run's own server would send it."""
+        own = self._server.own
+        if own is None or not self._server.has_key:
+            return False
+        return job.tenant == own.bearer.tenant and job.is_only_for_commands
 
     def _is_dropped(self, entry: Entry, plan: Plan) -> bool:
         """Whether the run names an entry's input, excludes it or no longer finds it."""
-        is_gone = os.path.isabs(entry.source) and not os.path.lexists(entry.source)
-        places = (entry.source, *map(str, Path(entry.source).parents))
-        return entry.source in plan.named or is_gone or not self._excluded.isdisjoint(places)
+        if entry.source in plan.named or self._excluded.covers(entry.source):
+            return True
+        is_file = os.path.isabs(entry.source)
+        return is_file and not os.path.lexists(entry.source)
 
-    def _withdraw(self, job: Job) -> bool:
-        """Cancel a job unless it was sent, or a caller that this run must respect waits for it. True if it is gone."""
+    def _withdraw(self, job: Job) -> Withdrawal | None:
+        """Cancel a job. Return None if it goes on, because it was sent or another caller waits for it."""
         if job.state not in UNSENT:
-            return False
-        client = self._server.client
+            return None
         try:
-            others = cancelling.later_callers(client, job.job_id)
-            if others and not self._is_of_any_command([job.correlation_id, *others]):
-                return False
-            if self._dry_run:
-                return True
-            cancelled = cancelling.cancel_if_unsent(client, job.job_id)
+            # On a running server, another caller may have joined while the plan was made.
+            return self._cancel_unless_needed(self._server.job(job.job_id))
         except APIError as error:
             if self._server.is_temporary:
                 raise  # The server must not start with this job.
-            return isinstance(error, NotFound) or error.code == "document_deleted"
-        if warning := cancelling.describe_upload(cancelled):
-            self._report.note(warning)
-        return cancelled.state == JobState.CANCELLED.value
+            if isinstance(error, NotFound) or error.code == "document_deleted":
+                return Withdrawal(replace(job, uploaded=False), paid_pages=0, may_be_billed=False)
+            return None
+
+    def _cancel_unless_needed(self, job: Job) -> Withdrawal | None:
+        if job.joined_by is not None and not self._is_of_any_command(job):
+            return None
+        client = self._server.client
+        if not self._dry_run:
+            job = Job.from_json(cancelling.cancel_if_unsent(client, job.job_id).raw)
+            if job.state is not JobState.CANCELLED:
+                return None
+        return Withdrawal.of(client, job)
 
     def _is_free(self, job: Job) -> bool:
-        is_local = job.is_local_only or (job.mode or self._server.mode) is Mode.MOCK
-        return is_local and (job.state in UNSENT or job.state is JobState.INGESTING)
+        mode = job.mode or self._server.mode
+        is_local = job.is_local_only or mode is Mode.MOCK
+        if job.state in UNSENT:
+            return is_local
+        if self._server.own is not None:
+            return job.job_id in self._server.own.stopped_local_parses
+        return is_local and job.state is JobState.INGESTING
+
+    def _report_withdrawals(self, withdrawals: Sequence[Withdrawal]) -> None:
+        if not withdrawals:
+            return
+        kinds = Counter("partly parsed job" if one.paid_pages else "unsent job" for one in withdrawals)
+        jobs = " and ".join(count(number, kind) for kind, number in sorted(kinds.items()))
+        verb = "Would cancel" if self._dry_run else "Cancelled"
+        self._report.note(
+            f"{verb} {jobs} that this run does not need. That is free, and a run that needs one submits it again."
+        )
+        for withdrawal in withdrawals:
+            if note := withdrawal.describe():
+                self._report.note(note)
 
     def _warn_of_uploads(self, jobs: Sequence[Job]) -> None:
-        for job, path in self._find_excluded_files(jobs).items():
+        for job, path in self._excluded.find_files(jobs).items():
             problem = f"job {job.job_id} has already sent it to LlamaParse"
             if job.state in UNSENT:
                 problem = f"job {job.job_id} will upload it, and is not this run's to cancel"
             self._report.note(f"warning   {os.path.relpath(path)}: It is excluded, but {problem}.")
-
-    def _find_excluded_files(self, jobs: Sequence[Job]) -> dict[Job, str]:
-        """Return the path of an excluded file for each job that has its content."""
-        by_content: dict[str, list[Job]] = {}
-        for job in jobs:
-            # An older server gives only the name.
-            by_content.setdefault(job.raw_sha256 or job.filename, []).append(job)
-        sizes = {job.raw_bytes for job in jobs}
-        found: dict[Job, str] = {}
-        for path in _files_below(self._excluded) if jobs else ():
-            found |= dict.fromkeys(by_content.pop(filename_of(path), ()), path)
-            with contextlib.suppress(OSError, FileFailed):
-                if os.path.isfile(path) and os.path.getsize(path) in sizes:
-                    found |= dict.fromkeys(by_content.pop(read_input(Input(path, path, path, path)).content, ()), path)
-        return found
-
-
-def _files_below(paths: Collection[str]) -> Iterator[str]:
-    for path in sorted(paths):
-        yield path
-        for folder, _, names in os.walk(path):
-            yield from (os.path.join(folder, name) for name in sorted(names))

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from domain.job.callers import new_command_id
 from domain.job.local_only import with_local_only_tag
 from domain.job.states import FROM_LOCAL_PARSER, Provenance
 from parsegate.cli.parse.decision import (
@@ -196,7 +197,7 @@ class Jobs:
         self.writer.check(task.entry)
         self._manifest.add_request(decision.job.job_id, task.entry)
         try:
-            retry = self._server.client.retry(decision.job.job_id)
+            retry = self._server.client.retry(decision.job.job_id, request_id=new_command_id())
         except Conflict as error:
             if keeps_result:
                 raise Unchanged(str(error)) from None

@@ -5,19 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from contextlib import closing
 from dataclasses import asdict, dataclass, replace
+from functools import cached_property
 
 from peewee import chunked
 
 from domain.config.sources import TOKEN_FILE
 from domain.errors import ParsegateError
 from domain.job.coverage import needed_pages
-from domain.job.states import FINAL
+from domain.job.states import FINAL, AttemptState, JobState, Provenance
 from domain.money.amounts import to_credits
 from domain.money.page_limits import plan_missing_pages, plan_pages
 from domain.money.pricing import pricing_terms
 from domain.settings import Mode, Settings
 from gateway.http.idempotency import id_for_key
-from models.admin.tokens import find_bearer
+from models.admin.tokens import Bearer, find_bearer
 from models.db.database import reading, server_now
 from models.db.startup import store_url
 from models.jobs.local_only import IDS_PER_QUERY, is_local_only
@@ -62,10 +63,24 @@ class OwnServer:
         self.running.start_work()
         self.is_working = True
 
+    @cached_property
+    def bearer(self) -> Bearer:
+        """The token that this command uses."""
+        bearer = find_bearer(read_line(self.settings.data_dir / TOKEN_FILE) or "", server_now())
+        assert bearer is not None  # The server created it, and has accepted it since.
+        return bearer
+
+    @cached_property
+    def stopped_local_parses(self) -> set[str]:
+        """The ids of the jobs that the local parser had begun. It finishes them, whatever the mode is now."""
+        is_local = (Attempt.state == AttemptState.OPEN) & (Attempt.provenance == Provenance.MOCK)
+        query = Job.select(Job.job_id).join(Attempt).where(Job.state == JobState.INGESTING, is_local)
+        with reading():
+            return {str(row.job_id) for row in query}
+
     def document_ids(self, keys: Collection[str]) -> set[str]:
         """Return the ids of the documents that this command's idempotency keys stand for."""
-        bearer = find_bearer(read_line(self.settings.data_dir / TOKEN_FILE) or "", server_now())
-        return set() if bearer is None else {str(id_for_key(bearer.token_id, key)) for key in keys}
+        return {str(id_for_key(self.bearer.token_id, key)) for key in keys}
 
     def with_estimates(self, jobs: Sequence[records.Job]) -> list[records.Job]:
         """Count the pages that no worker has counted yet, and keep one of the jobs that need the same pages."""
@@ -74,9 +89,15 @@ class OwnServer:
         for job_ids in chunked(by_id, IDS_PER_QUERY):
             with reading():
                 rows = list(Job.select(Job, Document).join(Document).where(Job.job_id.in_(job_ids)))
-            distinct |= {(row.work_key or row.job_id, str(needed_pages(row))): row for row in rows}
+            distinct |= {self._work_of(row): row for row in rows}
         with closing(ParserPool(max_children=1, settings=self.settings)) as parsers:
             return [self._with_estimate(by_id[str(row.job_id)], row, parsers) for row in distinct.values()]
+
+    def _work_of(self, row: Job) -> object:
+        """Return a value that is equal for the jobs of which only one is billed."""
+        if row.work_key is None or self.settings.reuse_seconds == 0:
+            return row.job_id
+        return row.work_key, str(needed_pages(row))
 
     def _with_estimate(self, job: records.Job, row: Job, parsers: ParserPool) -> records.Job:
         if job.estimate_credits is not None:

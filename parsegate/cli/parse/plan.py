@@ -7,8 +7,8 @@ import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
-from uuid import uuid4
 
+from domain.job.callers import new_command_id
 from domain.job.states import JobState
 from parsegate.cli.parse.decision import Decision, is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
@@ -16,7 +16,6 @@ from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
-from parsegate.cli.parse.records import COMMAND_MARK
 from parsegate.cli.parse.report import Report
 
 
@@ -49,7 +48,7 @@ class Task:
     signature: tuple[int, int] | None
     fingerprints: Fingerprints
     is_local_only: bool = False
-    correlation_id: str = field(default_factory=lambda: COMMAND_MARK + str(uuid4())[len(COMMAND_MARK) :])
+    correlation_id: str = field(default_factory=new_command_id)
     is_new: bool = False
 
     @property

@@ -6,9 +6,10 @@ import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from domain.job.states import JobState
+from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
+from parsegate.cli.parse.cancelling import unfinished_jobs
 from parsegate.cli.parse.decision import Action
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.manifest import Manifest
@@ -17,6 +18,7 @@ from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Cost, Report, count
 from parsegate.cli.parse.runner import Runner, Steps
 from parsegate.cli.parse.server import Server, open_scratch_server, open_server
+from parsegate_client import ParsegateError
 
 
 @contextlib.contextmanager
@@ -40,13 +42,18 @@ def plan_run(
         server = servers.enter_context(open_server(settings, simulator=simulator, mode=mode, note=report.note))
         earlier = EarlierJobs(server, manifest, report, excluded, dry_run=dry_run)
         plan = make_plan(server, earlier)
-        earlier.settle(plan)
-        yield PlannedRun(server, plan, earlier, settings, report, servers)
+        earlier.apply_plan(plan)
+        run = PlannedRun(server, plan, earlier, settings, report, servers)
+        try:
+            yield run
+        finally:
+            with contextlib.suppress(ParsegateError):
+                run.note_jobs_left_waiting()
 
 
 @dataclass
 class PlannedRun:
-    """A run whose earlier jobs are settled."""
+    """A run that has withdrawn the earlier jobs which it does not need."""
 
     server: Server
     plan: Plan
@@ -73,6 +80,22 @@ class PlannedRun:
         if {job.job_id for job in self.earlier.left_out} - {job.job_id for job in jobs}:
             report.note("The cost leaves out the server's other unfinished jobs, which this run did not ask for.")
         return self._cost(jobs)
+
+    def note_jobs_left_waiting(self) -> None:
+        """Say what becomes of the run's jobs that its own server has not sent."""
+        own = self.server.own
+        if own is None or not own.is_working or not self.server.has_key:
+            return
+        own_ids = {task.job_id for task in self.plan.decisions}
+        unsent = (job for job in unfinished_jobs(self.server.client) if job.state in UNSENT)
+        waiting = sum(job.job_id in own_ids and job.is_only_for_commands for job in unsent)
+        if not waiting:
+            return
+        up = "parsegate up --simulator" if self.server.is_trial else "parsegate up"
+        self._report.note(
+            f"This run's server stops now, with {count(waiting, 'job')} waiting. A run for another folder cancels "
+            f"waiting jobs. To keep their place in the queue and have them start on time, leave '{up}' running."
+        )
 
     def _cost(self, jobs: Collection[Job]) -> Cost:
         """A server of its own knows what the run added. On a running one, a job counts in the run that sees it end."""

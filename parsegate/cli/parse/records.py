@@ -6,15 +6,23 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple, Self
 
+from domain.job.callers import Caller
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
+from domain.job.transitions import JOINED
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Routing
 
-COMMAND_MARK: Final = "70617273-6567-"
-"""Begins the correlation id of each job that ``parse`` or ``compare`` submits. A retry inherits the id."""
+_FIELD_TYPES: Final[Mapping[str, type]] = {
+    "state": JobState,
+    "mode": Mode,
+    "provenance": Provenance,
+    "requested_by": Caller,
+    "joined_by": Caller,
+    "warnings": tuple,
+}
 
 
 class JobPrice(NamedTuple):
@@ -32,6 +40,12 @@ class Job:
     document_id: str
     state: JobState
     correlation_id: str = ""
+    tenant: str = ""
+    tier: str = ""
+    requested_by: Caller | None = None
+    joined_by: Caller | None = None
+    uploaded: bool = False
+    kept_until: str | None = None
     redoes: str | None = None
     filename: str = ""
     raw_sha256: str | None = None
@@ -63,7 +77,7 @@ class Job:
     def from_json(cls, body: Mapping[str, Any]) -> Self:
         """Read a job from the body of a response."""
         values = {field.name: body[field.name] for field in fields(cls) if body.get(field.name) is not None}
-        for name, convert in (("state", JobState), ("mode", Mode), ("provenance", Provenance), ("warnings", tuple)):
+        for name, convert in _FIELD_TYPES.items():
             if name in values:
                 values[name] = convert(values[name])
         values["has_failed_pages"] = bool(body["failed_pages"])
@@ -71,6 +85,8 @@ class Job:
         values["is_routed"] = body.get("routing") == Routing.AUTO
         is_bought = body["provenance"] in {Provenance.REAL, Provenance.MIXED} and not body.get("copied_from")
         values.setdefault("settled", bool(body["credits"]) or not is_bought)  # An older server does not say.
+        if "joined_by" not in body and any(step["who"] == JOINED for step in body.get("history", ())):
+            values["joined_by"] = Caller.OTHER  # An older server shows a later caller only in the history.
         return cls(**values)
 
     @property
@@ -79,11 +95,23 @@ class Job:
         return self.redoes or self.correlation_id
 
     @property
+    def is_only_for_commands(self) -> bool:
+        """Whether no caller but ``parse`` and ``compare`` has asked for it."""
+        return self.requested_by is Caller.COMMAND and self.joined_by is not Caller.OTHER
+
+    @property
     def price(self) -> JobPrice | None:
         """The server's estimate, if it has one yet."""
         if self.estimate_credits is None:
             return None
         return JobPrice(from_credits(str(self.estimate_credits)), is_upper_bound=not self.pages_guessed)
+
+    @property
+    def paid_pages(self) -> int:
+        """How many pages of its result, which may be partial, came from the provider."""
+        if self.parsed_pages is None or self.is_all_local:
+            return 0
+        return self.parsed_pages - self.local_pages - len(PageSet.parse(self.fallback_pages))
 
     @property
     def has_ended(self) -> bool:
