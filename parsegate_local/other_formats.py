@@ -9,7 +9,6 @@ from domain.job.documents import ParsedDocument, ParsedPage
 from parsegate_local.caveats import collect_caveats
 from parsegate_local.file_types.file_kind import FileKind
 from parsegate_local.file_types.text_kind import text_kind
-from parsegate_local.office.old_word import old_word_warnings
 from parsegate_local.office.reader import PageSelector, read_office
 from parsegate_local.office.xml_workbook import read_xml_workbook
 from parsegate_local.text.mail import read_mail
@@ -22,8 +21,7 @@ def read_other_format(
     """Read the selected pages. Raises the same errors as `parse_locally`."""
     with collect_caveats() as caveats:
         pages = tuple(_read(content, filename, kind, select_pages, charset))
-    lost_formatting = old_word_warnings(content) if kind == "old_office" else ()
-    return ParsedDocument(pages, warnings=(*caveats.values(), *lost_formatting))
+    return ParsedDocument(pages, warnings=tuple(caveats.values()))
 
 
 def _read(

@@ -8,8 +8,6 @@ from __future__ import annotations
 import io
 import re
 import struct
-from collections.abc import Iterator
-from itertools import pairwise
 from typing import BinaryIO, Final
 
 import olefile
@@ -18,13 +16,13 @@ import xlrd
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import Layout, slide_count
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
+from parsegate_local.office.old_word_text import text_pieces
 
 _PAGE_COUNT_PROPERTY: Final = 14
 _SLIDE_RECORD: Final = 1006
 _WORD_97: Final = 0xC0
 _ENCRYPTED: Final = 0x0100
 _SECOND_TABLE: Final = 0x0200
-_ONE_BYTE_TEXT: Final = 0x4000_0000
 _PAGE_BREAK_BEFORE: Final = b"\x07\x24\x01"
 _FORMAT_PAGE_BYTES: Final = 512
 _FIELD_CODE: Final = re.compile("\x13[^\x13-\x15]*")
@@ -78,7 +76,7 @@ def _estimate_word(ole: olefile.OleFileIO) -> PageCount | None:
         text = stream[text_start:text_end].decode("latin-1")
     else:
         table = ole.openstream("1Table" if flags & _SECOND_TABLE else "0Table").read()
-        text = "".join(_text_pieces(stream, table))
+        text = "".join(piece.text(stream) for piece in text_pieces(stream, table))
         layout.declared_pages = _count_page_starts(stream, table)
     for piece in _CONTROL.split(_FIELD_CODE.sub("", text)):
         match piece:
@@ -112,22 +110,3 @@ def _count_page_starts(stream: bytes, table: bytes) -> int:
                 end = position + 2 * page[position] if page[position] else position + 2 + 2 * page[position + 1]
                 starts += _PAGE_BREAK_BEFORE in page[position:end]
     return starts
-
-
-def _text_pieces(stream: bytes, table: bytes) -> Iterator[str]:
-    """Yield the document's text from its piece table (``Clx``)."""
-    (offset,) = struct.unpack_from("<I", stream, 0x01A2)
-    while table[offset] == 1:  # formatting comes first
-        offset += 3 + struct.unpack_from("<H", table, offset + 1)[0]
-    count = (struct.unpack_from("<I", table, offset + 1)[0] - 4) // 12
-    positions = struct.unpack_from(f"<{count + 1}I", table, offset + 5)
-    descriptors = offset + 5 + 4 * (count + 1)
-    for index, (first, last) in enumerate(pairwise(positions)):
-        if last > len(stream) or last < first:
-            raise ValueError("the piece table describes more text than the file has")
-        (start,) = struct.unpack_from("<I", table, descriptors + 8 * index + 2)
-        if start & _ONE_BYTE_TEXT:
-            start = (start ^ _ONE_BYTE_TEXT) // 2
-            yield stream[start : start + last - first].decode("latin-1")
-        else:
-            yield stream[start : start + 2 * (last - first)].decode("utf-16-le", errors="replace")

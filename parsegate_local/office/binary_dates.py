@@ -5,13 +5,10 @@ Only the number of a style's format is overwritten, so that no record moves.
 
 from __future__ import annotations
 
-import io
 import struct
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
-
-import olefile
 
 from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, REGIONAL_DATES, TIME, first_section, iso_code
 from parsegate_local.office.number_formats import NumberFormats
@@ -34,18 +31,6 @@ _XLSB_STYLE: Final = 47
 _XLSB_CELL_STYLES: Final = 617
 
 
-def repair_xls_dates(data: bytes) -> bytes:
-    """Return the file with known date formats. A damaged or encrypted one is unchanged, and left to anydoc."""
-    content = io.BytesIO(data)
-    with suppress(OSError, ValueError, LookupError, struct.error), olefile.OleFileIO(content) as ole:
-        name = "Workbook" if ole.exists("Workbook") else "Book"
-        stream = bytearray(ole.openstream(name).read())
-        if _repair_xls_stream(stream):
-            ole.write_stream(name, bytes(stream))
-            return content.getvalue()
-    return data
-
-
 def repair_xlsb_dates(package: Package, main: str) -> None:
     """Give a workbook known date formats, in place."""
     for name in package.related(main, "styles"):
@@ -53,7 +38,7 @@ def repair_xlsb_dates(package: Package, main: str) -> None:
         codes: dict[int, str] = {}
         styles: list[int] = []
         with suppress(ValueError, IndexError, struct.error):  # anydoc reports the damage
-            for kind, start in _xlsb_records(part):
+            for kind, start in xlsb_records(part):
                 if kind == _XLSB_FORMAT:
                     format_id, length = struct.unpack_from("<HI", part, start)
                     codes[format_id] = part[start + 6 : start + 6 + 2 * length].decode("utf-16-le")
@@ -65,12 +50,13 @@ def repair_xlsb_dates(package: Package, main: str) -> None:
             package.parts[name] = bytes(part)
 
 
-def _repair_xls_stream(stream: bytearray) -> bool:
+def repair_xls_dates(stream: bytearray) -> bool:
+    """Give a workbook's stream known date formats, in place. Return whether it changed."""
     codes: dict[int, str] = {}
     styles: list[int] = []
     used: set[int] = set()
     code_page = 1252
-    for kind, start, end in _xls_records(stream):
+    for kind, start, end in xls_records(stream):
         if kind in _XLS_NUMBERS:
             used.add(_read_short(stream, start + 4))
         elif kind == _XLS_NUMBER_ROW:
@@ -115,7 +101,7 @@ def _xls_code(record: bytearray, code_page: int, *, is_biff8: bool) -> str:
     return record[5:].decode("utf-16-le" if is_wide else "latin-1", errors="replace")
 
 
-def _xls_records(stream: bytearray) -> Iterator[tuple[int, int, int]]:
+def xls_records(stream: bytes | bytearray) -> Iterator[tuple[int, int, int]]:
     """Yield the type of each record, and where its data starts and ends."""
     end = 0
     while end + 4 <= len(stream):
@@ -125,7 +111,7 @@ def _xls_records(stream: bytearray) -> Iterator[tuple[int, int, int]]:
         yield kind, start, end
 
 
-def _xlsb_records(part: bytearray) -> Iterator[tuple[int, int]]:
+def xlsb_records(part: bytes | bytearray) -> Iterator[tuple[int, int]]:
     """Yield the type of each record, and where its data starts."""
     position = 0
     while position < len(part):
@@ -135,7 +121,7 @@ def _xlsb_records(part: bytearray) -> Iterator[tuple[int, int]]:
         position += length
 
 
-def _read_varint(data: bytearray, start: int) -> tuple[int, int]:
+def _read_varint(data: bytes | bytearray, start: int) -> tuple[int, int]:
     """Return a number of up to four groups of seven bits, and the position after it."""
     value = 0
     for index in range(4):

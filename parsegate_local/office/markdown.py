@@ -12,7 +12,7 @@ from functools import partial
 from itertools import groupby
 from typing import Final
 
-from anydoc import Block, Inline, List, Note, Table
+from anydoc import Block, Inline, List, ListItem, Note, Table
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.numerals import replace_numerals, write_numeral
@@ -31,6 +31,8 @@ BEFORE_ROW: Final = "\ufdd9"
 NO_TEXT: Final = "\ufdeb"
 """Fills a paragraph that shows only its number. anydoc would drop an empty heading."""
 
+_NUMBER_SIGN: Final = "\ufdea"
+_NUMBER_MARK: Final = re.compile(f"{_NUMBER_SIGN}([0-9]{{1,9}}){_NUMBER_SIGN}")
 _MARKDOWN_NUMBER: Final = re.compile(r"\d{1,9}[.)]")
 _STORED_NUMBER: Final = re.compile(r"\w.|[^\W\x00-\xff]")
 """A single Latin-1 letter is a bullet in a symbol font."""
@@ -78,6 +80,11 @@ def render_with_notes(
     """Render blocks as Markdown or as plain text. Return them, and the notes that they refer to."""
     renderer = _Renderer(notes, note_labels, markdown=markdown)
     return marks_to_plain(renderer.blocks(blocks)), [marks_to_plain(note) for note in renderer.cited_notes()]
+
+
+def number_mark(number: int) -> str:
+    """Return what goes before the text of a list's item, to give it another number than anydoc counts."""
+    return f"{_NUMBER_SIGN}{number}{_NUMBER_SIGN}"
 
 
 def plain_text(blocks: Sequence[Block]) -> str:
@@ -154,7 +161,7 @@ class _Renderer:
     def _list(self, items: List) -> str:
         lines = []
         for number, item in enumerate(items.items, start=items.start):
-            label = _label(items.marker, item.marker_label, number)
+            label = _label(items.marker, item, number)
             if self._markdown and _MARKDOWN_NUMBER.fullmatch(label):
                 lines.append(f"{label} {_indent(self._entry(item.blocks), len(label) + 1)}".rstrip())
             elif body := self._entry(item.blocks, label):  # Markdown has no list marker such as "1.2" or "(a)"
@@ -197,7 +204,7 @@ class _Renderer:
         bullet = "-" if self._markdown else ""
         entries = []
         for number, item in enumerate(items.items, start=items.start):
-            label = _label(items.marker, item.marker_label, number)
+            label = _label(items.marker, item, number)
             body = self._cell(item.blocks)
             if label or body:
                 entries.append(f"{label or bullet} {body}".strip())
@@ -262,11 +269,23 @@ class _Renderer:
         return f"[^{name}]" if uses == 1 else f"[^{name}-{uses}]"
 
 
-def _label(marker: str, stored: str | None, number: int) -> str:
+def _label(marker: str, item: ListItem, number: int) -> str:
     """Return the number of a list's item. anydoc gives one that it cannot count as the label of a bullet."""
+    stored = item.marker_label
     if marker == "bullet":
         return stored if stored and _STORED_NUMBER.search(stored) else ""
-    return replace_numerals(stored or f"{numeral(marker, number)}.")
+    counted = numeral(marker, number)
+    label = stored or f"{counted}."
+    if mark := _NUMBER_MARK.match(_first_text(item)):
+        label = label.replace(counted, numeral(marker, int(mark[1])))
+    return replace_numerals(label)
+
+
+def _first_text(item: ListItem) -> str:
+    inlines = item.blocks[0].content if item.blocks else None
+    if not inlines:
+        return ""
+    return inlines[0].text or ""
 
 
 def _on_each_page(text: str, decorate: Callable[[str], str]) -> str:
@@ -279,6 +298,8 @@ def _write(text: str, write: Callable[[str], str]) -> str:
 
 
 def _cleaned(text: str) -> str:
+    if _NUMBER_SIGN in text:
+        text = _NUMBER_MARK.sub("", text)
     return clean(text).replace(TAB, "\t").replace(NO_TEXT, "")
 
 

@@ -1,16 +1,23 @@
-"""Detects the formatting in a Word 97-2003 file that anydoc ignores. The layout follows Microsoft's [MS-DOC]."""
+"""Detects what anydoc misses in a Word 97-2003 file. The layout follows Microsoft's [MS-DOC]."""
 
 from __future__ import annotations
 
 import re
 import struct
+from bisect import bisect_right
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import BinaryIO, Final
+from itertools import accumulate, pairwise
+from typing import Final
 
 import olefile
 
+from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.office.computed_fields import is_equation_field, symbol_field
 from parsegate_local.office.numerals import CODES_KNOWN_TO_ANYDOC
+from parsegate_local.office.old_word_text import Piece, pieces_between, text_pieces
+from parsegate_local.office.unread import note_equation, note_misread_signs, note_object, note_text_box
+from parsegate_local.writing.symbol_fonts import inserted_sign, is_decoration, is_misread, is_symbol_font
 
 LOST_FORMATTING_WARNING: Final = (
     "The document has raised, lowered or hidden text, which the local parser reads as ordinary text in a DOC file. "
@@ -26,21 +33,100 @@ _LIST_RECORD_BYTES: Final = 28
 """Of a list (``LSTF``), and of the fixed part of a level (``LVLF``)."""
 _LOST_FORMATTING: Final = re.compile(rb"\x48\x2a[\x01\x02]|\x3c\x08[\x01\x81]")
 """``sprmCIss`` and ``sprmCFVanish``, switched on."""
+_STORIES: Final = ("body", "footnotes", "headers", "macros", "comments", "endnotes", "text boxes")
+"""The parts of the text, in the order of the file. Its header has their lengths, from ``ccpText`` to ``ccpTxbx``."""
+_FIELD_CODE: Final = re.compile("\x13([^\x13-\x15]*)(\x14[^\x15])?")
+"""With the start of its result, if it has one."""
+_WORD_CHARACTER: Final = re.compile(r"\w")
+_FONT_NAME_OFFSET: Final = 40
+_FONT_PROPERTY: Final = b"\x4f\x4a"
+"""``sprmCRgFtc0``"""
+_SYMBOL_PROPERTY: Final = re.compile(rb"\x09\x6a(.[\0-\x03]..)", re.S)
+"""``sprmCSymbol``: the font and code of an inserted symbol. The text has a bracket in its place."""
 
 
-def old_word_warnings(content: BinaryIO) -> tuple[str, ...]:
-    """Return the warnings for a compound file that was read. Other programs' files have none."""
-    content.seek(0)
-    warnings = []
-    with suppress(OSError, ValueError, IndexError, struct.error), olefile.OleFileIO(content) as ole:
-        stream = ole.openstream("WordDocument").read()
-        (flags,) = struct.unpack_from("<H", stream, 0x0A)
-        table = ole.openstream("1Table" if flags & _SECOND_TABLE else "0Table").read()
-        if any(map(_LOST_FORMATTING.search, _character_formats(stream, table))):
-            warnings.append(LOST_FORMATTING_WARNING)
+def check_old_word(ole: olefile.OleFileIO, stream: bytes) -> None:
+    """Note a caveat for each kind of content that is lost. `stream` is the file's ``WordDocument``."""
+    (flags,) = struct.unpack_from("<H", stream, 0x0A)
+    table = ole.openstream("1Table" if flags & _SECOND_TABLE else "0Table").read()
+    pages = list(_format_pages(stream, table))
+    if any(_LOST_FORMATTING.search(_properties(page)) for page in pages):
+        note_caveat(Caveat.IGNORED_STYLES, LOST_FORMATTING_WARNING)
+    with suppress(IndexError, struct.error):  # damaged lists say nothing about the text
         if not CODES_KNOWN_TO_ANYDOC.issuperset(_list_numerals(stream, table)):
-            warnings.append(LOST_NUMERALS_WARNING)
-    return tuple(warnings)
+            note_caveat(Caveat.UNKNOWN_NUMBER_FORMAT, LOST_NUMERALS_WARNING)
+
+    stories = _stories(stream, table)
+    read_pieces = stories["body"] + stories["footnotes"] + stories["endnotes"]
+    boxed_text = "".join(piece.text(stream) for piece in stories["text boxes"])
+    if _WORD_CHARACTER.search(_FIELD_CODE.sub(r"\2", boxed_text)):  # a floating object is a field in a text box
+        note_text_box("DOCX")
+    _check_fields("".join(piece.text(stream) for piece in read_pieces) + boxed_text)
+    _check_fonts(stream, pages, sorted(read_pieces), dict(enumerate(_font_names(stream, table))))
+
+
+def _stories(stream: bytes, table: bytes) -> dict[str, list[Piece]]:
+    pieces = list(text_pieces(stream, table))
+    lengths = struct.unpack_from(f"<{len(_STORIES)}I", stream, 0x4C)
+    spans = pairwise(accumulate(lengths, initial=0))
+    return {name: list(pieces_between(pieces, *span)) for name, span in zip(_STORIES, spans, strict=True)}
+
+
+def _check_fields(text: str) -> None:
+    for code, result in _FIELD_CODE.findall(text):
+        name, _, arguments = code.strip().partition(" ")
+        if name == "EMBED":
+            note_object(arguments.lstrip(' "'))
+        elif result:
+            continue
+        elif is_equation_field(code):
+            note_equation()
+        elif inserted := symbol_field(code):
+            _check_inserted_sign(*inserted)
+
+
+def _check_inserted_sign(font: str, code: int) -> None:
+    if not is_decoration(inserted_sign(font, code)):
+        note_misread_signs(font, "DOCX")
+
+
+def _check_fonts(stream: bytes, pages: list[bytes], pieces: list[Piece], fonts: dict[int, str]) -> None:
+    """Look for text in a symbol font. The bullets of lists have their formats elsewhere."""
+    settings = {
+        _FONT_PROPERTY + struct.pack("<H", index): font for index, font in fonts.items() if is_symbol_font(font)
+    }
+    relevant = re.compile(b"|".join([_SYMBOL_PROPERTY.pattern, *map(re.escape, settings)]), re.S)
+    for page in filter(relevant.search, pages):
+        for start, end, properties in _runs(page):
+            setting = relevant.search(properties)
+            if setting is None:
+                continue
+            text = _text_at(stream, pieces, start, end)
+            inserted = _SYMBOL_PROPERTY.search(properties)
+            if inserted and "(" in text:
+                index, code = struct.unpack("<HH", inserted[1])
+                _check_inserted_sign(fonts.get(index, ""), code)
+            elif is_misread(settings.get(setting[0], ""), text):
+                note_misread_signs(settings[setting[0]], "DOCX")
+
+
+def _text_at(stream: bytes, pieces: list[Piece], start: int, end: int) -> str:
+    """Return the text that sorted pieces have within these bytes of the stream."""
+    first = bisect_right(pieces, start, key=lambda piece: piece.end)
+    last = bisect_right(pieces, end, key=lambda piece: piece.start)
+    parts = (piece._replace(start=max(start, piece.start), end=min(end, piece.end)) for piece in pieces[first:last])
+    return "".join(part.text(stream) for part in parts)
+
+
+def _font_names(stream: bytes, table: bytes) -> Iterator[str]:
+    """Yield the name of each font (``SttbfFfn``)."""
+    offset, size = struct.unpack_from("<II", stream, 0x112)
+    count = struct.unpack_from("<H", table, offset)[0] if size else 0
+    position = offset + 4
+    for _ in range(count):
+        end = position + 1 + table[position]
+        yield table[position + _FONT_NAME_OFFSET : end].decode("utf-16-le", errors="replace").partition("\0")[0]
+        position = end
 
 
 def _list_numerals(stream: bytes, table: bytes) -> Iterator[int]:
@@ -57,12 +143,25 @@ def _list_numerals(stream: bytes, table: bytes) -> Iterator[int]:
             position += 2 + 2 * pattern_length
 
 
-def _character_formats(stream: bytes, table: bytes) -> Iterator[bytes]:
-    """Yield the properties on each character format page (``ChpxFkp``)."""
+def _format_pages(stream: bytes, table: bytes) -> Iterator[bytes]:
+    """Yield each character format page (``ChpxFkp``)."""
     offset, size = struct.unpack_from("<II", stream, 0xFA)
     count = max(0, size - 4) // 8
     for number in set(struct.unpack_from(f"<{count}I", table, offset + 4 * (count + 1))):
         start = (number & 0x3F_FFFF) * _FORMAT_PAGE_BYTES
-        page = stream[start : start + _FORMAT_PAGE_BYTES]
-        runs = page[-1]
-        yield page[5 * runs + 4 :]
+        if page := stream[start : start + _FORMAT_PAGE_BYTES]:
+            yield page
+
+
+def _properties(page: bytes) -> bytes:
+    """Return the properties of all runs on a format page."""
+    count = page[-1]
+    return page[5 * count + 4 :]
+
+
+def _runs(page: bytes) -> Iterator[tuple[int, int, bytes]]:
+    """Yield where each formatted run of a page starts and ends in the stream, and its properties."""
+    count = page[-1]
+    for index, (start, end) in enumerate(pairwise(struct.unpack_from(f"<{count + 1}I", page))):
+        if position := 2 * page[4 * (count + 1) + index]:
+            yield start, end, page[position + 1 : position + 1 + page[position]]

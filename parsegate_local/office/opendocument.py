@@ -10,13 +10,19 @@ from anydoc import Document, to_document
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.opendocument_numerals import mark_list_styles
+from parsegate_local.office.opendocument_shapes import (
+    NAMESPACE,
+    expose_slide_shapes,
+    expose_text_shapes,
+    note_objects,
+    note_sheet_shapes,
+)
 from parsegate_local.office.opendocument_styles import apply_styles
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.slides import SEPARATOR, slide_pages
 
 _CONTENT: Final = "content.xml"
 _STYLES: Final = "styles.xml"
-_NAMESPACE: Final = "urn:oasis:names:tc:opendocument:xmlns:{}:1.0"
 
 
 def read_odt(package: Package) -> ParsedPage:
@@ -35,8 +41,11 @@ def convert_odt(package: Package, *, with_margins: bool) -> Document:
         apply_styles(root, [styles, root])
         apply_styles(styles, [styles])
         root.attrib = styles.attrib | root.attrib  # the namespaces of the moved elements
-        if with_margins and (text := child(root, "body", "text")) is not None:
-            text[:] = [*_margin_elements(styles, "header"), *text, *_margin_elements(styles, "footer")]
+        if (text := child(root, "body", "text")) is not None:
+            if with_margins:
+                text[:] = [*_margin_elements(styles, "header"), *text, *_margin_elements(styles, "footer")]
+            expose_text_shapes(text)
+            note_objects(package, text)
         package.write(_CONTENT, root)
     return to_document(package.pack(), "odt")
 
@@ -50,7 +59,6 @@ def read_odp(package: Package) -> list[ParsedPage]:
 def convert_odp(package: Package, *, include_hidden: bool = False) -> tuple[Document, int]:
     """Convert the slides to anydoc's model, with a separator after each, and count them. This changes `package`."""
     root = package.read(_CONTENT)
-    apply_styles(root, [_read_styles(package), root])
     hidden = {
         attribute(style, "name")
         for style in descendants(root, "style")
@@ -60,18 +68,24 @@ def convert_odp(package: Package, *, include_hidden: bool = False) -> tuple[Docu
     slides = [element for element in presentation if local_name(element) == "page"]
     if not include_hidden:
         slides = [slide for slide in slides if attribute(slide, "style-name") not in hidden]
-    separator = Element("page", xmlns=_NAMESPACE.format("drawing"))
+    separator = Element("page", xmlns=NAMESPACE.format("drawing"))
     box = SubElement(SubElement(separator, "frame"), "text-box")
-    SubElement(box, "p", xmlns=_NAMESPACE.format("text")).text = SEPARATOR
+    SubElement(box, "p", xmlns=NAMESPACE.format("text")).text = SEPARATOR
     presentation[:] = [entry for slide in slides for entry in (slide, separator)]
+    apply_styles(presentation, [_read_styles(package), root])
+    for slide in slides:
+        expose_slide_shapes(slide)
+    note_objects(package, presentation)
     package.write(_CONTENT, root)
     return to_document(package.pack(), "odp"), len(slides)
 
 
 def mark_sheets(package: Package) -> None:
-    """Apply a spreadsheet's text styles, and empty its hidden sheets."""
+    """Apply a spreadsheet's text styles, empty its hidden sheets, and note what is drawn on the others."""
     if (root := package.read_optional(_CONTENT)) is not None:
         apply_styles(root, [_read_styles(package), root])
+        note_sheet_shapes(package, root)
+        note_objects(package, root)
         package.write(_CONTENT, root)
 
 

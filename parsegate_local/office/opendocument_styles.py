@@ -1,21 +1,26 @@
-"""Applies the formatting of an OpenDocument file that anydoc ignores: raised, lowered, struck-out and hidden text."""
+"""Applies what anydoc ignores in OpenDocument: symbol fonts, and raised, lowered, struck-out and hidden text."""
 
 from __future__ import annotations
 
 import re
+from bisect import bisect_right
 from collections.abc import Sequence
+from itertools import accumulate
 from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.office.package import attribute, child, descendants, local_name
 from parsegate_local.writing.inline_marks import Marks, Script
+from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
 _FAMILIES: Final = {"p": "paragraph", "h": "paragraph", "span": "text", "table-cell": "table-cell", "table": "table"}
 _TEXT_ELEMENTS: Final = frozenset({"p", "h", "span", "a"})
-_OWN_FORMATTING: Final = frozenset({"note", "frame", "annotation"})
+_OWN_FORMATTING: Final = frozenset({"note", "frame", "annotation", "custom-shape"})
 """Their content does not inherit from the text around them."""
 _PERCENTAGE: Final = re.compile(r"(-?[0-9]+(?:\.[0-9]+)?)%")
 _MIN_SHIFT_PERCENT: Final = 15
+_FONT: Final = "symbol-font"
+"""The property with the name of a symbol font. It is empty for any other font."""
 
 _Properties = dict[str, str]
 
@@ -33,16 +38,50 @@ def apply_styles(root: Element, stylesheets: Sequence[Element]) -> None:
             element[:] = []
         elif name in _TEXT_ELEMENTS:
             marks = Marks(_script(properties), properties.get("text-line-through-style", "none") != "none")
-            element.text = marks.wrap(element.text or "")
+            font = properties.get(_FONT, "")
+            element.text = _shown(element.text, font, marks)
             for inner in element:
-                inner.tail = marks.wrap(inner.tail or "")
+                inner.tail = _shown(inner.tail, font, marks)
+        elif name == "table":
+            _inherit_column_fonts(element, styles)
         stack.extend((inner, properties) for inner in element)
+
+
+def _shown(text: str | None, font: str, marks: Marks) -> str:
+    if not text:
+        return ""
+    return marks.wrap(decode_symbols(font, text) if font else text)
+
+
+def _inherit_column_fonts(table: Element, styles: _Styles) -> None:
+    """Give each cell without a style that of its column, if a column has a symbol font."""
+    groups = (group for group in table if "column" in group.tag)
+    columns = [column for group in groups for column in descendants(group, "table-column")]
+    names = [attribute(column, "default-cell-style-name") for column in columns]
+    if not any(styles.named("table-cell", name).get(_FONT) for name in names):
+        return
+    ends = list(accumulate(map(_column_count, columns)))
+    for row in descendants(table, "table-row"):
+        position = 0
+        for cell in row:
+            index = bisect_right(ends, position)
+            if index < len(names) and local_name(cell) == "table-cell":
+                cell.attrib.setdefault(cell.tag.replace("table-cell", "style-name"), names[index])
+            position += _column_count(cell)
+
+
+def _column_count(element: Element) -> int:
+    count = attribute(element, "number-columns-repeated")
+    return int(count) if count.isdecimal() else 1
 
 
 class _Styles:
     def __init__(self, stylesheets: Sequence[Element]) -> None:
         styles = (style for sheet in stylesheets for style in descendants(sheet, "style"))
         self._styles = {(attribute(style, "family"), attribute(style, "name")): style for style in styles}
+        declarations = (child(sheet, "font-face-decls") for sheet in stylesheets)
+        faces = (face for found in declarations if found is not None for face in found)
+        self._font_families = {attribute(face, "name"): attribute(face, "font-family") for face in faces}
         self._resolved: dict[tuple[str, str], _Properties] = {}
 
     def of(self, element: Element) -> _Properties:
@@ -50,7 +89,11 @@ class _Styles:
         family = _FAMILIES.get(local_name(element))
         if family is None:
             return {}
-        key = family, attribute(element, "style-name")
+        return self.named(family, attribute(element, "style-name"))
+
+    def named(self, family: str, name: str) -> _Properties:
+        """Return the text properties of a style and of its parent styles."""
+        key = family, name
         if key not in self._resolved:
             self._resolved[key] = self._resolve(*key)
         return self._resolved[key]
@@ -63,8 +106,16 @@ class _Styles:
             style = self._styles[family, name]
             own = child(style, "table-properties" if family == "table" else "text-properties")
             if own is not None:
-                properties = {key.rpartition(":")[2]: value for key, value in own.items()} | properties
+                properties = self._own_properties(own) | properties
             name = attribute(style, "parent-style-name")
+        return properties
+
+    def _own_properties(self, element: Element) -> _Properties:
+        properties = {key.rpartition(":")[2]: value for key, value in element.items()}
+        face = properties.get("font-name", "")
+        if families := self._font_families.get(face) or face or properties.get("font-family"):
+            font = families.partition(",")[0].strip("'\" ")
+            properties[_FONT] = font if is_symbol_font(font) else ""
         return properties
 
 

@@ -166,6 +166,11 @@ def local_name(element: Element) -> str:
     return element.tag.rpartition(":")[2]
 
 
+def sibling(element: Element, name: str) -> Element:
+    """Return a new element in the same namespace."""
+    return Element(element.tag.removesuffix(local_name(element)) + name)
+
+
 def descendants(element: Element, *names: str) -> list[Element]:
     """Return the elements with these local names, in document order."""
     # Testing the end of a tag first is several times faster.

@@ -31,17 +31,19 @@ from parsegate_local.file_types.archives import (
     too_deep_error,
 )
 from parsegate_local.file_types.file_kind import FileKind, file_size
-from parsegate_local.office.binary_dates import repair_xls_dates, repair_xlsb_dates
+from parsegate_local.office.binary_dates import repair_xlsb_dates
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.numerals import use_stored_rtf_numbers
+from parsegate_local.office.old_formats import prepare_old_format
+from parsegate_local.office.old_workbook import check_xlsb
 from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
 from parsegate_local.office.rtf import mark_rtf
 from parsegate_local.office.slides import read_slides, visible_slides
 from parsegate_local.office.word import read_word
-from parsegate_local.office.word_ruby import restore_doc_ruby, restore_rtf_ruby
+from parsegate_local.office.word_ruby import restore_rtf_ruby
 from parsegate_local.office.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
 
 _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
@@ -81,10 +83,8 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
             raise _unknown_container_error(data)
         if format_name == "rtf":
             data = mark_rtf(use_stored_rtf_numbers(restore_rtf_ruby(data)))
-        elif format_name == "doc":
-            data = restore_doc_ruby(data)
-        elif format_name == "xlsx":
-            data = repair_xls_dates(data)
+        else:
+            data = prepare_old_format(data, format_name)
         return list(_select(_read_whole(data, format_name), select_pages).values())
 
 
@@ -152,6 +152,7 @@ def _read_package(package: Package, format_name: Format, select_pages: PageSelec
                 mark_chapters(package)
             elif format_name == "xlsx":
                 repair_xlsb_dates(package, main)
+                check_xlsb(package, main)
             pages = _read_whole(package.pack(), format_name)
     return list(_select(pages, select_pages).values())
 

@@ -15,6 +15,7 @@ from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.drawing import theme_colours
+from parsegate_local.office.drawing_text import is_hidden, mark_scripts
 from parsegate_local.office.markdown import plain_text, render_page
 from parsegate_local.office.package import (
     RELATIONSHIP_TYPES,
@@ -25,10 +26,11 @@ from parsegate_local.office.package import (
     local_name,
     relationships_part,
 )
-from parsegate_local.office.slide_layout import Slide, has_text, kind_of
+from parsegate_local.office.slide_layout import Slide, kind_of
+from parsegate_local.office.slide_text import rewrite_paragraphs
 from parsegate_local.office.slide_visibility import remove_invisible_text
-from parsegate_local.writing.inline_marks import Marks
-from parsegate_local.writing.symbol_fonts import tick
+from parsegate_local.office.unread import note_objects_in_xml
+from parsegate_local.writing.symbol_fonts import is_symbol_font
 
 SEPARATOR: Final = "end-of-slide-5f0c1e7a9b3d"
 _SEPARATOR_PART: Final = f"{SEPARATOR}.xml"
@@ -40,10 +42,8 @@ _SEPARATOR_SLIDE: Final = (
 _HIDDEN: Final = re.compile(rb"""<(?:\w+:)?sld\s[^>]*?\bshow=["'](?:0|false)["']""")
 _FOOTER: Final = re.compile(rb'<(?:\w+:)?ph\s[^<>]*?\btype="(?:ftr|dt)"[^<>]*/>')
 """Anydoc skips shapes that are marked as a footer or date."""
-_LEVELS: Final = {str(index): f"lvl{index + 1}pPr" for index in range(9)}
-_BULLETS: Final = frozenset({"buChar", "buNone", "buAutoNum", "buBlip"})
-_BULLET_FONTS: Final = frozenset({"buFont", "buFontTx"})
-_FORMATTING: Final = re.compile(rb"""\b(?:baseline=["']-?[1-9]|hidden=["'][1t])""")
+_FORMATTING: Final = re.compile(rb"""baseline=["']-?[1-9]|hidden=["'][1t]|buAutoNum""")
+_TYPEFACE: Final = re.compile(rb"""typeface=["']([^"']*)""")
 
 
 def visible_slides(package: Package, main: str, *, include_hidden: bool = False) -> list[str]:
@@ -68,10 +68,10 @@ def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     for part in dict.fromkeys(link.part for link in package.relationships(main) if link.id in slides):
         with suppress(ExpatError):  # anydoc repairs the slide, or reports the damage
             _arrange(package, part, templates)
+        note_objects_in_xml(package.parts[part])
         package.parts[part] = _FOOTER.sub(b"", package.parts[part])
         for name in package.related(part, "notesSlide", "diagramData"):
-            if _FORMATTING.search(package.parts[name]):
-                package.write(name, _apply_formatting(package.read(name)))
+            _rewrite_attached(package, name)
     links, presentation = package.read(relationships_part(main)), package.read(main)
     link = {"Id": SEPARATOR, "Type": f"{RELATIONSHIP_TYPES}/slide", "Target": f"/{_SEPARATOR_PART}"}
     links.append(Element(links[0].tag, link))
@@ -94,43 +94,37 @@ def _arrange(package: Package, part: str, templates: dict[str, Element | None]) 
     master = list(slide.layers)[-1]
     remove_invisible_text(slide, theme_colours(package, master))
     slide.sort_shapes()
-    for shape in descendants(slide.root, "sp", "graphicFrame"):
-        _write_ticks(slide, shape)
+    for shape in descendants(slide.root, "sp", "cxnSp", "graphicFrame"):
+        styles = _list_styles(slide, shape)
+        for body in descendants(shape, "txBody"):
+            rewrite_paragraphs(body, styles)
     package.write(part, slide.root)
 
 
-def _write_ticks(slide: Slide, shape: Element) -> None:
-    """Begin a paragraph with its bullet if that is a tick or a cross. anydoc drops all bullets."""
+def _list_styles(slide: Slide, shape: Element) -> list[Element | None]:
     styles = [child(found, "txBody", "lstStyle") for found in slide.with_patterns(shape)]
     if kind_of(shape) in {"body", "obj", "subTitle"}:
         styles += (child(root, "txStyles", "bodyStyle") for root in slide.layers.values())
-    for paragraph in filter(has_text, descendants(shape, "p")):
-        own = child(paragraph, "pPr")
-        level = _LEVELS.get("0" if own is None else own.get("lvl", "0"), "")
-        holders = [own, *(child(style, level) for style in styles)]
-        settings = [setting for holder in holders if holder is not None for setting in holder]
-        bullet = next((found.get("char", "") for found in settings if local_name(found) in _BULLETS), "")
-        font = next((found.get("typeface", "") for found in settings if local_name(found) in _BULLET_FONTS), "")
-        if sign := tick(font, bullet):
-            text = descendants(paragraph, "t")[0]
-            text.text = f"{sign} {text.text or ''}"
+    return styles
 
 
-def _apply_formatting(root: Element) -> Element:
+def _rewrite_attached(package: Package, name: str) -> None:
+    """Rewrite a slide's notes or diagram, unless its text is plain."""
+    fonts = (font.decode(errors="replace") for font in set(_TYPEFACE.findall(package.parts[name])))
+    if not _FORMATTING.search(package.parts[name]) and not any(map(is_symbol_font, fonts)):
+        return
+    if (root := package.read_optional(name)) is not None:
+        _apply_formatting(root)
+        for body in descendants(root, "txBody", "pt"):
+            rewrite_paragraphs(body, [child(body, "lstStyle")])
+        package.write(name, root)
+
+
+def _apply_formatting(root: Element) -> None:
     """Remove hidden shapes, and mark raised and lowered text."""
     for group in descendants(root, "spTree", "grpSp"):
-        group[:] = [shape for shape in group if not _is_hidden(shape)]
-    for run in descendants(root, "r", "fld"):
-        properties, text = child(run, "rPr"), child(run, "t")
-        baseline = "" if properties is None else properties.get("baseline", "")
-        if text is not None and baseline.strip("-0.%"):
-            text.text = Marks("sub" if baseline.startswith("-") else "sup").wrap(text.text or "")
-    return root
-
-
-def _is_hidden(shape: Element) -> bool:
-    properties = child(shape[0], "cNvPr") if len(shape) else None
-    return properties is not None and properties.get("hidden") in {"1", "true"}
+        group[:] = [shape for shape in group if not is_hidden(shape)]
+    mark_scripts(root)
 
 
 def split_slides(document: Document) -> list[list[Block]]:

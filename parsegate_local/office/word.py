@@ -11,6 +11,7 @@ from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.office.computed_fields import computed_text
 from parsegate_local.office.markdown import TAB, plain_text, render_page
 from parsegate_local.office.numerals import mark_numerals
 from parsegate_local.office.package import (
@@ -22,19 +23,20 @@ from parsegate_local.office.package import (
     local_name,
     relationships_part,
     relationships_xml,
+    sibling,
 )
+from parsegate_local.office.unread import note_objects_in_xml
 from parsegate_local.office.word_headers import shown_margins
 from parsegate_local.office.word_lists import check_clauses, join_lists
 from parsegate_local.office.word_notes import label_notes
-from parsegate_local.office.word_ruby import restore_ruby_fields
-from parsegate_local.office.word_runs import RunFormatter
-from parsegate_local.writing.symbol_fonts import symbol
+from parsegate_local.office.word_runs import RunFormatter, literal_text, symbol_text
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(
-    rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby|altChunk)[\s/>]|\\o|\0"
+    rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby|altChunk)[\s/>]"
 )
-"""Most parts have none of these, and need not be parsed twice. ``\\o`` is in ruby, and a null byte in UTF-16."""
+"""Most parts have none of these, and need not be parsed twice."""
+_COMPUTED_FIELD: Final = re.compile(rb"""instr(?:Text[^<>]*>|=["'])\s*(?i:SYM|EQ)""")
 _TAB: Final = re.compile(rb"<(\w+:)(?:tab ?|ptab\s[^<>]*)/>")
 _FALSE: Final = frozenset({"0", "false", "off"})
 
@@ -71,9 +73,10 @@ def simplify_word(package: Package, main: str) -> list[str]:
         check_element_count(package.parts[name])
     formatter = RunFormatter(package, main)
     for name in names:
-        if _NEEDS_SIMPLIFYING.search(package.parts[name]) or formatter.may_change(package.parts[name]):
+        note_objects_in_xml(package.parts[name])
+        if _needs_simplifying(package.parts[name]) or formatter.may_change(package.parts[name]):
             root = package.read(name)
-            restore_ruby_fields(root)
+            _fill_computed_fields(root)
             _simplify(root)
             formatter.apply(root)
             package.write(name, root)
@@ -98,9 +101,9 @@ def _margin_blocks(package: Package, parts: list[str]) -> list[Block]:
     by_text: dict[str, list[Block]] = {}
     for name in parts:
         root, links = package.read(name), relationships_part(name)
-        body = _sibling(root, "body")
+        body = sibling(root, "body")
         body.extend(root)
-        document = _sibling(root, "document")
+        document = sibling(root, "document")
         document.attrib = root.attrib
         document.append(body)
         single = Package({"_rels/.rels": relationships_xml(officeDocument=name)})
@@ -110,6 +113,35 @@ def _margin_blocks(package: Package, parts: list[str]) -> list[Block]:
         blocks = to_document(single.pack(), "docx").blocks
         by_text.setdefault(plain_text(blocks), blocks)
     return [block for blocks in by_text.values() for block in blocks]
+
+
+def _needs_simplifying(part: bytes) -> bool:
+    is_utf16 = b"\0" in part
+    may_have_ruby = b"\\o" in part
+    return is_utf16 or may_have_ruby or bool(_NEEDS_SIMPLIFYING.search(part) or _COMPUTED_FIELD.search(part))
+
+
+def _fill_computed_fields(root: Element) -> None:
+    """Put the text that a field without a result shows after that field."""
+    code = font = ""
+    for run in descendants(root, "r"):
+        for part in list(run):
+            name = local_name(part)
+            if name == "instrText":
+                code += part.text or ""
+                font = attribute(child(run, "rPr", "rFonts"), "ascii")
+            elif name == "sym" or (name == "t" and part.text):  # the field has a result after all
+                code = ""
+            elif name == "fldChar" and attribute(part, "fldCharType") != "separate":
+                if text := computed_text(code, font):
+                    run.append(literal_text(run, text))
+                code = ""
+    for field in descendants(root, "fldSimple"):
+        if not descendants(field, "t", "sym"):
+            run = sibling(field, "r")
+            if text := computed_text(attribute(field, "instr"), ""):
+                run.append(literal_text(run, text))
+                field.append(run)
 
 
 def _simplify(element: Element) -> None:
@@ -124,10 +156,7 @@ def _simplified(element: Element) -> Iterator[Element]:
     if name == "altChunk":
         note_caveat(Caveat.UNREAD_PART, "Content that a program inserted was not read. Save the file again in Word.")
     if text := _text_of(element, name):
-        replacement = _sibling(element, "t")
-        replacement.text = text
-        replacement.set("xml:space", "preserve")
-        yield replacement
+        yield literal_text(element, text)
     if name == "ruby":  # its text is complete, with that of any ruby inside it
         return
     _simplify(element)
@@ -142,7 +171,7 @@ def _is_deleted(element: Element, name: str) -> bool:
 
 
 def _has_text(element: Element) -> bool:
-    return next(element.iter(_sibling(element, "t").tag), None) is not None
+    return next(element.iter(sibling(element, "t").tag), None) is not None
 
 
 def _text_of(element: Element, name: str) -> str:
@@ -159,11 +188,6 @@ def _text_of(element: Element, name: str) -> str:
     return ""
 
 
-def symbol_text(element: Element) -> str:
-    """Return the character that a `sym` element shows, or an empty string if it is not known."""
-    return symbol(attribute(element, "font"), int(attribute(element, "char", "0"), 16) & 0xFF)
-
-
 def _form_value(field: Element) -> str:
     """Return the state of a legacy check box or drop-down list, which Word stores only in the field's properties."""
     if (box := child(field, "ffData", "checkBox")) is not None:
@@ -174,8 +198,3 @@ def _form_value(field: Element) -> str:
         index = int(attribute(chosen[0], "val", "0")) if chosen else 0
         return "".join(attribute(entry, "val") for entry in descendants(choices, "listEntry")[index : index + 1])
     return ""
-
-
-def _sibling(element: Element, name: str) -> Element:
-    """Return a new element in the same namespace."""
-    return Element(element.tag.removesuffix(local_name(element)) + name)

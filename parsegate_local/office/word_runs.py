@@ -1,4 +1,4 @@
-"""Applies the character formatting of a Word document that anydoc ignores: raised, lowered and hidden text."""
+"""Applies the character formatting of a Word document that anydoc ignores: symbol fonts, raised and hidden text."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from parsegate_local.office.markdown import NO_TEXT
-from parsegate_local.office.package import Package, attribute, child, local_name
+from parsegate_local.office.package import Package, attribute, child, local_name, sibling
+from parsegate_local.office.unread import note_missing_sign
 from parsegate_local.office.word_numbers import read_styles
 from parsegate_local.writing.inline_marks import Marks, Script
+from parsegate_local.writing.symbol_fonts import decode_mixed, inserted_sign, is_symbol_font
 
 MIN_SHIFT_HALF_POINTS: Final = 5
 """Text that is moved by less is only aligned with its neighbours."""
@@ -25,8 +27,25 @@ _SCRIPTS: Final[dict[str, Script]] = {"superscript": "sup", "subscript": "sub"}
 _HIGHLIGHTS: Final = {"black": "000000", "white": "FFFFFF"}
 _KEPT_WHEN_HIDDEN: Final = frozenset({"rPr", "fldChar", "instrText"})
 """Without its field characters, the visible rest of a field would be lost."""
+_FONTS: Final = re.compile(rb"rFonts\s[^<>]*")
+_QUOTE: Final = re.compile("[\"']")
+_LITERAL: Final = "literal"
+_DELETIONS: Final = frozenset({"del", "moveFrom"})
 
 _Properties = dict[str, Element]
+
+
+def literal_text(beside: Element, text: str) -> Element:
+    """Return a new text element, which the font of its run does not change."""
+    element = sibling(beside, "t")
+    element.attrib = {"xml:space": "preserve", _LITERAL: "true"}
+    element.text = text
+    return element
+
+
+def symbol_text(element: Element) -> str:
+    """Return the character that a `sym` element shows, or an empty string if it is not known."""
+    return inserted_sign(attribute(element, "font"), int(attribute(element, "char", "0"), 16))
 
 
 class RunFormatter:
@@ -41,16 +60,19 @@ class RunFormatter:
 
     def may_change(self, part: bytes) -> bool:
         """Whether a part is worth parsing. Most have no such formatting."""
-        if _FORMATTING.search(part):
+        if _FORMATTING.search(part) or _names_symbol_font(part):
             return True
-        style_ids = {name.decode(errors="replace") for name in _STYLE_REFERENCE.findall(part)}
-        fonts = (self._style(style_id, "rPr") for style_id in style_ids)
-        return any("numPr" in self._style(style_id, "pPr") for style_id in style_ids) or any(
-            _script(font) or "vanish" in font or _value(font, "color").upper() == "FFFFFF" for font in fonts
-        )
+        return any(self._style_matters(name.decode(errors="replace")) for name in set(_STYLE_REFERENCE.findall(part)))
+
+    def _style_matters(self, style_id: str) -> bool:
+        if "numPr" in self._style(style_id, "pPr"):
+            return True
+        font = self._style(style_id, "rPr")
+        may_hide = "vanish" in font or _value(font, "color").upper() == "FFFFFF"
+        return may_hide or bool(_script(font)) or any(map(is_symbol_font, _font_names(font)))
 
     def apply(self, root: Element) -> None:
-        """Mark raised and lowered text, remove hidden text, and fill empty numbered paragraphs."""
+        """Decode symbol fonts, mark raised and lowered text, remove hidden text, and fill empty numbered paragraphs."""
         run_tag = root.tag.removesuffix(local_name(root)) + "r"  # equations have runs of their own
         for element, inherited, background in self._walk(root, {}, self._paper):
             if element.tag != run_tag:
@@ -59,6 +81,7 @@ class RunFormatter:
             properties = inherited | self._style(_value(own, "rStyle"), "rPr") | own
             if _is_hidden(properties, background):
                 element[:] = [part for part in element if local_name(part) in _KEPT_WHEN_HIDDEN]
+            _decode_signs(element, properties)
             marks = Marks(_script(properties))
             for text in element:
                 if local_name(text) == "t":
@@ -91,6 +114,8 @@ class RunFormatter:
         while stack:
             element, inherited, background = stack.pop()
             name = local_name(element)
+            if name in _DELETIONS:
+                continue
             if name == "p":
                 own = _children(child(element, "pPr"))
                 inherited = self._style(_value(own, "pStyle"), "rPr")
@@ -112,6 +137,34 @@ class RunFormatter:
                 current = attribute(child(self._styles[current], "basedOn"), "val")
             self._resolved[style_id, kind] = properties
         return self._resolved[style_id, kind]
+
+
+def _names_symbol_font(part: bytes) -> bool:
+    settings = b"".join(set(_FONTS.findall(part))).decode(errors="replace")
+    return any(map(is_symbol_font, set(_QUOTE.split(settings))))
+
+
+def _font_names(properties: _Properties) -> tuple[str, str]:
+    """Return the font for ASCII, and that for other Western characters."""
+    return _font_name(properties.get("ascii"), "ascii"), _font_name(properties.get("hAnsi"), "hAnsi")
+
+
+def _font_name(fonts: Element | None, script: str) -> str:
+    if fonts is None:
+        return ""
+    prefix = fonts.tag.removesuffix("rFonts")
+    return fonts.get(f"{prefix}{script}Theme", fonts.get(f"{prefix}{script}", ""))
+
+
+def _decode_signs(run: Element, properties: _Properties) -> None:
+    ascii_font, other_font = _font_names(properties)
+    private_font = other_font if is_symbol_font(other_font) else ascii_font
+    for part in run:
+        name = local_name(part)
+        if name == "t" and part.text and not part.get(_LITERAL):
+            part.text = decode_mixed(part.text, ascii_font=ascii_font, latin_font=other_font, private_font=private_font)
+        elif name == "sym" and not symbol_text(part):
+            note_missing_sign(attribute(part, "font"))
 
 
 def _is_covered(cell: Element) -> bool:
@@ -148,7 +201,15 @@ def _fill(properties: _Properties) -> str:
 
 
 def _children(element: Element | None) -> _Properties:
-    return {} if element is None else {local_name(inner): inner for inner in element}
+    """Return properties by their names. Each script inherits its font on its own, so it gets an entry too."""
+    if element is None:
+        return {}
+    properties = {local_name(inner): inner for inner in element}
+    if (fonts := properties.get("rFonts")) is not None:
+        for script in ("ascii", "hAnsi"):
+            if _font_name(fonts, script):
+                properties[script] = fonts
+    return properties
 
 
 def _value(properties: _Properties, name: str) -> str:

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
 from anydoc import Document
@@ -20,11 +20,14 @@ from parsegate_local.file_types.archives import xml_parser
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.sheet_text_boxes import text_boxes
 from parsegate_local.office.sheet_visibility import SheetVisibility, column_number
+from parsegate_local.office.unread import note_objects_in_xml
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean, plain_table
 from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
 from parsegate_local.writing.sheet_tables import split_sheet
+from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
 MAX_CELLS: Final = 2_000_000
 """Per workbook. Empty cells count too, up to the last value of each row."""
@@ -36,12 +39,27 @@ _ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
 
 _SCRIPTS: Final[dict[str, Script]] = {"superscript": "sup", "subscript": "sub"}
 _RANGE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7}):([A-Z]{1,3})([0-9]{1,7})")
-_UNMARKED: Final = Marks()
+
+
+class _Font(NamedTuple):
+    """What a font does to a text. `symbols` is its name if it is a symbol font."""
+
+    marks: Marks = Marks()
+    symbols: str = ""
+
+    def apply(self, text: str) -> str:
+        """Return the text as it is shown, with its inline marks."""
+        if self.symbols:
+            text = decode_symbols(self.symbols, text)
+        return self.marks.wrap(text)
+
+
+_PLAIN: Final = _Font()
 
 Cell = str | tuple[int, str]
 """Text, or a style and a number that is not formatted yet."""
-_Runs = list[tuple[Marks | None, str]]
-"""Rich text. A run without marks of its own has those of its cell."""
+_Runs = list[tuple[_Font | None, str]]
+"""Rich text. A run without a font of its own has that of its cell."""
 
 
 def visible_sheets(package: Package, main: str, *, include_hidden: bool = False) -> list[tuple[str, str]]:
@@ -58,7 +76,11 @@ def visible_sheets(package: Package, main: str, *, include_hidden: bool = False)
 def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]]) -> list[ParsedPage]:
     """Read sheets from `visible_sheets`, given by page number."""
     all_rows = read_rows(package, main, [part for _, part in sheets.values()])
-    return [sheet_page(number, sheets[number][0], rows) for number, rows in zip(sheets, all_rows, strict=True)]
+    pages = []
+    for (number, (name, part)), rows in zip(sheets.items(), all_rows, strict=True):
+        note_objects_in_xml(package.parts[part])
+        pages.append(sheet_page(number, name, rows, text_boxes(package, part)))
+    return pages
 
 
 def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[list[list[str]]]:
@@ -69,7 +91,7 @@ def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[lis
     workbook = package.read(main)
     styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
     formats = NumberFormats.of_styles(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
-    fonts = _font_marks(styles)
+    fonts = _cell_fonts(styles)
     visibility = SheetVisibility(package, main, styles)
     reader = _CellReader(fonts, visibility, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
     for part in package.related(main, "sharedStrings"):
@@ -78,7 +100,7 @@ def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[lis
         visibility.open_sheet(part)
         rows = reader.read(package.parts[part])
         shown = formats.apply({cell for row in rows for cell in row if isinstance(cell, tuple)})
-        shown = {cell: fonts.get(cell[0], _UNMARKED).wrap(text) for cell, text in shown.items()}
+        shown = {cell: fonts.get(cell[0], _PLAIN).marks.wrap(text) for cell, text in shown.items()}
         yield [[cell if isinstance(cell, str) else shown[cell] for cell in row] for row in rows]
 
 
@@ -92,10 +114,13 @@ def sheets_in(document: Document) -> Iterator[tuple[str, list[list[str]]]]:
             name = plain_text([block])
 
 
-def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:
-    """Render a sheet as its name, and its tables with their titles. Empty rows and leading columns are left out."""
+def sheet_page(number: int, name: str, rows: list[list[str]], boxes: Sequence[str] = ()) -> ParsedPage:
+    """Render a sheet as its name, its tables with their titles, and the paragraphs of its text boxes.
+
+    Empty rows and leading columns are left out.
+    """
     filled = [row for row in rows if any(row)]
-    if not filled:
+    if not filled and not boxes:
         return ParsedPage(number)
     name = clean(name)
     blocks = [markdown_writer.heading(name, 2)]
@@ -104,7 +129,9 @@ def sheet_page(number: int, name: str, rows: list[list[str]]) -> ParsedPage:
             blocks.append(markdown_writer.paragraph(part))
         else:
             blocks.append(markdown_writer.table(_trimmed(list(part))))
-    text = marks_to_plain(plain_table(_trimmed(filled)))
+    blocks += map(markdown_writer.paragraph, boxes)
+    cells = [plain_table(_trimmed(filled))] if filled else []
+    text = marks_to_plain("\n".join([*cells, *boxes]))
     return ParsedPage(number, "\n\n".join(filter(None, blocks)), f"{name}\n{text}" if name else text)
 
 
@@ -121,33 +148,35 @@ def too_many_cells_error() -> DocumentRefused:
     )
 
 
-def _font_marks(styles: Element) -> dict[int, Marks]:
-    """Return the marks of each cell style's font."""
+def _cell_fonts(styles: Element) -> dict[int, _Font]:
+    """Return the font of each cell style."""
     fonts, cell_styles = child(styles, "fonts"), child(styles, "cellXfs")
     if fonts is None or cell_styles is None:
         return {}
-    by_id: dict[str, Marks] = {}
-    for index, font in enumerate(descendants(fonts, "font")):
-        marks = _UNMARKED
-        for element in font:
-            marks = _with_property(marks, local_name(element), element.attrib)
-        by_id[str(index)] = marks
+    by_id: dict[str, _Font] = {}
+    for index, properties in enumerate(descendants(fonts, "font")):
+        font = _PLAIN
+        for element in properties:
+            font = _with_property(font, local_name(element), element.attrib)
+        by_id[str(index)] = font
     font_ids = (style.get("fontId", "0") for style in descendants(cell_styles, "xf"))
-    return {index: by_id.get(font_id, _UNMARKED) for index, font_id in enumerate(font_ids)}
+    return {index: by_id.get(font_id, _PLAIN) for index, font_id in enumerate(font_ids)}
 
 
-def _with_property(marks: Marks, name: str, attributes: dict[str, str]) -> Marks:
+def _with_property(font: _Font, name: str, attributes: dict[str, str]) -> _Font:
     if name == "strike":
-        return Marks(marks.script, attributes.get("val", "1") in _TRUE)
+        return font._replace(marks=Marks(font.marks.script, attributes.get("val", "1") in _TRUE))
     if name == "vertAlign":
-        return Marks(_SCRIPTS.get(attributes.get("val", ""), ""), marks.is_struck)
-    return marks
+        return font._replace(marks=Marks(_SCRIPTS.get(attributes.get("val", ""), ""), font.marks.is_struck))
+    if name in {"name", "rFont"} and is_symbol_font(attributes.get("val", "")):
+        return font._replace(symbols=attributes["val"])
+    return font
 
 
 class _CellReader:
     """Reads the shared strings first, and then any number of sheets."""
 
-    def __init__(self, fonts: dict[int, Marks], visibility: SheetVisibility, *, is_stale: bool) -> None:
+    def __init__(self, fonts: dict[int, _Font], visibility: SheetVisibility, *, is_stale: bool) -> None:
         self._fonts = fonts
         self._visibility = visibility
         self._is_stale = is_stale
@@ -156,7 +185,7 @@ class _CellReader:
         self._characters_left = MAX_CHARACTERS
         self._strings: list[str | _Runs] = []
         self._runs: _Runs = []
-        self._run_marks: Marks | None = None
+        self._run_font: _Font | None = None
         self._row_numbers: list[int] = []
         self._rows: list[list[Cell]] = []
         self._column = 0
@@ -187,10 +216,10 @@ class _CellReader:
                 self._is_phonetic = True
             case "row":
                 self._start_row(attributes.get("r", ""))
-            case "rPr" | "strike" | "vertAlign":
-                self._run_marks = _with_property(self._run_marks or _UNMARKED, name, attributes)
+            case "rPr" | "rFont" | "strike" | "vertAlign":
+                self._run_font = _with_property(self._run_font or _PLAIN, name, attributes)
             case "r":
-                self._run_marks = None
+                self._run_font = None
             case "mergeCell":
                 self._clear_covered(attributes.get("ref", ""))
 
@@ -236,7 +265,7 @@ class _CellReader:
             case "si":
                 self._strings.append(self._string())
             case "r":
-                self._runs.append((self._run_marks, "".join(self._value)))
+                self._runs.append((self._run_font, "".join(self._value)))
                 self._value = []
             case "rPh":
                 self._is_phonetic = False
@@ -246,10 +275,10 @@ class _CellReader:
         return [(None, text), *self._runs] if self._runs else _unescape(text).strip()
 
     def _marked(self, string: str | _Runs) -> str:
-        font = self._fonts.get(int(self._attributes.get("s", 0)), _UNMARKED)
+        font = self._fonts.get(int(self._attributes.get("s", 0)), _PLAIN)
         if isinstance(string, str):
-            return font.wrap(string)
-        return "".join((marks or font).wrap(_unescape(text)) for marks, text in string).strip()
+            return font.apply(string)
+        return "".join((own or font).apply(_unescape(text)) for own, text in string).strip()
 
     def _cell(self) -> Cell:
         value, kind = "".join(self._value), self._attributes.get("t", "n")
@@ -273,7 +302,7 @@ class _CellReader:
         if not self._visibility.may_hide:
             return True
         string = self._strings[int("".join(self._value))] if self._attributes.get("t") == "s" else self._string()
-        has_own_font = not isinstance(string, str) and any(marks is not None for marks, _ in string)
+        has_own_font = not isinstance(string, str) and any(font is not None for font, _ in string)
         style = None if has_own_font else int(self._attributes.get("s", 0))
         return self._visibility.shows(self._row_numbers[-1], self._column, style)
 

@@ -20,6 +20,7 @@ from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.reader import read_all
 from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.inline_marks import Marks, Script
+from parsegate_local.writing.symbol_fonts import decode_symbols
 
 MAX_BYTES: Final = 32 * 1024 * 1024
 
@@ -59,6 +60,7 @@ class _SheetReader:
     def __init__(self, styles: list[Element]) -> None:
         self._indexes = {_value(style, "ID"): index for index, style in enumerate(styles)}
         self._fonts = {_value(style, "ID"): _font_marks(child(style, "Font")) for style in styles}
+        self._font_names = {_value(style, "ID"): _value(child(style, "Font"), "FontName") for style in styles}
         self._formats = _number_formats(styles)
         self._cells_left = MAX_CELLS
 
@@ -84,7 +86,8 @@ class _SheetReader:
         data, font = child(cell, "Data"), self._fonts.get(style, Marks())
         if data is None:
             return clean(_value(cell, "Formula")), font
-        text = clean("".join(_rich_text(data, Marks()))).strip()
+        font_name = self._font_names.get(style, "") if _value(data, "Type") == "String" else ""
+        text = clean("".join(_rich_text(data, Marks(), font_name))).strip()
         match _value(data, "Type"):
             case "Number":
                 with suppress(ValueError):
@@ -98,13 +101,14 @@ class _SheetReader:
         return text, Marks() if len(data) else font
 
 
-def _rich_text(element: Element, outer: Marks) -> Iterator[str]:
+def _rich_text(element: Element, outer: Marks, outer_font: str) -> Iterator[str]:
     name = local_name(element)
     marks = Marks(_SCRIPTS.get(name, outer.script), outer.is_struck or name == "S")
-    yield marks.wrap(element.text or "")
+    font = _value(element, "Face") or outer_font
+    yield marks.wrap(decode_symbols(font, element.text or ""))
     for inner in element:
-        yield from _rich_text(inner, marks)
-        yield marks.wrap(inner.tail or "")
+        yield from _rich_text(inner, marks, font)
+        yield marks.wrap(decode_symbols(font, inner.tail or ""))
 
 
 def _number_formats(styles: list[Element]) -> NumberFormats:

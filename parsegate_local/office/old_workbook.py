@@ -1,0 +1,171 @@
+"""Detects what anydoc misses in XLS and XLSB files. The layouts follow Microsoft's [MS-XLS] and [MS-XLSB]."""
+
+from __future__ import annotations
+
+import io
+import re
+import struct
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import pairwise
+from typing import Final
+
+import xlrd
+
+from parsegate_local.office.binary_dates import xls_records, xlsb_records
+from parsegate_local.office.package import Package
+from parsegate_local.office.sheet_text_boxes import text_boxes
+from parsegate_local.office.unread import note_binary_object, note_filtered_rows, note_misread_signs, note_text_box
+from parsegate_local.writing.symbol_fonts import is_misread, is_symbol_font
+
+_BEGIN: Final = 0x0809
+_END: Final = 0x000A
+_FONT: Final = 0x0031
+_SHEET: Final = 0x0085
+_ROW: Final = 0x0208
+_OBJECT: Final = 0x005D
+_OBJECT_TEXT: Final = 0x01B6
+_FILTERS: Final = frozenset({0x009B, 0x009D})
+_VALUES: Final = frozenset({0x0006, 0x00BD, 0x00D6, 0x00FD, 0x0203, 0x0204, 0x0205, 0x027E})
+_HIDDEN_ROW: Final = 0x20
+_PICTURE: Final = 8
+_SHAPES: Final = frozenset({2, 3, 6, 9, 30})
+"""The types of objects that are neither comments nor controls, and may have text."""
+_FILTER_HEADERS: Final = (b"\x9b\0\0\0", b"\x9d\0\x02\0")
+_OBJECT_HEADER: Final = re.compile(rb"\x5d\0..\x15\0\x12\0[\x02\x03\x06\x08\x09\x1e]", re.S)
+"""Most sheets have none of these headers, and need not be walked through."""
+
+_XLSB_ROW: Final = 0
+_XLSB_VALUES: Final = range(2, 12)
+_XLSB_SHEET: Final = 156
+_XLSB_FILTER_HEADER: Final = b"\xa1\x01\x10"
+_XLSB_FILTER: Final = 161
+_XLSB_HIDDEN_ROW: Final = 0x10
+
+
+def check_xls(stream: bytes) -> None:
+    """Note a caveat for the filtered rows, text boxes, objects and symbol fonts of the visible sheets."""
+    is_shown: dict[int, bool] = {}
+    has_symbol_font = False
+    for kind, start, end in xls_records(stream):
+        if kind == _SHEET:
+            position, visibility, sheet_type = struct.unpack_from("<IBB", stream, start)
+            is_shown[position] = visibility == sheet_type == 0
+        elif kind == _FONT:
+            name = stream[start + 15 : end].translate(None, b"\0\1")  # in one or two bytes for each letter
+            has_symbol_font |= is_symbol_font(name.decode("latin-1"))
+        elif kind == _END:
+            break
+    for start, end in pairwise([*sorted(is_shown), len(stream)]):
+        if is_shown[start]:
+            _check_sheet(stream[start:end])
+    if has_symbol_font:
+        _check_fonts(stream)
+
+
+def _check_sheet(sheet: bytes) -> None:
+    if any(header in sheet for header in _FILTER_HEADERS):
+        _check_filter(sheet)
+    if _OBJECT_HEADER.search(sheet):
+        _check_objects(sheet)
+
+
+def _check_filter(sheet: bytes) -> None:
+    has_filter = False
+    hidden_rows: set[bytes] = set()
+    filled_rows: set[bytes] = set()
+    for kind, record in _own_records(sheet):
+        if kind in _VALUES:
+            if not has_filter:  # a filter comes before the cells
+                return
+            filled_rows.add(record[:2])
+        elif kind == _ROW and record[12] & _HIDDEN_ROW:
+            hidden_rows.add(record[:2])
+        elif kind in _FILTERS:
+            has_filter = True
+    if hidden_rows & filled_rows:
+        note_filtered_rows()
+
+
+def _check_objects(sheet: bytes) -> None:
+    object_type = 0
+    for kind, record in _own_records(sheet):
+        if kind == _OBJECT:
+            object_type = record[4]
+            if object_type == _PICTURE:
+                note_binary_object(record)
+        elif kind == _OBJECT_TEXT and object_type in _SHAPES:
+            (text_length,) = struct.unpack_from("<H", record, 10)
+            if text_length:
+                note_text_box("XLSX")
+
+
+def _own_records(sheet: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield the records of a sheet, without those of the charts on it."""
+    depth = 0
+    for kind, start, end in xls_records(sheet):
+        if kind == _BEGIN:
+            depth += 1
+        elif kind == _END:
+            depth -= 1
+        elif depth == 1:
+            yield kind, sheet[start:end]
+
+
+def _check_fonts(stream: bytes) -> None:
+    with suppress(Exception):  # xlrd raises errors of many kinds for files that anydoc can read
+        for font, text in _text_runs(stream):
+            if is_misread(font, text):
+                note_misread_signs(font, "XLSX")
+                return
+
+
+def _text_runs(stream: bytes) -> Iterator[tuple[str, str]]:
+    """Yield each piece of text on the visible sheets, after the name of its font."""
+    book = xlrd.open_workbook(file_contents=stream, formatting_info=True, ragged_rows=True, logfile=io.StringIO())
+    for sheet in book.sheets():
+        if sheet.visibility:
+            continue
+        for row in range(sheet.nrows):
+            for column, value in enumerate(sheet.row_values(row)):
+                if not value or not isinstance(value, str):
+                    continue
+                cell_font = book.xf_list[sheet.cell_xf_index(row, column)].font_index
+                changes = sheet.rich_text_runlist_map.get((row, column), [])
+                for (start, font), (end, _) in pairwise([(0, cell_font), *changes, (len(value), 0)]):
+                    yield book.font_list[font].name, value[start:end]
+
+
+def check_xlsb(package: Package, main: str) -> None:
+    """Note a caveat for the filtered rows and text boxes of the visible sheets."""
+    with suppress(ValueError, LookupError, struct.error):  # anydoc reports the damage
+        for sheet in set(_visible_xlsb_sheets(package, main)):
+            has_filter = any(_has_filter(package.parts[name]) for name in (sheet, *package.related(sheet, "table")))
+            if has_filter and _has_hidden_values(package.parts[sheet]):
+                note_filtered_rows()
+            if text_boxes(package, sheet):
+                note_text_box("XLSX")
+
+
+def _visible_xlsb_sheets(package: Package, main: str) -> Iterator[str]:
+    parts = {link.id: link.part for link in package.relationships(main)}
+    workbook = package.parts[main]
+    for kind, start in xlsb_records(workbook):
+        if kind == _XLSB_SHEET:
+            visibility, length = struct.unpack_from("<I4xI", workbook, start)
+            if visibility == 0:
+                yield parts[workbook[start + 12 : start + 12 + 2 * length].decode("utf-16-le")]
+
+
+def _has_filter(part: bytes) -> bool:
+    return _XLSB_FILTER_HEADER in part and any(kind == _XLSB_FILTER for kind, _ in xlsb_records(part))
+
+
+def _has_hidden_values(sheet: bytes) -> bool:
+    is_hidden = False
+    for kind, start in xlsb_records(sheet):
+        if kind == _XLSB_ROW:
+            is_hidden = bool(sheet[start + 11] & _XLSB_HIDDEN_ROW)
+        elif is_hidden and kind in _XLSB_VALUES:
+            return True
+    return False

@@ -1,0 +1,79 @@
+"""The warnings for content that the Office readers find, but cannot read."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from parsegate_local.caveats import Caveat, note_caveat
+
+_ADVICE: Final = "Convert the file to PDF, or send it to the provider."
+_EQUATION_PROGRAM: Final = re.compile(r"Equation\b|MathType|\w+\.MathDocument", re.I)
+_DOCUMENT_PROGRAM: Final = re.compile(r"Excel\.Sheet|Word\.Document|\w+\.(?:Calc|Writer)Document", re.I)
+_PROGRAM_ATTRIBUTE: Final = re.compile(rb"""rogI[Dd]=["']([^"'<>]*)""")
+"""Word writes ``ProgID``, and the others write ``progId``. A pattern with a fixed start is much faster."""
+_PROGRAM_NAME: Final = re.compile(rb"\0([A-Za-z]{4,12}\.[\w.]{1,26})")
+"""In binary data, a name follows its length."""
+
+
+def note_equation() -> None:
+    """Note that an equation is missing from the result."""
+    note_caveat(Caveat.UNREAD_EQUATION, f"Equations that are stored as objects or fields were left out. {_ADVICE}")
+
+
+def note_embedded_document() -> None:
+    """Note that a worksheet or document within the file is missing from the result."""
+    note_caveat(Caveat.UNREAD_OBJECT, f"An embedded worksheet or document was left out. {_ADVICE}")
+
+
+def note_object(program: str) -> None:
+    """Note an embedded object by the name of its program, such as ``Equation.3``. Clip art and charts are pictures."""
+    if _EQUATION_PROGRAM.match(program):
+        note_equation()
+    elif _DOCUMENT_PROGRAM.match(program):
+        note_embedded_document()
+
+
+def note_objects_in_xml(part: bytes) -> None:
+    """Note the embedded objects in a part of a DOCX, XLSX or PPTX file."""
+    for program in _PROGRAM_ATTRIBUTE.findall(part):
+        note_object(program.decode("latin-1"))
+
+
+def note_binary_object(description: bytes) -> None:
+    """Note an embedded object by a record or stream that names its program."""
+    for program in _PROGRAM_NAME.findall(description):
+        note_object(program.decode("latin-1"))
+
+
+def note_text_box(better_format: str) -> None:
+    """Note that the text of a text box is missing from the result, and name a format in which it is read."""
+    note_caveat(Caveat.UNREAD_TEXT_BOX, f"The text in text boxes and shapes was left out. {_save_as(better_format)}")
+
+
+def note_filtered_rows() -> None:
+    """Note that rows of a sheet with a filter are missing from the result."""
+    note_caveat(Caveat.FILTERED_ROWS, f"The hidden rows of a sheet with a filter were left out. {_save_as('XLSX')}")
+
+
+def note_misread_signs(font: str, better_format: str) -> None:
+    """Note that text in a symbol font was not decoded, and name a format in which it is."""
+    note_caveat(
+        Caveat.SYMBOL_FONT,
+        f"Signs in {_describe(font)} are missing, or appear as other characters. {_save_as(better_format)}",
+    )
+
+
+def note_missing_sign(font: str) -> None:
+    """Note that an inserted symbol is missing from the result, because its sign is not known."""
+    note_caveat(Caveat.SYMBOL_FONT, f"Some signs in {_describe(font)} were left out.")
+
+
+def _describe(font: str) -> str:
+    if font and font.isprintable():
+        return f"the font {font[:40]}"
+    return "a symbol font"
+
+
+def _save_as(better_format: str) -> str:
+    return f"Save the file as {better_format}, or send it to the provider."
