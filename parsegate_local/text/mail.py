@@ -8,12 +8,14 @@ from email import message_from_bytes
 from email.errors import HeaderParseError
 from email.header import decode_header
 from email.message import Message
+from functools import cache
 from typing import BinaryIO, Final
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.reader import read_all
+from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
 from parsegate_local.writing.clean_text import clean, text_page
 
@@ -47,8 +49,7 @@ def read_mail(content: BinaryIO) -> list[ParsedPage]:
 
 def _message(message: Message) -> Iterator[ParsedPage]:
     if _is_web_page(message):
-        stylesheets = [_text(part) for part in message.walk() if part.get_content_type() == "text/css"]
-        yield from (_body(part, stylesheets) for part in message.walk() if part.get_content_type() == "text/html")
+        yield from _saved_pages(message)
         return
     headers = [(name.title(), value) for name, value in message.raw_items()]
     yield _fields([(name, _decode_header(value)) for name in _HEADERS for key, value in headers if key == name])
@@ -59,7 +60,29 @@ def _message(message: Message) -> Iterator[ParsedPage]:
 
 def _is_web_page(message: Message) -> bool:
     """Whether it is MHTML. Its headers describe the program that saved it, and each frame is a part."""
-    return "To" not in message and any("Content-Location" in part for part in message.walk())
+    if "To" in message or not any(part.get_content_type() == "text/html" for part in message.walk()):
+        return False
+    return any("Content-Location" in part for part in message.walk())
+
+
+def _saved_pages(archive: Message) -> Iterator[ParsedPage]:
+    """Yield the page and its frames. Each gets only the style sheets that it links to."""
+    parts = [part for part in archive.walk() if part.get_content_type() in {"text/html", "text/css"}]
+    by_address = {_address(part): part for part in parts if "Content-Location" in part}
+    by_address |= {"cid:" + str(part["Content-ID"]).strip("<> "): part for part in parts if "Content-ID" in part}
+
+    @cache
+    def read(address: str) -> str | None:
+        return _text(by_address[address]) if address in by_address else None
+
+    for part in parts:
+        if part.get_content_type() == "text/html":
+            yield html_page(_text(part), LinkedFiles(_address(part), read))
+
+
+def _address(part: Message) -> str:
+    location = next((value for name, value in part.raw_items() if name.lower() == "content-location"), "")
+    return resolve("", _decode_header("".join(map(str.strip, location.splitlines()))))
 
 
 def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
@@ -94,10 +117,10 @@ def _best_alternative(children: list[Message], attachments: list[str]) -> list[P
     return []
 
 
-def _body(part: Message, stylesheets: Sequence[str] = ()) -> ParsedPage:
+def _body(part: Message) -> ParsedPage:
     text = _text(part)
     if part.get_content_type() == "text/html":
-        return html_page(text, stylesheets)
+        return html_page(text)
     text = clean(text)
     if str(part.get_param("format")).lower() == "flowed":  # RFC 3676: a line that ends in a space continues
         space = "" if str(part.get_param("delsp")).lower() == "yes" else " "

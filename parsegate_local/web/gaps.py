@@ -8,8 +8,8 @@ from typing import Final
 
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 
-from parsegate_local.web.css import length_em
-from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS
+from parsegate_local.web.css.declarations import UNKNOWN, length_em
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS
 
 JOINT: Final = re.compile(r"[^\s(\[][^\s)\].,;:!?]")
 """Two characters that may have needed a space between them."""
@@ -17,7 +17,7 @@ _MIN_GAP_EM: Final = 0.24
 """The width of a space."""
 _SHADED_TAGS: Final = frozenset({"code", "kbd", "mark"})
 """Their padding only makes room for a background, also within a word."""
-_INLINE: Final = frozenset({"inline", "inline-block", "contents", "initial", "inherit", "unset"})
+_INLINE: Final = frozenset({"inline", "inline-block", "contents", "initial", "inherit", "unset", UNKNOWN})
 
 
 class Gaps:
@@ -29,6 +29,9 @@ class Gaps:
 
     def add(self, tag: Tag, properties: Mapping[str, str], *, is_flex_item: bool) -> None:
         """Note the gaps that an element's own style leaves."""
+        if tag.name in FIELD_TAGS and tag.get("type") != "hidden":
+            self._before.add(id(tag))
+            self._after.add(id(tag))
         if not (properties or is_flex_item) or tag.name in BLOCK_TAGS or tag.name in CELL_TAGS:
             return
         is_floating = properties.get("float", "none") != "none"

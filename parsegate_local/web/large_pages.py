@@ -19,7 +19,7 @@ _UNSEEN: Final = re.compile(
 )
 _CELL: Final = re.compile(rf"<t[dh](?=[\s/>]){_ATTRIBUTES}>", re.I)
 _BLOCK: Final = re.compile(rf"</?(?:{'|'.join(sorted(BLOCK_TAGS))})(?=[\s/>]){_ATTRIBUTES}>", re.I)
-_TAG: Final = re.compile(rf"<[/!?]?[a-zA-Z]{_ATTRIBUTES}>")
+_TAG: Final = re.compile(rf"<[/!?]?[a-zA-Z]{_ATTRIBUTES}>|<!\[[^<>]*+>")
 
 
 def without_inline_files(markup: str) -> str:

@@ -7,11 +7,12 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from bs4 import BeautifulSoup
-from bs4.element import Tag
+from bs4.element import PageElement, Tag
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.markdown import numeral
 from parsegate_local.office.numerals import note_unknown_numerals
+from parsegate_local.web.css.declarations import UNKNOWN
 
 NUMBER: Final = "PARSEGATE-NUMBER"
 """No page has this attribute, because the HTML parser writes all names in lower case."""
@@ -37,21 +38,23 @@ def apply_list_style(tag: Tag, properties: Mapping[str, str]) -> None:
     if "counter" in properties:
         note_caveat(Caveat.UNKNOWN_NUMBER_FORMAT, _COUNTER_WARNING)
         styles = ["decimal"]  # the likeliest numerals
-    if styles and tag.name in {"ol", "ul", "li"}:
+    if styles and UNKNOWN not in styles and tag.name in {"ol", "ul", "li"}:
         tag["type"] = next((style for style in styles if style != "none"), "none")  # "none" may refer to the image
     elif tag.name == "ul":
         del tag["type"]  # only CSS can number such a list
 
 
 def number_lists(soup: BeautifulSoup) -> bool:
-    """Give each item its number in the attribute `NUMBER`. Return whether a list's tag changed.
+    """Give each item its number in the attribute `NUMBER`. Return whether a list changed.
 
     A list with more than Markdown's digits becomes one with bullets, and each item's text begins with its label.
     """
     is_changed = False
-    for ordered in soup.find_all("ul", type=list(_MARKERS)):
-        ordered.name = "ol"
-        is_changed = True
+    for outer in [*soup.find_all("ol"), *soup.find_all("ul")]:
+        is_changed |= _nest_sublists(outer)
+        if outer.name == "ul" and outer.get("type") in _MARKERS:
+            outer.name = "ol"
+            is_changed = True
     for ordered in soup.find_all("ol"):
         items = _items(ordered)
         labels = list(_labels(ordered, items))
@@ -65,6 +68,29 @@ def number_lists(soup: BeautifulSoup) -> bool:
             if label:
                 _first_block(item).insert(0, f"{label}. ")
     return is_changed
+
+
+def _nest_sublists(outer: Tag) -> bool:
+    """Move each list that stands beside an item into that item, as it is shown. Return whether there was any."""
+    children = list(outer.contents)
+    if not any(map(_is_list, children)):
+        return False
+    outer.clear()
+    holder = outer
+    for child in children:
+        if _is_list(child):
+            holder.append(child)
+            continue
+        outer.append(child)
+        if isinstance(child, Tag) and child.name == "li":
+            holder = child
+        elif child.get_text().strip():
+            holder = outer
+    return True
+
+
+def _is_list(element: PageElement) -> bool:
+    return isinstance(element, Tag) and element.name in {"ol", "ul"}
 
 
 def _items(ordered: Tag) -> list[Tag]:

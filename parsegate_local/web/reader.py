@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 from bs4 import BeautifulSoup
@@ -11,7 +11,9 @@ from bs4.element import PageElement, PreformattedString, Tag
 
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.web.frames import expand_inner_pages, note_missing_frames
 from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
+from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.lists import number_lists
 from parsegate_local.web.markdown import to_markdown
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, MAX_DEPTH, parse_html
@@ -34,11 +36,11 @@ _SPACES: Final = re.compile(" {2,}")
 _UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
 
 
-def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
+def html_page(markup: str, files: LinkedFiles | None = None) -> ParsedPage:
     """Return what a browser shows of a page, without running its scripts.
 
     Args:
-        stylesheets: the CSS of the files that the page links to.
+        files: those that were saved with the page.
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
@@ -51,15 +53,20 @@ def html_page(markup: str, stylesheets: Sequence[str] = ()) -> ParsedPage:
         note_caveat(
             Caveat.IGNORED_STYLES,
             "The page is too large for its styles to be applied, so it was read as plain text. "
-            "Hidden text is included, and raised or struck-out text is not marked.",
+            "Hidden text is included, form fields and frames are missing, and raised or struck-out text is not marked.",
         )
         return unstructured_page(strip_tags(markup))
     soup = parse_html(markup)
-    apply_styles(soup, stylesheets)
+    files = files or LinkedFiles()
+    if bases := soup.find_all("base"):
+        files = files.follow(str(bases[0].get("href", "")))
+    expand_inner_pages(soup)
+    apply_styles(soup, files)
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
     number_lists(soup)
     text, depth, tags = _visible_text(soup)
+    note_missing_frames(soup, text, files)
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:
         return unstructured_page(text)
     try:

@@ -12,6 +12,7 @@ from bs4.exceptions import ParserRejectedMarkup
 
 from domain.errors import DocumentRefused
 from parsegate_local.file_types.archives import too_deep_error
+from parsegate_local.web.markup import normalize_markup
 
 MAX_DEPTH: Final = 80
 """The maximum tag nesting, because markdownify is recursive. Deeper pages get plain text instead of Markdown."""
@@ -29,8 +30,12 @@ BLOCK_TAGS: Final = frozenset(
     }
 )
 CELL_TAGS: Final = frozenset({"td", "th"})
+FIELD_TAGS: Final = frozenset({"button", "input", "select", "textarea"})
 READING_TAGS: Final = frozenset({"rt", "rtc", "rp"})
 """The pronunciation that ruby prints above a word, and the brackets around it."""
+INNER_PAGE_TAG: Final = "INNER-PAGE"
+"""Holds a shadow tree or a frame's page, which has styles of its own. The parser writes real names in lower case."""
+_HEADINGS: Final = frozenset({"h1", "h2", "h3", "h4", "h5", "h6"})
 _ENDS_PARAGRAPH: Final = BLOCK_TAGS.difference(
     *(("body", "br", "caption", "dd", "dt", "li", "option", "summary", "title"), ("tbody", "tfoot", "thead", "tr"))
 )
@@ -41,6 +46,9 @@ _IMPLIED_ENDS: Final[dict[str, tuple[frozenset[str], frozenset[str]]]] = {
     **dict.fromkeys(("td", "th"), (CELL_TAGS, frozenset({"table", "tr"}))),
     "tr": (frozenset({"tr"}), frozenset({"table"})),
     **dict.fromkeys(("tbody", "tfoot", "thead"), (frozenset({"tbody", "tfoot", "thead"}), frozenset({"table"}))),
+    "body": (frozenset({"head"}), frozenset()),
+    "a": (frozenset({"a"}), BLOCK_TAGS | CELL_TAGS),
+    "button": (frozenset({"button"}), CELL_TAGS),
     "option": (frozenset({"option"}), frozenset({"select"})),
     **dict.fromkeys(("rb", "rt", "rp"), (frozenset({"rb", "rt", "rp"}), frozenset({"ruby"}))),
 }
@@ -48,9 +56,6 @@ _IMPLIED_ENDS: Final[dict[str, tuple[frozenset[str], frozenset[str]]]] = {
 _LONG_WHITESPACE: Final = re.compile(r"[ \t\r\n]{64,}")
 _INDENTATION: Final = re.compile(r"\A\s*\n\s*|\n[ \t]*\Z")
 """Browsers show none between the parts of ruby."""
-_INSTRUCTION: Final = re.compile(r"<\?[^>]*>?")
-_MARKED_SECTION: Final = re.compile(r"<!\[[^>]*>?")
-_COMMENT_END: Final = re.compile(r"--\s*>")
 
 
 class _Soup(BeautifulSoup):
@@ -70,6 +75,12 @@ class _Soup(BeautifulSoup):
             raise too_deep_error(MAX_OPEN_TABLES)
         return super().handle_starttag(name, *args, **kwargs)
 
+    def handle_endtag(self, name: str, nsprefix: str | None = None) -> None:
+        """Let the end tag of any heading close an open one."""
+        if name in _HEADINGS and self.tagStack[-1].name in _HEADINGS:
+            name = self.tagStack[-1].name
+        super().handle_endtag(name, nsprefix)
+
     def endData(self, *args: Any, **kwargs: Any) -> None:  # noqa: N802 - BeautifulSoup's name
         """Collapse long runs of whitespace, on which markdownify takes quadratic time."""
         if self.current_data:
@@ -81,21 +92,9 @@ class _Soup(BeautifulSoup):
         super().endData(*args, **kwargs)
 
 
-def parse_html(markup: str) -> BeautifulSoup:
+def parse_html(markup: str, *, is_xml: bool = False) -> BeautifulSoup:
     """Parse a page. Raises `DocumentRefused` if that is impossible."""
     try:
-        return _Soup(_sanitize_markup(markup), "html.parser")
+        return _Soup(normalize_markup(markup, is_xml=is_xml or markup.startswith("<?xml")), "html.parser")
     except ParserRejectedMarkup as error:
         raise DocumentRefused("The HTML is malformed and cannot be parsed.", reason="UNSUPPORTED_FILE_TYPE") from error
-
-
-def _sanitize_markup(markup: str) -> str:
-    """Remove constructs on which Python's parser takes quadratic time or BeautifulSoup warns.
-
-    The parser treats an unterminated tag or comment as text, but only after scanning for its end each time.
-    """
-    markup = _MARKED_SECTION.sub("", _INSTRUCTION.sub("", markup))
-    comments_end = max((match.start() for match in _COMMENT_END.finditer(markup)), default=0)
-    markup = markup[:comments_end] + markup[comments_end:].replace("<!--", "&lt;!--")
-    tags_end = markup.rfind(">") + 1
-    return markup[:tags_end] + markup[tags_end:].replace("<", "&lt;") + "\n"

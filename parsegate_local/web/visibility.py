@@ -7,7 +7,7 @@ The readings of ruby are removed too, because they would run into the words that
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -15,20 +15,26 @@ from bs4 import BeautifulSoup
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 from PIL import ImageColor
 
-from parsegate_local.web.css import Stylesheet, length_em
+from parsegate_local.web.css.cascade import Stylesheet
+from parsegate_local.web.css.declarations import UNKNOWN, length_em
+from parsegate_local.web.fields import write_field
 from parsegate_local.web.gaps import Gaps
+from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.lists import apply_list_style
-from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, READING_TAGS
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS, INNER_PAGE_TAG, READING_TAGS
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
 _ROOTS: Final = frozenset({"[document]", "html", "body"})
 """A page that hides these shows them with a script once it has loaded."""
 _UNMARKED: Final = DROPPED_TAGS | {"math", "svg"}
+_ROW_HOLDERS: Final = frozenset({"table", "thead", "tbody", "tfoot", "tr"})
+_TABLE_TAGS: Final = _ROW_HOLDERS | CELL_TAGS
 _STRUCK_TAGS: Final = frozenset({"s", "del", "strike"})
 _SCRIPTS: Final[Mapping[str, Script]] = {"sup": "sup", "super": "sup", "sub": "sub"}
 _ZERO: Final = re.compile(r"(?:0+\.?0*|\.0+)(?:[a-z]+|%)?(?:/.*)?")
 _RELATIVE_SIZE: Final = re.compile(r"[\d.]+(?:em|%)|inherit|smaller|larger")
+_OFFSETS: Final = ("text-indent", "left", "right", "top", "bottom")
 _OFF_SCREEN: Final = re.compile(r"-\d{4,}(?:px|pt|r?em)|-\d{3}r?em")
 _MIN_SHIFT_EM: Final = 0.18
 """Text that is moved by less is only aligned with its neighbours."""
@@ -55,49 +61,92 @@ class _Inherited:
         return self.is_visible and self.has_size and (self.colour is None or self.colour != self.background)
 
 
-def apply_styles(soup: BeautifulSoup, stylesheets: Sequence[str] = ()) -> bool:
-    """Change a page in place. Return whether anything changed.
-
-    Args:
-        stylesheets: the CSS of the files that the page links to.
-    """
-    own = [tag.get_text() for tag in soup.find_all("style") if "print" not in str(tag.get("media", ""))]
-    stylesheet = Stylesheet([*stylesheets, *own], soup)
-    # A missing style sheet may give any element another colour.
-    lacks_styles = soup.find("link", rel="stylesheet") is not None or any("@import" in sheet for sheet in own)
+def apply_styles(soup: BeautifulSoup, files: LinkedFiles) -> bool:
+    """Change a page in place. Return whether anything changed."""
     is_changed = False
     gaps = Gaps()
-    stack: list[tuple[Tag, _Inherited]] = [(soup, _Inherited(Marks(), None, None if lacks_styles else _WHITE))]
-    while stack:
-        tag, outer = stack.pop()
-        properties = stylesheet.properties(tag)
-        if tag.name in READING_TAGS or (tag.name not in _ROOTS and _is_hidden(tag, properties)):
+    # Selectors look at an element's neighbours, so all are matched before the first change.
+    for tag, properties, outer, inherited in list(_styled_tags(soup, files)):
+        if inherited is None:
             _hide(tag)
             is_changed = True
+            continue
+        apply_list_style(tag, properties)
+        gaps.add(tag, properties, is_flex_item=outer.is_flex)
+        is_changed |= write_field(tag)
+        is_changed |= _rewrite_text(tag, inherited)
+    return gaps.insert_spaces(soup) or is_changed
+
+
+def _styled_tags(page: Tag, files: LinkedFiles) -> Iterator[tuple[Tag, dict[str, str], _Inherited, _Inherited | None]]:
+    """Yield each element, its properties, what it inherits, and what it passes on, which is None if it is hidden."""
+    stack = [(page, Stylesheet(page, files), _Inherited(Marks(), None, _WHITE))]
+    while stack:
+        tag, stylesheet, outer = stack.pop()
+        if tag.name == INNER_PAGE_TAG:
+            stylesheet = Stylesheet(tag)
+        properties = stylesheet.properties(tag)
+        if tag.name in READING_TAGS or (_is_hidden(tag, properties) and _can_be_hidden(tag)):
+            yield tag, properties, outer, None
         elif tag.name not in _UNMARKED:
             inherited = _inherit(tag, properties, outer)
-            if lacks_styles and inherited.background is not None:
+            if not stylesheet.knows_colours and inherited.background is not None:
                 inherited = replace(inherited, colour=None, background=None)
-            apply_list_style(tag, properties)
-            gaps.add(tag, properties, is_flex_item=outer.is_flex)
-            is_changed |= _rewrite_text(tag, inherited)
-            stack.extend((child, inherited) for child in tag.contents if isinstance(child, Tag))
-    return gaps.insert_spaces(soup) or is_changed
+            yield tag, properties, outer, inherited
+            stack.extend((child, stylesheet, inherited) for child in tag.contents if isinstance(child, Tag))
+
+
+def _can_be_hidden(tag: Tag) -> bool:
+    """False for the whole page, and for an element around a table's rows, which a browser takes out of it."""
+    is_misplaced = tag.name not in _TABLE_TAGS and tag.parent is not None and tag.parent.name in _ROW_HOLDERS
+    if is_misplaced and tag.find(_TABLE_TAGS - {"table"}, recursive=False):
+        return False
+    return tag.name not in _ROOTS
 
 
 def _is_hidden(tag: Tag, properties: Mapping[str, str]) -> bool:
     """Whether neither the element nor anything in it can be seen."""
     if properties.get("display", "none" if "hidden" in tag.attrs else "") == "none":
         return True
-    if not properties:
+    if not properties or _is_animated(properties):
         return False
-    is_flat = any(_ZERO.fullmatch(properties.get(name, "")) for name in ("height", "max-height"))
-    offsets = ("text-indent", "left", "top") if "position" in properties else ("text-indent",)
-    return (
-        bool(_ZERO.fullmatch(properties.get("opacity", "")))
-        or (is_flat and properties.get("overflow") == "hidden")
-        or any(_OFF_SCREEN.fullmatch(properties.get(name, "")) for name in offsets)
-    )
+    if tag.name == "input" and tag.has_attr("checked"):
+        return False  # the page draws a tick of its own in its place
+    is_transparent = _ZERO.fullmatch(properties.get("opacity", "")) is not None
+    return is_transparent or _is_flat(tag, properties) or _is_off_screen(tag, properties)
+
+
+def _is_animated(properties: Mapping[str, str]) -> bool:
+    """Whether the element's styles may be only those with which it starts to appear."""
+    return properties.get("animation", "none") != "none"
+
+
+def _is_flat(tag: Tag, properties: Mapping[str, str]) -> bool:
+    """Whether an element cuts off its content at a height of zero. The parts of a table grow instead."""
+    if properties.get("overflow") != "hidden" or tag.name in _TABLE_TAGS or not _is_box(tag, properties):
+        return False
+    if not all(_ZERO.fullmatch(properties.get(name, "0")) for name in ("min-height", "padding-top", "padding-bottom")):
+        return False
+    return any(_ZERO.fullmatch(properties.get(name, "")) for name in ("height", "max-height"))
+
+
+def _is_off_screen(tag: Tag, properties: Mapping[str, str]) -> bool:
+    far_off = {name for name in _OFFSETS if name in properties and _OFF_SCREEN.fullmatch(properties[name])}
+    if "text-indent" in far_off and _is_box(tag, properties):
+        return True
+    if properties.get("position") not in {"absolute", "fixed", "relative"}:
+        return False
+    # An element that reaches far beyond both sides is centred.
+    return far_off & {"left", "right"} == {"left"} or far_off & {"top", "bottom"} == {"top"}
+
+
+def _is_box(tag: Tag, properties: Mapping[str, str]) -> bool:
+    """Whether a height and an indentation apply to an element. They do not to one that runs within a line."""
+    if properties.get("position") in {"absolute", "fixed"} or properties.get("float") in {"left", "right"}:
+        return True
+    if "display" in properties:
+        return properties["display"] not in {"inline", "contents", UNKNOWN}
+    return tag.name in BLOCK_TAGS or tag.name in CELL_TAGS or tag.name in FIELD_TAGS
 
 
 def _hide(tag: Tag) -> None:
@@ -108,6 +157,7 @@ def _hide(tag: Tag) -> None:
 
 
 def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inherited:
+    outer = _with_defaults(tag, outer)
     if not properties and not tag.attrs and tag.name not in _STRUCK_TAGS and tag.name not in _SCRIPTS:
         return replace(outer, is_flex=False) if outer.is_flex else outer
     script = _SCRIPTS.get(tag.name, "")
@@ -117,13 +167,31 @@ def _inherit(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Inh
     marks = Marks(script or outer.marks.script, is_struck or outer.marks.is_struck)
     is_visible, has_size = outer.is_visible, outer.has_size
     if "visibility" in properties and tag.name not in _ROOTS:
-        is_visible = properties["visibility"] not in {"hidden", "collapse"}
+        is_visible = properties["visibility"] not in {"hidden", "collapse"} or _is_animated(properties)
     if "font-size" in properties and not _RELATIVE_SIZE.fullmatch(properties["font-size"]):
         has_size = not _ZERO.fullmatch(properties["font-size"])
     colour = _colour(tag, properties, outer)
     background = _background(tag, properties, outer)
     font = _symbol_font(tag, properties, outer)
     return _Inherited(marks, colour, background, is_visible, has_size, font, "flex" in properties.get("display", ""))
+
+
+def _with_defaults(tag: Tag, outer: _Inherited) -> _Inherited:
+    """Forget the inherited colour or size where a browser may give an element its own."""
+    if tag.name in FIELD_TAGS or tag.name == INNER_PAGE_TAG:
+        return replace(outer, colour=None, background=None, has_size=True, symbol_font="")
+    if tag.name == "mark":
+        return replace(outer, colour=None, background=None)
+    if tag.name == "table":  # in a page without a modern doctype
+        return replace(outer, colour=None, has_size=True)
+    if tag.name == "font" and tag.has_attr("size"):
+        return replace(outer, has_size=True)
+    return outer
+
+
+def _font_attribute(tag: Tag, name: str) -> str:
+    """Return `color` or `face`, which browsers ignore on any element but `font`."""
+    return str(tag.get(name, "")) if tag.name == "font" else ""
 
 
 def _shift(tag: Tag, properties: Mapping[str, str]) -> Script:
@@ -143,7 +211,7 @@ def _shift(tag: Tag, properties: Mapping[str, str]) -> Script:
 
 
 def _symbol_font(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> str:
-    families = properties.get("font-family") or str(tag.get("face", ""))
+    families = properties.get("font-family") or _font_attribute(tag, "face")
     if families in {"", "inherit"}:
         return outer.symbol_font
     font = families.partition(",")[0].strip(" \"'")
@@ -151,14 +219,18 @@ def _symbol_font(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> 
 
 
 def _colour(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Colour:
-    if value := properties.get("color") or tag.get("color"):
-        return _parse_colour(str(value))
+    if value := properties.get("color") or _font_attribute(tag, "color"):
+        return _parse_colour(value)
     return None if tag.name == "a" else outer.colour
 
 
 def _background(tag: Tag, properties: Mapping[str, str], outer: _Inherited) -> _Colour:
     if "background-image" in properties or "background" in tag.attrs:
         return None
+    if properties.get("text-shadow", "none") != "none" or "light" not in properties.get("color-scheme", "light"):
+        return None
+    if tag.has_attr("bgcolor") and tag.name not in _TABLE_TAGS | _ROOTS:
+        return None  # browsers ignore it there, but some mail programs do not
     value = properties.get("background") or tag.get("bgcolor")
     if value and value not in {"none", "transparent"}:
         return _parse_colour(str(value))

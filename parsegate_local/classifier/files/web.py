@@ -12,7 +12,8 @@ from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_nothing_lost, names
 from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.reader import read_html
-from parsegate_local.web.css import Stylesheet
+from parsegate_local.web.css.cascade import Stylesheet
+from parsegate_local.web.css.declarations import UNKNOWN
 from parsegate_local.web.gaps import JOINT
 from parsegate_local.web.reader import unstructured_page
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, parse_html
@@ -55,11 +56,13 @@ def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage
     content.seek(0)
     raw = content.read()
     soup = parse_html(decode_text(raw, charset, declared_encoding(raw)))
-    stylesheet = Stylesheet([style.get_text() for style in soup.find_all("style")], soup)
+    stylesheet = Stylesheet(soup)
     for tag in soup.find_all(True):
         _ELEMENTS.check(tag.name)
         _check_behaviour(tag)
         _check_structure(tag)
+        if _has_uncertain_numbers(tag, stylesheet):
+            raise NeedsProvider(PageReason.NUMBER_FORMAT)
         if tag.name not in _SEPARATED_TAGS and _is_set_apart(tag, stylesheet) and _touches_neighbour(tag):
             raise NeedsProvider(PageReason.LAYOUT)  # "Room 1" and "20" would read as "Room 120".
         css = tag.get_text() if tag.name == "style" else str(tag.get("style", ""))
@@ -99,6 +102,14 @@ def _check_structure(tag: Tag) -> None:
         is_spanning = tag.get("colspan", "1") != "1" and _has_neighbour(tag)
         if is_spanning or tag.get("rowspan", "1") != "1":
             raise NeedsProvider(PageReason.TABLE)
+
+
+def _has_uncertain_numbers(tag: Tag, stylesheet: Stylesheet) -> bool:
+    """Whether the reader keeps the numbers of a list or an item although a browser may show none."""
+    ordered = tag.parent if tag.name == "li" else tag
+    if ordered is None or ordered.name != "ol":
+        return False
+    return stylesheet.properties(tag).get("list-style") == UNKNOWN
 
 
 def _touches_neighbour(tag: Tag) -> bool:

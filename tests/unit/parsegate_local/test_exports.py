@@ -64,8 +64,9 @@ def test_a_mailbox_has_every_message_and_a_memo_stays_text():
 def test_a_saved_web_page_is_decoded(name):
     page = EmailMessage()
     page["From"] = "<Saved by a browser>"
-    page.set_content(f"<p class=x>secret</p>{TABLE}", subtype="html", headers=["Content-Location: file:///a.html"])
-    page.add_related(".x {display: none}", subtype="css")
+    markup = f"<link rel=stylesheet href=cid:sheet><p class=x>secret</p>{TABLE}"
+    page.set_content(markup, subtype="html", headers=["Content-Location: file:///a.html"])
+    page.add_related(".x {display: none}", subtype="css", cid="<sheet>")
     page.add_related(b"\x89PNG", "image", "png")
     assert one_page(page.as_bytes(), name).text == "city\tn\nKöln\t1"
 

@@ -1,0 +1,169 @@
+"""Collects the rules of a page's style sheets, in their order and with their conditions."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from bs4.element import Tag
+
+from parsegate_local.web.css.declarations import OPAQUE, without_comments
+from parsegate_local.web.css.media import Applies, media_applies
+from parsegate_local.web.css.selectors import split_selectors
+from parsegate_local.web.linked_files import LinkedFiles
+
+UNLAYERED: Final = (sys.maxsize,)
+"""The rank of the rules outside any `@layer`, which win over those inside."""
+
+_MAX_LINKED_SHEETS: Final = 1000
+_MAX_NESTING: Final = 16
+"""Of imports, and of the parts of a layer's name."""
+_MAX_NESTED_SELECTOR_CHARACTERS: Final = 10_000
+"""Each level of nested rules can multiply a selector's length."""
+_STATEMENT: Final = re.compile(rf"""((?:[^{{}};"'\\(]++|{OPAQUE}|[(\\])*+)([{{}};]|\Z)""", re.S)
+_WRAPPER: Final = re.compile(r"<!--|-->|<!\[CDATA\[|\]\]>")
+_AT_RULE: Final = re.compile(r"@([\w-]*)\s*(.*)", re.S)
+_IMPORT: Final = re.compile(r"""(?:url\(\s*+)?("[^"]*"|'[^']*'|[^\s)]*)\s*\)?\s*(.*)""", re.I | re.S)
+_PARENT: Final = re.compile(r"(?<!\\)&")
+
+
+class Scope(NamedTuple):
+    """What the blocks around a declaration say about it."""
+
+    applies: Applies
+    layer: tuple[int, ...] = UNLAYERED
+    selectors: str = ""
+
+    def only_if(self, condition: Applies) -> Scope:
+        """Return the scope within one more condition."""
+        return self._replace(applies=min(self.applies, condition))
+
+
+class Sheets:
+    """The style sheets that may apply on a desktop screen.
+
+    Attributes:
+        blocks: the scope and the declarations of each rule.
+        has_links: the page links to a sheet, or imports one.
+        is_incomplete: such a sheet is missing.
+    """
+
+    def __init__(self, tags: Iterable[Tag], files: LinkedFiles) -> None:
+        self.blocks: list[tuple[Scope, str]] = []
+        self.has_links = False
+        self.is_incomplete = False
+        self._links_left = _MAX_LINKED_SHEETS
+        self._importing: list[str] = []
+        self._layers: dict[tuple[tuple[int, ...], str], int] = {}
+        preferred_title = ""
+        for tag in filter(_is_sheet, tags):
+            title = str(tag.get("title", ""))
+            preferred_title = preferred_title or title
+            if title not in {"", preferred_title}:
+                continue  # an alternative that the user must choose
+            scope = Scope(media_applies(str(tag.get("media", ""))))
+            if tag.parent is not None and tag.parent.name == "noscript":
+                scope = scope.only_if(Applies.MAYBE)
+            if tag.name == "style":
+                self._read(tag.get_text(), scope, files)
+            else:
+                self._read_link(str(tag.get("href", "")), scope, files)
+
+    def _read_link(self, link: str, scope: Scope, files: LinkedFiles) -> None:
+        target = files.follow(link)
+        if scope.applies is Applies.NO or target.address in self._importing:
+            return
+        self.has_links = True
+        self._links_left -= 1
+        is_within_limits = self._links_left >= 0 and len(self._importing) < _MAX_NESTING
+        css = files.text_of(link) if is_within_limits else None
+        if css is None:
+            self.is_incomplete = True
+            return
+        self._importing.append(target.address)
+        self._read(css, scope, target)
+        self._importing.pop()
+
+    def _read(self, css: str, outermost: Scope, files: LinkedFiles) -> None:
+        scopes = [outermost]
+        declarations: list[str] = []
+        may_import = True
+        for statement in _STATEMENT.finditer(_WRAPPER.sub("", without_comments(css))):
+            text, end = statement[1].strip(), statement[2]
+            scope = scopes[-1]
+            if end != "{" and text.startswith("@"):
+                self._read_at_statement(text, scope, files, may_import=may_import)
+            elif end != "{":
+                declarations.append(text)
+            if end == ";":
+                continue
+            if scope.selectors and scope.applies is not Applies.NO:
+                self.blocks.append((scope, ";".join(declarations)))
+            if end == "{":
+                follows_stray_text = bool(declarations) and not scope.selectors
+                scopes.append(self._enter(text, scope.only_if(Applies.MAYBE) if follows_stray_text else scope))
+                may_import = False
+            elif len(scopes) > 1:
+                scopes.pop()
+            else:
+                continue  # a stray brace spoils the next rule, as a stray semicolon does
+            declarations = []
+
+    def _read_at_statement(self, text: str, scope: Scope, files: LinkedFiles, *, may_import: bool) -> None:
+        keyword, arguments = _split_at_rule(text)
+        if keyword == "layer":
+            for name in arguments.split(","):
+                self._layer(name.strip(), scope)
+        elif keyword == "import" and may_import and (imported := _IMPORT.match(arguments)):
+            link, conditions = imported.groups()
+            applies = Applies.MAYBE if conditions.startswith("layer") else media_applies(conditions)
+            self._read_link(link.strip("\"'"), scope.only_if(applies), files)
+
+    def _enter(self, prelude: str, outer: Scope) -> Scope:
+        """Return the scope within a block."""
+        keyword, arguments = _split_at_rule(prelude)
+        if not keyword:
+            return _nest(prelude, outer)
+        if keyword == "media":
+            return outer.only_if(media_applies(arguments))
+        if keyword == "layer":
+            return outer._replace(layer=self._layer(arguments or str(len(self._layers)), outer))
+        return outer.only_if(Applies.MAYBE if keyword in {"supports", "container", "scope"} else Applies.NO)
+
+    def _layer(self, name: str, outer: Scope) -> tuple[int, ...]:
+        """Return a layer's rank, which its first mention decides."""
+        rank = outer.layer[:-1]
+        for part in name.split(".")[: _MAX_NESTING - len(rank)]:
+            rank += (self._layers.setdefault((rank, part), len(self._layers)),)
+        return rank + UNLAYERED
+
+
+def _is_sheet(tag: Tag) -> bool:
+    if tag.name not in {"style", "link"}:
+        return False
+    media_type = str(tag.get("type", "")).partition(";")[0].strip().lower()
+    if media_type not in {"", "text/css"}:
+        return False
+    if tag.name == "style":
+        return True
+    relations = {relation.lower() for relation in tag.get_attribute_list("rel")}
+    return "stylesheet" in relations and "alternate" not in relations and not tag.has_attr("disabled")
+
+
+def _split_at_rule(text: str) -> tuple[str, str]:
+    rule = _AT_RULE.match(text)
+    return (rule[1].lower(), rule[2]) if rule else ("", "")
+
+
+def _nest(selectors: str, outer: Scope) -> Scope:
+    """Return the scope of a rule, with the selectors of the rule around it written out."""
+    if not outer.selectors:
+        return Scope(outer.applies, outer.layer, selectors)
+    nested = ",".join(own if _PARENT.search(own) else f"& {own}" for own in split_selectors(selectors))
+    if nested.count("&") * len(outer.selectors) > _MAX_NESTED_SELECTOR_CHARACTERS:
+        return outer.only_if(Applies.MAYBE)._replace(selectors="*")
+    is_one_name = re.fullmatch(r"[#.](?:[\w-]|\\.)+", outer.selectors) and not re.search(r"&[\w-]", nested)
+    parent = outer.selectors if is_one_name else f":is({outer.selectors})"  # a bare name can be indexed
+    return outer._replace(selectors=parent.join(_PARENT.split(nested)))

@@ -1,0 +1,31 @@
+"""Turns what is ticked, chosen or typed in a form into text."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from bs4.element import Tag
+
+_TYPES_WITHOUT_TEXT: Final = frozenset({"password", "hidden", "file", "image", "range", "color"})
+"""A browser never shows their values. It takes any type that it does not know for a text field."""
+
+
+def write_field(tag: Tag) -> bool:
+    """Replace a visible field with its tick or its value, in place. Return whether the element changed."""
+    if tag.name == "option" and tag.has_attr("selected") and tag.get_text().strip():
+        tag.insert(0, "☒ ")
+        return True
+    text = _shown_value(tag) if tag.name == "input" else ""
+    if not text:
+        return False
+    tag.name = "span"
+    tag.attrs = {}
+    tag.insert(0, text)
+    return True
+
+
+def _shown_value(field: Tag) -> str:
+    kind = str(field.get("type", "")).strip().lower()
+    if kind in {"checkbox", "radio"}:
+        return "☒" if field.has_attr("checked") else "☐"
+    return "" if kind in _TYPES_WITHOUT_TEXT else str(field.get("value", "")).strip()

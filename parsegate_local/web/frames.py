@@ -1,0 +1,71 @@
+"""Reads the frames and shadow trees that a page holds itself, and names the frames that are in missing files."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from bs4 import BeautifulSoup
+from bs4.element import Tag
+
+from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.web.linked_files import LinkedFiles
+from parsegate_local.web.soup import INNER_PAGE_TAG, parse_html
+from parsegate_local.writing.clean_text import clean
+
+_MAX_WRAPPER_CHARACTERS: Final = 300
+"""A page with no more text is only there for its frames. In others, a frame from the web is mostly a video or an ad."""
+_MAX_INLINE_DEPTH: Final = 4
+_MAX_NAMES: Final = 5
+_MAX_NAME_CHARACTERS: Final = 80
+_NO_FILE: Final = re.compile(r"$|#|about:|javascript:", re.I)
+_WEB_ADDRESS: Final = re.compile(r"https?:|cid:|/", re.I)
+_QUERY_OR_LOGIN: Final = re.compile(r"\?.*|(?<=//)[^/]*@", re.S)
+"""Either may hold a secret."""
+
+
+def expand_inner_pages(page: Tag, depth: int = 1) -> None:
+    """Show the templates that are shadow trees, and give each frame the page that its attribute `srcdoc` holds."""
+    for template in page.find_all("template"):
+        if template.has_attr("shadowrootmode") or template.has_attr("shadowmode"):  # the second is from MHTML
+            template.name = INNER_PAGE_TAG
+    for frame in page.find_all("iframe"):
+        if not frame.has_attr("srcdoc"):
+            continue
+        if depth > _MAX_INLINE_DEPTH:
+            note_caveat(Caveat.UNREAD_PART, "The text of some frames is missing, because they are nested too deeply.")
+            return
+        inner = Tag(name=INNER_PAGE_TAG)
+        inner.extend(parse_html(f"<div>{frame['srcdoc']}").contents)
+        expand_inner_pages(inner, depth + 1)
+        frame.append(inner)
+        del frame["src"]
+
+
+def note_missing_frames(page: BeautifulSoup, text: str, files: LinkedFiles) -> None:
+    """Note a caveat that names the missing files of a workbook's sheets, or else of the visible frames."""
+    tags = [tag for tag in page.descendants if isinstance(tag, Tag) and tag.name in {"link", "frame", "iframe"}]
+    # Excel's frame shows only the first sheet, but the page has such a link to each.
+    sheets = [str(tag.get("href", "")) for tag in tags if tag.get("id") == "shLink"]
+    frames = [str(tag.get("src", "")).strip() for tag in tags if _is_content_frame(tag, text)]
+    links = dict.fromkeys(sheets or frames)
+    missing = [link for link in links if not _NO_FILE.match(link) and files.text_of(link) is None]
+    if not missing:
+        return
+    names = [clean(_QUERY_OR_LOGIN.sub("", link))[:_MAX_NAME_CHARACTERS] for link in missing[:_MAX_NAMES]]
+    if len(missing) > _MAX_NAMES:
+        names.append(f"and {len(missing) - _MAX_NAMES} more")
+    subject, better_format = ("workbook's sheets", "XLSX") if sheets else ("page's frames", "MHTML or PDF")
+    note_caveat(
+        Caveat.UNREAD_PART,
+        f"The text of the {subject} is missing, because it is in other files: {', '.join(names)}. "
+        f"Parse those files, or save the original as {better_format}.",
+    )
+
+
+def _is_content_frame(tag: Tag, page_text: str) -> bool:
+    if tag.name != "iframe":
+        return tag.name == "frame"
+    if any(tag.get(side) in {"0", "1"} for side in ("width", "height")):
+        return False
+    return len(page_text) <= _MAX_WRAPPER_CHARACTERS or not _WEB_ADDRESS.match(str(tag.get("src", "")).strip())

@@ -1,0 +1,103 @@
+"""Rewrites the markup that Python's parser reads differently from a browser, or in quadratic time.
+
+A comment begins only outside tags, scripts and other comments, so the page is scanned once from its start.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from html import escape
+from typing import Final
+
+_NOTHING: Final = "</>"
+"""The parser skips this. Without it, the texts around a comment could join to form a tag or an entity."""
+_TOKEN: Final = re.compile(
+    r"""
+    (?P<comment> <!-- (?!-?>) )
+    | (?P<cdata> <!\[CDATA\[ )
+    | (?P<ignored> < (?: [?] | !(?!(?i:doctype)) ) [^>]*+ > )
+    | < (?P<tag> /?[a-zA-Z][^\s/>]*+ ) (?: [^>=]++ | =\s*+ (?: "[^"]*+" | '[^']*+' | [^\s>]*+ ) )*+ >?
+    """,
+    re.X,
+)
+_UNSHOWN_TAGS: Final = frozenset({"script", "iframe", "noembed", "noframes"})
+_RAW_TAGS: Final = _UNSHOWN_TAGS | {"style", "textarea", "title", "xmp"}
+"""Their content has neither tags nor comments."""
+_ENDS: Final = {
+    "<!--": re.compile(r"--!?>"),
+    "<![CDATA[": re.compile(r"\]\]>"),
+    **{name: re.compile(rf"</{name}(?=[\s/>])[^>]*+>", re.I) for name in _RAW_TAGS},
+}
+_FALSE_REFERENCE: Final = re.compile(r"&#(?![0-9]++(?![a-f])|x[0-9a-f])", re.I)
+"""After two of these, the parser takes the rest of the page for text."""
+
+
+def normalize_markup(markup: str, *, is_xml: bool) -> str:
+    """Remove comments and the content of scripts, and escape what only looks like markup.
+
+    A comment or a tag that never ends stays as text.
+    """
+    tags_end = markup.rfind(">") + 1
+    pieces = _Scanner(markup[:tags_end], is_xml=is_xml).pieces()
+    normalized = "".join(pieces) + markup[tags_end:].replace("<", "&lt;") + "\n"
+    return _FALSE_REFERENCE.sub("&amp;#", normalized)
+
+
+class _Scanner:
+    def __init__(self, markup: str, *, is_xml: bool) -> None:
+        self._markup = markup
+        self._is_xml = is_xml
+        self._is_in_svg_or_math = False
+        self._position = 0
+        self._never_ending: set[str] = set()
+
+    def pieces(self) -> Iterator[str]:
+        while token := _TOKEN.search(self._markup, self._position):
+            yield self._markup[self._position : token.start()]
+            self._position = token.end()
+            if token["tag"]:
+                yield self._element(token["tag"].lower(), token[0])
+            elif token["comment"]:
+                yield "&lt;!--" if self._take_content("<!--") is None else _NOTHING
+            elif token["cdata"]:
+                yield self._cdata()
+            else:
+                yield _NOTHING
+        yield self._markup[self._position :]
+
+    def _element(self, name: str, tag: str) -> str:
+        """Return a tag, or the whole element if its content is raw text."""
+        if name in {"svg", "math", "/svg", "/math"}:
+            self._is_in_svg_or_math = not name.startswith("/")
+        if name not in _RAW_TAGS or tag.endswith("/>"):
+            return tag
+        content = self._take_content(name)
+        if content is None:
+            return tag
+        if name == "xmp":
+            return f"<pre{tag[len('<xmp') :]}{escape(content)}</pre>"
+        if name in _UNSHOWN_TAGS:
+            content = ""
+        elif name != "style":
+            content = content.replace("<", "&lt;")
+        return f"{tag}{content}</{name}>"
+
+    def _cdata(self) -> str:
+        """Return a section's text in XML. In HTML, it is a comment that ends at the next `>`."""
+        if self._is_xml or self._is_in_svg_or_math:
+            return escape(self._take_content("<![CDATA[") or "")
+        self._position = self._markup.index(">", self._position) + 1
+        return _NOTHING
+
+    def _take_content(self, start: str) -> str | None:
+        """Move past the end of what has just started, and return its content. Return None if it never ends."""
+        if start in self._never_ending:
+            return None
+        end = _ENDS[start].search(self._markup, self._position)
+        if end is None:
+            self._never_ending.add(start)
+            return None
+        content = self._markup[self._position : end.start()]
+        self._position = end.end()
+        return content

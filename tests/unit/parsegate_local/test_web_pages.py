@@ -1,0 +1,226 @@
+"""A web page, an e-mail or a book keeps the text that a browser shows, or says what is missing."""
+
+import io
+from email.message import EmailMessage
+
+import pytest
+
+from domain.errors import DocumentRefused
+from parsegate_local.classifier.files.verdict import classify_file
+from parsegate_local.web.css import cascade
+from tests.support.samples.local_parsing import one_page, parse
+from tests.unit.parsegate_local.test_formatting import epub
+from tests.unit.parsegate_local.test_list_numbers import WEB_FILES
+
+FEES = '<p>Open</p><div id="main"><p class="fee md:block">Fee</p></div>'
+STEPS = '<div class="text"><ol><li>Open</li><li>Load</li></ol></div>'
+ARTICLE = "<p>The depot opens at seven.</p>" * 20
+RESET = "<style>ol { list-style: none }</style>"
+
+SHOWING_STYLES = [
+    "@media print { i { color: red } .fee { display: none } }",
+    "@media handheld, (max-width: 700px) { .fee { display: none } }",
+    "@media (min-width: 3000px) { .fee { display: none } }",
+    "@media (orientation: portrait) { .fee { display: none } }",
+    "@media (min-resolution: 2dppx) { .fee { display: none } }",
+    "@supports not (display: grid) { .fee { display: none } }",
+    ".fee { display: none } @supports (display: grid) { .fee { display: grid } }",
+    ".fee { display: none } @media screen, print { .fee { display: block } }",
+    ".fee { display: none } @media (max-width: 1500px) { .fee { display: block } }",
+    r".fee { display: none } @media (min-width: 48em) { .md\:block { display: block } }",
+    ".fee { display: none } .fee:not(.a, .b) { display: block }",
+    ".fee { display: none } .fee:not(:state(shut)) { display: block }",
+    ".fee { display: none } #main { color: red; .fee { display: block } }",
+    ".fee { display: none } body .fee { display: block }",
+    ".fee { display: none; all: revert }",
+    ".fee { display: block !important; display: none }",
+    ".fee { display: block } :where(#main) p { display: none }",
+    "p { display: block } @layer base { .fee { display: none } }",
+    "@layer a, b; @layer b { p { display: block } } @layer a { .fee { display: none } }",
+    ".fee, p:no-such-state { display: none }",
+    "i { color: red }; .fee { display: none }",
+    'i { content: "} .fee { display: none }" }',
+    ".fee { opacity: 0; animation: appear 1s forwards }",
+    ".fee { height: 0; overflow: hidden; padding: 0 0 50% }",
+    ".fee { position: static; left: -9999px }",
+    ".fee { position: absolute; left: -9999px; right: -9999px; text-align: center }",
+    ".fee { color: white; text-shadow: 0 0 2px black }",
+    "body { background: black } p { color: white }",
+]
+HIDING_STYLES = [
+    "@media only screen and (min-width: 600px) { .fee { display: none } }",
+    ".fee { display: none } @media print, (max-width: 700px) { .fee { display: block } }",
+    ".fee { display: none } .fee:hover, .fee::after { display: block }",
+    "#main .fee { display: none } @supports (display: grid) { .fee { display: grid } }",
+    ".fee, p::before, a:hover { display: none }",
+    "@layer base { .fee { display: none } }",
+    '@charset "utf-8"; /* it\'s off */ .fee { background: url(data:a;b); display: none }',
+    ".fee { text-indent: -9999px }",
+]
+
+
+def text_of(markup, name="a.html"):
+    """The words of a file that gets no warning, without an e-mail's headers."""
+    document = parse(WEB_FILES[name](markup), name)
+    assert document.warnings == ()
+    return " ".join(document.pages[0].text.rpartition("Subject: Rules")[2].split())
+
+
+def routing_reason(markup):
+    return classify_file(io.BytesIO(markup.encode()), "a.html").file_reason
+
+
+def saved_page(markup, files):
+    archive = EmailMessage()
+    for name, text in {"index.html": markup, **files}.items():
+        location = f"Content-Location: https://depot.example/{name}"
+        archive.add_related(text, subtype=name.rpartition(".")[2], headers=[location])
+    return parse(archive.as_bytes(), "a.mhtml")
+
+
+@pytest.mark.parametrize("name", WEB_FILES)
+def test_the_text_after_a_conditional_comment_stays(name):
+    markup = "<!--[if mso]><p>Old</p><![endif]--><p>Fee</p><!-- footer --><p>5 m<sup>2</sup></p>"
+    assert text_of(markup, name) == "Fee 5 m²"
+
+
+@pytest.mark.parametrize(
+    ("markup", "expected"),
+    [
+        ("<!--[if !mso]><!-->Fee<!--<![endif]--> due", "Fee due"),
+        ("<![if !supportLists]>1.<![endif]> Fee", "1. Fee"),
+        ("<textarea><!-- <b>Fee</textarea> due<!-- -->", "<!-- <b>Fee due"),
+        ("<p>a <<!-- -->b> c", "a <b> c"),
+        ("<p>&#; &#; <b>Fee</b>", "&#; &#; Fee"),
+        ("<p><svg><text><![CDATA[a < b]]></text></svg>", "a < b"),
+        ("<h1 hidden>Menu</h2>Fee", "Fee"),
+        ("<a hidden>Menu<a>Fee", "Fee"),
+        ("<table><form hidden><tr><td>Fee</table>", "Fee"),
+        ("<table color=white><tr><td>Fee <font color=white>secret</font></table>", "Fee"),
+        ("<p face=Symbol>50 m <font face=Symbol>Dn &pound;</font>", "50 m Δν ≤"),
+        ("<p style='font-size:0'>secret<font size=2>Fee</font>", "Fee"),
+        ("<p><span style='height:0;overflow:hidden'>Fee</span>", "Fee"),
+        ("<style>b{display:none} b+i{display:none} u{display:none} i+u{display:inline}</style><b></b><i></i><u>a", "a"),
+        ("<div><template shadowrootmode=open><style>p{display:none}</style>Fee</template></div><p>due", "Fee due"),
+        ("<iframe srcdoc='<p>Fee</p>'>No frames</iframe><p>due", "Fee due"),
+    ],
+)
+def test_unusual_markup_is_read_as_by_a_browser(markup, expected):
+    assert text_of(markup) == expected
+
+
+@pytest.mark.parametrize("css", SHOWING_STYLES)
+def test_text_stays_unless_a_style_surely_hides_it(css):
+    assert [text_of(f"<style>{css}</style>{FEES}", name) for name in WEB_FILES] == ["Open Fee"] * len(WEB_FILES)
+    assert one_page(epub(FEES, css), "a.epub").text.split() == ["Open", "Fee"]
+
+
+@pytest.mark.parametrize("css", HIDING_STYLES)
+def test_text_that_a_style_surely_hides_is_left_out(css):
+    assert [text_of(f"<style>{css}</style>{FEES}", name) for name in WEB_FILES] == ["Open"] * len(WEB_FILES)
+    assert one_page(epub(FEES, css), "a.epub").text == "Open"
+
+
+def test_text_stays_if_there_is_no_time_for_the_rule_that_shows_it(monkeypatch):
+    monkeypatch.setattr(cascade, "MAX_MATCHES", 0)
+    assert text_of("<style>.fee { display: none } #main .fee { display: block }</style>" + FEES) == "Open Fee"
+
+
+@pytest.mark.parametrize(
+    ("head", "is_shown"),
+    [
+        ("<link rel=stylesheet href=css/hide.css>", False),
+        ("<base href=/css/><link rel=StyleSheet href=hide.css media=screen>", False),
+        ("<link rel=stylesheet href=css/all.css>", False),
+        ("<style>.fee { display: block }</style><link rel=stylesheet href=css/hide.css>", False),
+        ("<link rel=stylesheet href=css/hide.css><style>.fee { display: block }</style>", True),
+        ("<link rel=stylesheet href=css/hide.css media=print>", True),
+        ("<link rel='alternate stylesheet' title=Short href=css/hide.css>", True),
+        ("<style>@import url(css/hide.css) print;</style>", True),
+        ("<iframe src=frame.html></iframe>", True),
+    ],
+)
+def test_a_saved_page_gets_only_the_sheets_that_it_links_for_a_screen(head, is_shown):
+    files = {
+        "css/hide.css": ".fee { display: none }",
+        "css/all.css": "@import 'all.css'; @import 'hide.css';",
+        "frame.html": "<link rel=stylesheet href=css/hide.css><p class=fee>secret",
+    }
+    document = saved_page(head + FEES, files)
+    assert document.pages[0].text.split() == (["Open", "Fee"] if is_shown else ["Open"])
+    assert document.warnings == ()
+
+
+@pytest.mark.parametrize(
+    "later",
+    [
+        "<style>.text ol:not(.menu, .trail) { list-style-type: decimal }</style>",
+        "<style>.text { & ol { list-style: decimal } }</style>",
+        "<link rel=stylesheet href=missing.css>",
+    ],
+)
+def test_a_list_keeps_numbers_that_a_later_rule_may_restore(later):
+    assert one_page(RESET + later + STEPS, "a.html").markdown == "1. Open\n2. Load"
+
+
+def test_routing_keeps_a_list_only_if_its_numbers_are_certain():
+    link = "<link rel=stylesheet href=missing.css>"
+    assert one_page(RESET + STEPS, "a.html").markdown == "- Open\n- Load"
+    assert routing_reason(RESET + STEPS) == routing_reason(link + STEPS) == "plain_text"
+    assert routing_reason(RESET + link + STEPS) == "number_format"
+
+
+@pytest.mark.parametrize("name", WEB_FILES)
+def test_a_list_beside_an_item_reads_like_one_within_it(name):
+    beside = WEB_FILES[name]("<ol><li>Open</li> <ol><li>Unlock</li></ol> <li>Load</li></ol>")
+    within = WEB_FILES[name]("<ol><li>Open<ol><li>Unlock</li></ol></li><li>Load</li></ol>")
+    assert one_page(beside, name).markdown == one_page(within, name).markdown
+
+
+def test_a_book_keeps_what_stands_between_the_items_of_a_list():
+    text = text_of("<ol>Steps<li>Open</li><p>slowly</p><div><li>Load</li></div></ol>", "a.epub")
+    assert text == "Steps 1. Open slowly 2. Load"
+
+
+@pytest.mark.parametrize("name", WEB_FILES)
+def test_a_form_shows_its_ticks_and_values_but_no_secrets(name):
+    form = (
+        '<p><input type="radio" checked=""/>Yes<input type="checkbox" value="secret"/>No, room 1<input value="20"/>'
+        '<input type="PASSWORD" value="secret"/><input type="hidden" value="secret"/>'
+        '<input style="display:none" value="secret"/><input style="visibility:hidden" value="secret"/></p>'
+        '<select><option>Van</option><option selected="">Bus</option></select>'
+    )
+    assert text_of(form, name) == "☒ Yes ☐ No, room 1 20 Van ☒ Bus"
+
+
+def test_a_workbook_without_its_sheets_is_refused_with_their_names():
+    links = "<link id=shLink href=files/sheet1.htm><link id=shLink href=files/sheet2.htm>"
+    frames = "<frameset><frame src=files/sheet1.htm><noframes><body>No frames</body></noframes></frameset>"
+    with pytest.raises(DocumentRefused, match=r"sheet1\.htm, files/sheet2\.htm"):
+        parse(f"<html>{links}{frames}</html>", "a.xls")
+
+
+@pytest.mark.parametrize(
+    "markup",
+    [
+        "<title>Depot</title><frameset><frame src=fees.html></frameset>",
+        ARTICLE + "<iframe src=fees.html></iframe>",
+        "<h1>Depot</h1><iframe src='https://depot.example/fees.html?token=secret'></iframe>",
+    ],
+    ids=["frameset", "file", "wrapper"],
+)
+def test_a_missing_frame_is_named_and_never_routed(markup):
+    (warning,) = parse(markup, "a.html").warnings
+    assert "fees.html" in warning
+    assert "secret" not in warning
+    assert routing_reason(markup) != "plain_text"
+
+
+@pytest.mark.parametrize("frame", ["src=https://videos.example/1", "src=about:blank", "hidden src=a", "width=0 src=a"])
+def test_an_article_with_a_video_or_an_unseen_frame_gets_no_warning(frame):
+    assert text_of(f"{ARTICLE}<iframe {frame}></iframe>") == text_of(ARTICLE)
+
+
+def test_frames_that_were_saved_with_their_page_are_read():
+    document = saved_page("<frameset><frame src=a.html><noframes>No frames</noframes></frameset>", {"a.html": "Fee"})
+    assert (document.pages[0].text, document.warnings) == ("Fee", ())
