@@ -33,6 +33,7 @@ from bench import (
     scale,
     scans,
     store,
+    web_pages,
     webhooks,
 )
 from bench.kit import QUICK_S, Table, machine, publish, wait_for_quiet
@@ -104,7 +105,9 @@ def main(arguments: Sequence[str]) -> int:
         metavar="NAME",
         help=f"by default {', '.join(USUAL)}; --list names the others",
     )
-    parser.add_argument("--data", type=given_path, metavar="DIR", help="for quality: pairs of NAME.pdf and NAME.md")
+    parser.add_argument(
+        "--data", type=given_path, metavar="DIR", help="for quality: NAME.pdf and NAME.md; for web-pages: the pages"
+    )
     parser.add_argument("--recorded", type=given_path, metavar="DIR", help="for quality: the provider's NAME.md")
     parser.add_argument("--filings", type=given_path, metavar="DIR", help="for quality: PDFs of company filings")
     parser.add_argument("--save", type=given_path, metavar="FILE", help="for quality: only save each page's result")
@@ -121,10 +124,13 @@ def main(arguments: Sequence[str]) -> int:
     comparisons: Mapping[str, Comparison] = {
         **COMPARISONS,
         "quality": partial(quality.run, inputs),
+        "web-pages": partial(web_pages.run, args.data),
         "typeset": partial(typeset.run, typeset.Sample(args.pages, args.seed, args.fonts, args.keep)),
     }
     if "quality" in args.names and not (args.data and quality.find_sources(args.data)):
         parser.error("quality needs --data DIR, a folder with pairs of NAME.pdf and NAME.md")
+    if "web-pages" in args.names and not (args.data and web_pages.find_pages(args.data)):
+        parser.error("web-pages needs --data DIR, a folder with HTML or MHTML files")
     if args.filings and not any(args.filings.glob("*.pdf")):
         parser.error(f"--filings {args.filings} has no PDFs")
     if unknown := set(args.names) - set(comparisons):

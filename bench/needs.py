@@ -11,7 +11,7 @@ from bench import scan_pages
 from bench.typeset import languages
 from tests.support.system.servers import Postgres, RabbitMQ
 
-OWN_PACKAGES = {"typeset": languages.PACKAGES, "scans": scan_pages.PACKAGES}
+OWN_PACKAGES = {"typeset": languages.PACKAGES, "scans": scan_pages.PACKAGES, "web-pages": ("chromium", "util-linux")}
 """The programs, fonts and data that only one benchmark needs."""
 
 

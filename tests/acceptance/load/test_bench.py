@@ -6,11 +6,14 @@ Missing peers are skipped.
 from __future__ import annotations
 
 import os
+import socket
 import subprocess
 import sys
 
 import pytest
+from playwright.sync_api import Error as BrowserError
 
+from bench import web_pages
 from bench.kit import ROOT
 from tests.support.samples.local_parsing import pdf_of
 
@@ -81,3 +84,20 @@ def test_quality_measures_every_target_from_a_relative_folder(tmp_path) -> None:
     )
     results = [line.split(" | ")[1].removesuffix(" |") for line in output.splitlines() if line.startswith("| Routing")]
     assert results == ["1 of 1", "1.000", "0.0% lost, 0.0% added, of 0", "0 of 3", "50%"]
+
+
+def test_web_pages_counts_lost_and_added_words(tmp_path) -> None:
+    (tmp_path / "a.html").write_text("<title>Depot rules</title><p>Open at seven<p style='opacity:0'>faded<p hidden>no")
+    command = [sys.executable, "-m", "bench", "--quick", "web-pages", "--data", str(tmp_path)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=LIMIT_S, check=True)
+    assert "| 1 | 4 | 25.00% | 50.00% | 1 |" in done.stdout
+    assert "a.html loses 1 of 4 words" in done.stderr
+
+
+def test_the_browser_for_web_pages_cannot_even_reach_loopback(tmp_path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server, web_pages.offline_browser(tmp_path) as browser:
+        with pytest.raises(BrowserError, match="net::ERR_"):
+            browser.new_page().goto(f"http://127.0.0.1:{server.getsockname()[1]}/")
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
