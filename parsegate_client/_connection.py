@@ -18,7 +18,7 @@ import httpx
 
 from parsegate_client import errors
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
-from parsegate_client._uploads import UploadStream
+from parsegate_client._uploads import UploadStream, can_resend
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 TIMEOUT_S: Final = 60.0
@@ -31,7 +31,9 @@ MAX_RETRY_AFTER_S: Final = 120.0
 """If the server asks for a longer pause, the error goes to the caller."""
 
 _ROUTES_WITH_KEYS: Final = frozenset({"v1/documents", "v1/batches"})
-_UNAVAILABLE: Final = frozenset({502, 503, 504})
+_TEMPORARY: Final = frozenset({408, 502, 503, 504})
+_REQUEST_TIMEOUT: Final = "request_timeout"
+"""The code for the gateway's own 408, after which it has done nothing. A proxy may have forwarded the request."""
 _NEVER_SENT: Final = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 _ERRORS: Final[Mapping[int, type[errors.APIError]]] = {
     401: errors.AuthenticationError,
@@ -74,7 +76,7 @@ class Connection:
         response = yield from self._exchange(request)
         yield from self.receive(response)
         if not _is_from_parsegate(response):
-            raise _api_error(response) if response.status_code in {429, *_UNAVAILABLE} else self._unexpected(response)
+            raise _api_error(response) if response.status_code in {429, *_TEMPORARY} else self._unexpected(response)
         self._is_identified = True
 
     def open(
@@ -120,8 +122,8 @@ class Connection:
     def call(self, method: str, path: str, **options: Any) -> Operation[httpx.Response]:
         """Send a request that the caller put together, with the retries that are safe for it."""
         has_key = "Idempotency-Key" in httpx.Headers(options["headers"]) and path.strip("/") in _ROUTES_WITH_KEYS
-        # The caller's files may not rewind, so a deadline in the past rules out a second attempt.
-        deadline = -math.inf if options["files"] else math.inf
+        # A deadline in the past rules out a second attempt.
+        deadline = math.inf if can_resend(options["files"]) else -math.inf
         return self.request(method, path, repeatable=has_key, deadline=deadline, **options)
 
     def request(
@@ -235,10 +237,13 @@ def _api_error(response: httpx.Response) -> errors.APIError:
         body = None
     body, status = body if isinstance(body, dict) else {}, response.status_code
     kind = errors.ServerError if status >= 500 else _ERRORS.get(status, errors.InvalidRequest)
+    code = str(body.get("type") or "").rpartition("/")[2] or None
+    if status == 408 and _is_from_parsegate(response):
+        code = _REQUEST_TIMEOUT  # The response has no body.
     return kind(
         str(body.get("detail") or body.get("title") or f"The server returned HTTP {status}."),
         status=status,
-        code=str(body.get("type") or "").rpartition("/")[2] or None,
+        code=code,
         body=body,
         retry_after=_retry_after(response.headers.get("Retry-After", "")),
     )
@@ -258,9 +263,11 @@ def _retry_delay(error: errors.ConnectionFailed | errors.APIError, retries: int,
     """Return the seconds to wait before the next attempt, or None if there should be none."""
     backoff = min(FIRST_DELAY_S * 2.0 ** min(retries, 10), MAX_DELAY_S) * random.uniform(0.75, 1)  # noqa: S311
     if isinstance(error, errors.APIError):
-        is_temporary = error.status in _UNAVAILABLE or error.code == "request_in_flight"
+        had_no_effect = error.status == 429 or error.code == _REQUEST_TIMEOUT
+        is_temporary = error.status in _TEMPORARY or error.code == "request_in_flight"
         delay = max(backoff, error.retry_after or 0)
-        return delay if (error.status == 429 or (repeatable and is_temporary)) and delay <= MAX_RETRY_AFTER_S else None
+        may_repeat = had_no_effect or (repeatable and is_temporary)
+        return delay if may_repeat and delay <= MAX_RETRY_AFTER_S else None
     if isinstance(error, errors.UnexpectedResponse) or "CERTIFICATE_VERIFY_FAILED" in str(error):
         return None
     return backoff if repeatable or isinstance(error.__cause__, _NEVER_SENT) else None

@@ -70,6 +70,22 @@ def open_source(source: Any, opened: ExitStack) -> IO[bytes]:
     return spool
 
 
+def can_resend(files: Any) -> bool:
+    """Whether httpx can send its `files` argument again, because each file is in memory or rewinds."""
+    if not files:
+        return True
+    if isinstance(files, Mapping):
+        files = list(files.items())
+    if not isinstance(files, list | tuple):
+        return False
+    for _, file in files:
+        content = file[1] if isinstance(file, tuple) else file
+        rewinds = isinstance(content, io.BytesIO | io.BufferedReader) and content.seekable()
+        if not rewinds and not isinstance(content, bytes | str):
+            return False
+    return True
+
+
 def json_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return a submission's fields as JSON values. None means omitted."""
     values = {name: value for name, value in fields.items() if value is not None}

@@ -5,7 +5,7 @@ ParsegateError
 ├── ConnectionFailed
 │   └── UnexpectedResponse
 ├── APIError
-│   ├── InvalidRequest        400, 413, 415, 422
+│   ├── InvalidRequest        400, 408, 413, 415, 422
 │   ├── AuthenticationError   401
 │   ├── PermissionDenied      403
 │   ├── NotFound              404, 410

@@ -20,6 +20,8 @@ PROXY_ERROR = reply(502, "<h1>Bad Gateway</h1>", "text/html", {"Connection": "cl
 TEMPORARY = {
     "dropped": DROP,
     "cut short": answer(JOB, 202)[:-5],
+    "408": answer(b"", 408),
+    "408 of a proxy": reply(408, "<h1>Request Timeout</h1>", "text/html", {"Connection": "close"}),
     "429": problem(429, "too_many_requests"),
     "502": PROXY_ERROR,
     "503": problem(503, "store_unavailable"),
@@ -96,7 +98,7 @@ def test_submit_returns_the_job_even_if_it_cannot_be_read(client, server):
     assert client.submit(CONTENT).job_id == "j1"
 
 
-@pytest.mark.parametrize("failure", ["dropped", "502", "503"])
+@pytest.mark.parametrize("failure", ["dropped", "408 of a proxy", "502", "503"])
 def test_write_without_a_key_is_sent_once(client, server, failure):
     server.respond = lambda request: TEMPORARY[failure]
     calls = [
@@ -110,6 +112,22 @@ def test_write_without_a_key_is_sent_once(client, server, failure):
         with pytest.raises(ParsegateError):
             call()
     assert len(server.requests()) == len(calls)
+
+
+@pytest.mark.parametrize("method", ["GET", "POST"])
+def test_request_that_reached_the_gateway_too_slowly_is_repeated(client, server, method):
+    server.answers = [TEMPORARY["408"]]
+    assert client.request(method, "/v1/quote").is_success
+
+
+def test_callers_own_files_are_sent_again_only_if_they_rewind(client, server):
+    server.answers = [TEMPORARY["408"]]
+    client.request("POST", "/v1/quote", files=[("file", ("a.txt", io.BytesIO(CONTENT)))])
+    assert [each.body.count(CONTENT) for each in server.requests()] == [1, 1]
+
+    server.answers = [TEMPORARY["408"]]
+    with pytest.raises(ParsegateError):
+        client.request("POST", "/v1/quote", files={"file": Unseekable(CONTENT)})
 
 
 def test_batch_with_a_key_is_repeated(client, server):
