@@ -204,6 +204,9 @@ class QuoteResponse(RoutedPages, AssumedRate):
     waiting: int = Field(description="The number of jobs that are already waiting for admission.")
     mode: Mode = Field(description="The mode that the documents would be parsed in.")
     on_budget_exhausted: OnExhausted = Field(description="What happens to a document that does not fit.")
+    is_reuse_off: Omittable[bool] = Field(
+        default=None, description="Present if the server reuses no pages, so that each copy of a file is billed."
+    )
 
 
 class Quotes(Resource):
@@ -299,6 +302,8 @@ class Quotes(Resource):
             on_budget_exhausted=self._settings.on_budget_exhausted,
         )
         response.set_free_pages(lines, submission, prices)
+        if self._settings.reuse_seconds == 0:
+            response.is_reuse_off = True
         return response
 
     def _price(

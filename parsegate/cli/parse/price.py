@@ -53,7 +53,9 @@ class Price:
     notes: Sequence[str] = ()
 
 
-def distinct_documents(quotes: Mapping[Task, FileQuote], options: Mapping[str, Any]) -> tuple[Quotes, int]:
+def distinct_documents(
+    quotes: Mapping[Task, FileQuote], options: Mapping[str, Any], *, reuses_pages: bool
+) -> tuple[Quotes, int]:
     """Return the documents that ``quote`` would count, and the number of their duplicates, which get their pages free.
 
     The others are damaged or of an unknown type, so the server could only guess from their size.
@@ -65,7 +67,8 @@ def distinct_documents(quotes: Mapping[Task, FileQuote], options: Mapping[str, A
             is_unreadable_pdf = file["kind"] == "pdf" and file["pages_guessed"]
             if has_document_extension(name) and not is_unreadable_pdf:
                 work = work_key(task.fingerprints.content, name, file["tier"], options, base_url="", tenant=None)
-                by_work.setdefault(work or task, []).append(task)
+                is_shared = reuses_pages and work is not None
+                by_work.setdefault(work if is_shared else task, []).append(task)
     duplicates = sum(len(tasks) - 1 for tasks in by_work.values())
     return {first.input: quotes[first] for first, *_ in by_work.values()}, duplicates
 
@@ -82,7 +85,9 @@ def price_without_routing(files: Iterable[FileQuote], rate: CreditRate) -> Price
     return Price(pages, to_usd(amount, rate.usd_per_credit), saved_usd)
 
 
-def price_with_routing(quotes: Quotes, tier: str, options: Mapping[str, Any], prices: Prices) -> Price:
+def price_with_routing(
+    quotes: Quotes, tier: str, options: Mapping[str, Any], prices: Prices, *, reuses_pages: bool
+) -> Price:
     """Price the pages that the server lacks as ``parsegate quote`` would."""
     terms = pricing_terms(tier, options, prices)
     inputs = [item for item, file in quotes.items() if file.get("paid_pages") != 0]
@@ -90,7 +95,9 @@ def price_with_routing(quotes: Quotes, tier: str, options: Mapping[str, Any], pr
     deadline = time.monotonic() + TIME_LIMIT_S
     with closing(Readers()) as readers:
         # The server has accepted the files' sizes.
-        estimate = estimate_inputs(readers, inputs, options, [terms], prices.rate, sys.maxsize, deadline, stored)
+        estimate = estimate_inputs(
+            readers, inputs, options, [terms], prices.rate, sys.maxsize, deadline, stored, reuses_pages=reuses_pages
+        )
     verdicts = estimate.division.verdicts
     _, routed_usd, routing_saved_usd = round_dollars(estimate, estimate.total)
     first_requests = {file: one for file, one in verdicts.items() if not quotes[file.input].get("is_repeat")}

@@ -84,7 +84,7 @@ def quote_lines(
     with report.progress("Pricing"):
         quotes = {} if is_free else _quote_without_routing(server.client, billable, fields)
     earlier = [price for price in continued if price is not None]
-    files, duplicates = distinct_documents(quotes, fields.get("options", {}))
+    files, duplicates = distinct_documents(quotes, fields.get("options", {}), reuses_pages=_reuses_pages(sample))
     unpriced = continued.count(None) + (0 if is_free else len(billable) - len(files) - duplicates)
     if files:
         price = _price(server.client, files, fields, sample, dry_run=dry_run)
@@ -125,12 +125,19 @@ def _is_routed(sample: Mapping[str, Any]) -> bool:
     return "local_pages" in sample
 
 
+def _reuses_pages(sample: Mapping[str, Any]) -> bool:
+    """Whether the server gives a file's copies its pages for free. `sample` is from `check_fields`."""
+    return not sample.get("is_reuse_off")
+
+
 def _price(
     client: Client, files: Quotes, fields: Mapping[str, Any], sample: Mapping[str, Any], *, dry_run: bool
 ) -> Price:
     if dry_run and _is_routed(sample):
         prices = server_prices(client, read_settings(), sample["tier"])
-        return price_with_routing(files, sample["tier"], fields.get("options", {}), prices)
+        return price_with_routing(
+            files, sample["tier"], fields.get("options", {}), prices, reuses_pages=_reuses_pages(sample)
+        )
     return price_without_routing(files.values(), read_rate(sample))
 
 

@@ -84,13 +84,24 @@ def estimate_savings(
     prices = settings.prices_at(datetime.now(UTC))
     tiers = _tiers_for(options, [fields["tier"]] if "tier" in fields else list(prices.tiers))
     terms = [pricing_terms(tier, options, prices) for tier in tiers]
+    reuses_pages = settings.reuse_seconds != 0
     not_found: dict[str, str] = {}
     notes: list[str] = []
     with closing(Readers(logs_progress=logs_progress)) as readers:
         with readers.progress("Finding files"):
             finder = Finder(None, settings.data_dir, not_found.__setitem__, notes.append, exclude)
             inputs = finder.find(paths)
-        estimate = estimate_inputs(readers, inputs, options, terms, prices.rate, settings.max_file_bytes, deadline, {})
+        estimate = estimate_inputs(
+            readers,
+            inputs,
+            options,
+            terms,
+            prices.rate,
+            settings.max_file_bytes,
+            deadline,
+            {},
+            reuses_pages=reuses_pages,
+        )
     estimate.inventory.left_out |= not_found
     estimate.inventory.other_types = finder.other_types
     return replace(estimate, notes=notes)
@@ -105,14 +116,17 @@ def estimate_inputs(
     max_bytes: int,
     deadline: float,
     stored: Mapping[Input, PageSet],
+    *,
+    reuses_pages: bool,
 ) -> Estimate:
     """Price files on each of the `terms`.
 
     Args:
         deadline: a `time.monotonic` value.
         stored: the pages to leave out, because they are already paid for.
+        reuses_pages: a file's copies are free.
     """
-    inventory = count_files(readers, inputs, options, max_bytes, READ_LIMIT_S)
+    inventory = count_files(readers, inputs, options, max_bytes, READ_LIMIT_S, reuses_pages=reuses_pages)
     unpaid = (replace(file, selected=file.selected - stored.get(file.input, EMPTY)) for file in inventory.files)
     inventory.files = [file for file in unpaid if file.selected]
     division = divide_pages(readers, inventory.files, deadline)

@@ -69,7 +69,13 @@ class Inventory:
 
 
 def count_files(
-    readers: Readers, inputs: Sequence[Input], options: Mapping[str, Any], max_bytes: int, limit_s: float = math.inf
+    readers: Readers,
+    inputs: Sequence[Input],
+    options: Mapping[str, Any],
+    max_bytes: int,
+    limit_s: float = math.inf,
+    *,
+    reuses_pages: bool = True,
 ) -> Inventory:
     """Count the pages of every distinct file, or of as large a random sample as `limit_s` allows.
 
@@ -77,7 +83,8 @@ def count_files(
     tend to come first, because they have most of the pages.
     """
     inventory = Inventory()
-    sizes = _distinct_sizes(readers, _usable_sizes(inputs, max_bytes, inventory), options, inventory)
+    usable = _usable_sizes(inputs, max_bytes, inventory)
+    sizes = _distinct_sizes(readers, usable, options, inventory, reuses_pages=reuses_pages)
     lots = random.Random(0)  # noqa: S311 - the same files get the same answer
     priorities = {item: _importance(size) / (1 - lots.random()) for item, size in sizes.items()}
     ordered = sorted(sizes, key=priorities.__getitem__, reverse=True)
@@ -135,9 +142,14 @@ def _usable_sizes(inputs: Sequence[Input], max_bytes: int, inventory: Inventory)
 
 
 def _distinct_sizes(
-    readers: Readers, sizes: Mapping[Input, int], options: Mapping[str, Any], inventory: Inventory
+    readers: Readers,
+    sizes: Mapping[Input, int],
+    options: Mapping[str, Any],
+    inventory: Inventory,
+    *,
+    reuses_pages: bool,
 ) -> dict[Input, int]:
-    """Record the copies, and return the sizes of the other files."""
+    """Record the copies, and return the sizes of the other files. Without reuse, a copy is only a lookalike."""
     keys: dict[Input, object] = dict(sizes)
     for fingerprint in (_probe, _digest):
         occurrences = Counter(keys.values())
@@ -152,7 +164,8 @@ def _distinct_sizes(
     originals: dict[object, Input] = {}
     for item, digest in keys.items():
         work = work_key(str(digest), name_for_provider(readers.parsers, item), "", options, base_url="", tenant=None)
-        if (original := originals.setdefault(work or item, item)) is not item:
+        original = originals.setdefault(work or item, item)
+        if reuses_pages and original is not item:
             inventory.copies[item.shown] = original.shown
         elif originals.setdefault(digest, item) is not item:
             inventory.lookalikes.add(item)

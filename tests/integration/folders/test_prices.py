@@ -243,3 +243,21 @@ def test_no_rejection_is_announced_for_a_file_that_fits_the_budget_with_routing(
     assert "budget" not in parse(site, *user, "--dry-run", *ROUTED)
     output = parse(site, *user, *ROUTED)
     assert ("1 parsed" in output, "rejected" in output) == (True, False)
+
+
+@pytest.mark.parametrize(("reuse_seconds", "billed_copies"), [(None, 1), (3600, 1), (0, 3)])
+def test_copies_are_in_the_price_only_if_reuse_is_off(site, monkeypatch, reuse_seconds, billed_copies):
+    for settings in (site.gateway.dependencies.settings, site.world.services.settings):
+        monkeypatch.setitem(vars(settings), "reuse_seconds", reuse_seconds)
+    write("a.pdf", "TTTT")
+    for name in ("b.pdf", "c.pdf"):
+        shutil.copy("in/a.pdf", Path("in", name))
+    price = billed_copies * 4 * PAGE_USD
+
+    assert usd("Quote:", parse(site, "--dry-run", *ROUTED)) == price
+    output = parse(site)
+    assert usd("Quote:", output) == usd("Cost:", output) == price
+    if reuse_seconds is not None:
+        monkeypatch.setenv("PARSEGATE_REUSE_SECONDS", str(reuse_seconds))
+    (_, routed, _), _ = quoted(site)
+    assert routed == price
