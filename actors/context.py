@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from random import Random
@@ -21,7 +22,7 @@ from domain.job.engines import Engine, choose_engine
 from domain.job.local_only import own_mode
 from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.bulkhead import Bulkheads
-from domain.ratelimit.parser_bulkhead import MAX_PERMITS, ParserBulkhead
+from domain.ratelimit.parser_bulkhead import BACKGROUND, MAX_PERMITS, ParserBulkhead
 from domain.ratelimit.policy import EndpointGroup
 from domain.ratelimit.shared_threads import SharedThreads
 from domain.settings import Mode, Settings
@@ -65,6 +66,7 @@ class Context:
         download_threads: download the linked files of results.
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
+        background_jobs: the ids of the jobs that must not keep their tenant's others from the local parser.
         flags: the quota state and the freeze after a database restore, cached likewise.
         max_poll_delay_s: the longest delay between polls without webhooks, cached likewise.
     """
@@ -85,6 +87,7 @@ class Context:
     download_threads: SharedThreads = field(default_factory=SharedThreads)
     parser_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
     counter_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
+    background_jobs: Container[str] = ()
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))
@@ -111,6 +114,12 @@ class Context:
     def mode_of(self, job: Job) -> Mode:
         """Return the job's own mode, or else the current one."""
         return own_mode(job) or self.mode()
+
+    def parser_permit(self, job: Job) -> AbstractContextManager[None]:
+        """Hold a permit for the local parser. Raises `ParsersBusy`."""
+        if str(job.job_id) in self.background_jobs:
+            return self.parser_bulkhead.permit(BACKGROUND)
+        return self.parser_bulkhead.permit(job.tenant)
 
     def engine_for(self, job: Job) -> Engine:
         """Choose the engine for a job's unsent attempt."""

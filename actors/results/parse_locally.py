@@ -102,7 +102,7 @@ def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocumen
     """Parse the `target` pages of a job's document, or else as many as the job was priced for."""
     ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     with (
-        context.parser_bulkhead.permit(job.tenant),
+        context.parser_permit(job),
         context.store.open(job.document.raw_path) as content,
         parse_lease(context, job) as on_wait,
     ):

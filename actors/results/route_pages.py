@@ -77,7 +77,7 @@ def classify_pages(context: Context, job: Job, numbers: PageSet | None) -> Class
     """Classify these pages of a job's PDF or, without `numbers`, the whole of any other file."""
     document = job.document
     with (
-        context.parser_bulkhead.permit(job.tenant),
+        context.parser_permit(job),
         context.store.open(document.raw_path) as content,
         parse_lease(context, job) as on_wait,
     ):

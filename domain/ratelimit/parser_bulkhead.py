@@ -22,6 +22,8 @@ RETRY_SPACING_S: Final = 0.05
 """A tenant's postponed jobs return one by one: often enough to keep the parsers busy, and too rarely to cost much."""
 MAX_RETRY_S: Final = 600.0
 DEFAULT_RETRY_S: Final = 2.0
+BACKGROUND: Final = "\0background"
+"""Stands in for the tenant of the jobs that no caller waits for. A tenant's name has no NUL."""
 
 
 class ParsersBusy(Waiting):

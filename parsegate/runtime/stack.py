@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -59,6 +59,7 @@ def running_up(
     *,
     is_idle: bool = False,
     is_offline: bool = False,
+    background_jobs: Container[str] = (),
     before_work: Callable[[], None] = lambda: None,
 ) -> Iterator[RunningServer]:
     """Run the gateway, workers and scheduler in this process: embedded, unless RabbitMQ is configured.
@@ -69,6 +70,7 @@ def running_up(
         is_idle: an embedded stack answers requests but runs no job until its `start_work` is called.
             Other commands cannot join it until then.
         is_offline: an embedded stack leaves the installation's mode as it is, and only local runs can join it.
+        background_jobs: for an embedded stack's `Context`. The caller may fill it until `start_work`.
         before_work: called once the data is open, before any job runs.
 
     Raises:
@@ -97,7 +99,14 @@ def running_up(
             _warn_if_key_was_lost()
         if lock is not None:
             running = stack.enter_context(
-                _embedded(settings, listener, is_simulated=provider is not None, is_idle=is_idle, is_offline=is_offline)
+                _embedded(
+                    settings,
+                    listener,
+                    background_jobs,
+                    is_simulated=provider is not None,
+                    is_idle=is_idle,
+                    is_offline=is_offline,
+                )
             )
         else:
             stack.enter_context(watching(databases, exit_process))
@@ -139,12 +148,18 @@ def _migrate(settings: Settings) -> None:
 
 @contextlib.contextmanager
 def _embedded(
-    settings: Settings, listener: socket.socket, *, is_simulated: bool, is_idle: bool, is_offline: bool
+    settings: Settings,
+    listener: socket.socket,
+    background_jobs: Container[str],
+    *,
+    is_simulated: bool,
+    is_idle: bool,
+    is_offline: bool,
 ) -> Iterator[RunningServer]:
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
-        context = build_context(settings, broker)
+        context = replace(build_context(settings, broker), background_jobs=background_jobs)
         stack.callback(close_context, context)
         if not is_offline:
             store_configured_mode(context)

@@ -36,13 +36,14 @@ from parsegate_local.pool import ParserPool
 class OwnServer:
     """Starts idle, and no other command can join it until `start_work`. Its database is open in this process.
 
-    One that `is_offline` was started for ``--mode local``, without the API key.
+    One that `is_offline` was started for ``--mode local``, without the API key. Its workers read `background_jobs`.
     """
 
     settings: Settings
     running: RunningServer
     note: Callable[[str], None]
     is_offline: bool
+    background_jobs: set[str]
     is_working: bool = False
 
     def must_stay_idle(self) -> bool:
@@ -57,7 +58,9 @@ class OwnServer:
                 or has_pending_removals()
             )
 
-    def start_work(self) -> None:
+    def start_work(self, background: Sequence[records.Job]) -> None:
+        """Start the workers. The `background` jobs go on too, but leave the others a parser."""
+        self.background_jobs.update(job.job_id for job in background)
         if (warning := describe_leaving_work(self.settings)) is not None:
             self.note(warning)
         self.running.start_work()

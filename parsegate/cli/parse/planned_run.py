@@ -67,7 +67,7 @@ class PlannedRun:
         if self.server.own is not None and self.server.own.must_stay_idle():
             self._move_to_scratch_server()
         if self.server.own is not None:
-            self.server.own.start_work()
+            self.server.own.start_work(self.earlier.background)
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
         """Run the tasks and wait for their bills. Return the cost, and say what it leaves out."""

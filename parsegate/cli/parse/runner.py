@@ -19,7 +19,7 @@ from parsegate.cli.parse.jobs import Copied, Unchanged
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import Report, describe_wait
+from parsegate.cli.parse.report import Report, count, describe_wait
 from parsegate.cli.parse.server import Server
 from parsegate_client import AuthenticationError, ConnectionFailed, ParsegateError
 
@@ -34,6 +34,8 @@ DEFERRED_GRACE_S: Final = 2.0
 """How long the server gets to admit deferred jobs with the budget that the last running ones released."""
 BILL_WAIT_S: Final = 10.0
 """The provider reports a job's cost a moment after its result."""
+QUIET_WAIT_S: Final = 3.0
+"""Most bills arrive within this time, so a shorter wait for them is not announced."""
 PROVIDER_CHECK_S: Final = 3.0
 MAX_OUTAGE_S: Final = 600.0
 _RUNNING: Final = ",".join(state.value for state in JobState if state not in FINAL and state != JobState.DEFERRED)
@@ -68,6 +70,7 @@ class Runner:
         self._running: dict[Task, _Backoff] = {}
         self._deferred: list[Task] = []
         self._counted: dict[str, Job] = {}
+        self._announced: set[str] = set()
         self._next_poll = 0.0
         self._provider_checked = self._provider_seen = time.monotonic()
         self._is_stopped = False
@@ -124,9 +127,19 @@ class Runner:
             elif is_last_look:
                 return
             running = sum(job.is_running for job in self._counted.values())
+            lacks_bill = not all(job.settled for job in self._counted.values())
             if running:
+                self._announce("jobs", f"Waiting for {count(running, 'earlier job')} to finish. Ctrl-C is safe.")
                 self._check_provider()
+            elif lacks_bill and time.monotonic() >= changed_at + QUIET_WAIT_S:
+                self._announce("bills", "Waiting a few seconds for LlamaParse to report the cost.")
             time.sleep(MIN_POLL_S + POLL_S_PER_JOB * running)
+
+    def _announce(self, subject: str, text: str) -> None:
+        """Say what the run waits for, once for each subject."""
+        if subject not in self._announced:
+            self._announced.add(subject)
+            self._report.note(text)
 
     def _progress(self) -> list[object]:
         return [(job.state, job.credits, job.settled) for job in self._counted.values()]

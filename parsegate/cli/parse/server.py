@@ -260,5 +260,8 @@ def _embedded_stack(settings: Settings, *, simulator: bool, note: Note, mode: Mo
         from parsegate.runtime.simulator import running_simulator
 
         provider = running_simulator
-    with running_up(settings, "127.0.0.1", 0, provider, is_idle=True, is_offline=is_offline) as running:
-        yield OwnServer(settings, running, note, is_offline)
+    background_jobs: set[str] = set()
+    with running_up(
+        settings, "127.0.0.1", 0, provider, is_idle=True, is_offline=is_offline, background_jobs=background_jobs
+    ) as running:
+        yield OwnServer(settings, running, note, is_offline, background_jobs)

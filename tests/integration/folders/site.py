@@ -71,6 +71,11 @@ class Outcome:
         return self._credits_after("Cost:")
 
     @property
+    def deferred_cost(self):
+        """What a running server's split jobs have cost so far, which `cost` leaves out."""
+        return self._credits_after(", plus")
+
+    @property
     def leaves_out_other_jobs(self):
         return "The cost leaves out the server's other" in self.output
 
@@ -199,6 +204,12 @@ class Site:
             self._let_time_pass()
         raise AssertionError("A job does not end.")
 
+    def run_one_round(self):
+        """Move the jobs on, without waiting for any of them to end."""
+        self.world.drain()
+        self.world.settle_simulator()
+        self._let_time_pass()
+
     def _let_time_pass(self):
         self.world.ahead += timedelta(seconds=3)
         sweep(self.world.services)
@@ -311,7 +322,7 @@ def running_site(folder: Path, database="sqlite"):
         simulator = serve(SimulatorSettings(latency_s=0, cache_hours=0, parse_limit="999/1", upload_limit="999/1"))
         stack.callback(simulator.stop)
         stack.enter_context(state_of(database, folder))
-        world = stack.enter_context(world_of(simulator, folder))
+        world = stack.enter_context(world_of(simulator, folder, PARSEGATE_PRIVATE_HOSTS="127.0.0.1"))
         gateway = running_gateway(
             folder / "store",
             settings=world.services.settings,
