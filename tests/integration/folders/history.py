@@ -2,7 +2,7 @@
 
 1. After a successful run, each input's outputs are of its current bytes and the options in effect.
 2. No run destroys a user's edit, or a paid result unless its own input gets one that the user asked for.
-3. No page is billed while the server or the output folder has it.
+3. No page is billed while the server or the output folder has it, and no run advises deleting a paid one.
 4. Bytes that the output folder or the server knows as local-only are never uploaded. No run lets an unsent job of
    its output folder upload a file that it excludes or no longer finds. A run's own server sends only its inputs.
 5. A run that has a server to itself, its own or a running one, prints as its cost everything that the provider billed
@@ -12,6 +12,7 @@
 
 import hashlib
 import json
+import re
 import shutil
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -73,6 +74,7 @@ class Request:
     has_tag: bool = False
     exclude: str | None = None
     is_local: bool = False
+    is_split: bool = False
 
     @property
     def command(self):
@@ -91,6 +93,8 @@ class Request:
             arguments += ["--tag", "local-only"]
         if self.is_local:
             arguments += ["--mode", "local"]
+        if self.is_split:
+            arguments += ["--split"]
         return arguments + exclusion
 
     def stamp(self, filename):
@@ -282,13 +286,16 @@ class History:
         jobs = self.site.jobs()
         self._runs |= {job["job_id"]: run for job in jobs if job["job_id"] not in self._runs}
         self._interrupted = run if outcome.status is None else None
+        for job_id in re.findall(r"jobs delete (\S+)' removes it sooner", outcome.output):
+            document_id = str(get_job(job_id).document_id)
+            require(3, document_id not in self._paid_pages.values(), "the run advises deleting paid pages")
         sent = self.site.provider_jobs()[sent_before:]
         for provider_job in sent if self.site.is_own_server else ():
             is_input = self._documents[provider_job.source.sha256] in run.inputs.values()
             require(4, is_input, f"the run's own server sent {provider_job.name}, which is not its input")
         if outcome.status is not None:
             self._remember_tags(run, jobs)
-            self._check_plan(run, waiting)
+            self._check_plan(run, waiting, sent)
         self._check_bills()
         if outcome.status is not None:
             self._check_cost(outcome, waiting, settled, sent)
@@ -323,7 +330,8 @@ class History:
         billed = own if outcome.leaves_out_other_jobs else own + earlier
         # On a running server, a job that ended between two runs counts in the second.
         most = total if self._was_stopped and not self.site.is_own_server else own + earlier + late
-        require(5, billed <= outcome.cost <= most, f"the cost is {outcome.cost} credits, and {billed} were billed")
+        cost = outcome.cost + outcome.deferred_cost
+        require(5, billed <= cost <= most, f"the cost is {cost} credits, and {billed} were billed")
         # A running server has no estimate until it has counted a job's pages. The run must then say so.
         has_uncounted_job = not self.site.is_own_server and any(job["estimate_credits"] is None for job in waiting)
         if not (has_uncounted_job and "No quote for" in outcome.output):
@@ -345,7 +353,7 @@ class History:
         forbidden |= {self._document_of(job) for job in self.site.jobs() if "local-only" in job["tags"]}
         return Run(request, inputs, held, forbidden, excluded=found.keys() - inputs.keys())
 
-    def _check_plan(self, run, waiting):
+    def _check_plan(self, run, waiting, sent):
         """Check that the run has stopped the unsent jobs of its output folder that it excludes, misses or replaces."""
         for job in waiting:
             earlier = self._runs[job["job_id"]]
@@ -354,7 +362,7 @@ class History:
             if job["state"] not in UNSENT or not is_of_folder:
                 continue
             now = get_job(job["job_id"])
-            if now.state in FINAL and not now.cost:
+            if now.state in FINAL and not self._was_sent_since(now, sent):
                 continue
             name = job["filename"]
             for path in (path for path in earlier.inputs if path.name == name):
@@ -366,6 +374,11 @@ class History:
                 wanted = (run.inputs.get(path), run.request.stamp(name))
                 is_replaced = path in run.inputs and wanted != (document, earlier.request.stamp(name))
                 require(5, not is_replaced, f"the job of {name} was replaced, and went on")
+
+    def _was_sent_since(self, job, sent):
+        """Whether one of these provider jobs is the job's. A split job may have paid for others before."""
+        sent_ids = [provider_job.id for provider_job in sent]
+        return Attempt.select().where(Attempt.job == job.job_id, Attempt.provider_job_id.in_(sent_ids)).exists()
 
     def _document_of(self, job):
         return self._documents[get_job(job["job_id"]).document.raw_sha256]

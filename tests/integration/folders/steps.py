@@ -6,7 +6,9 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
+from domain.money import page_limits
 from tests.integration.folders.history import OPTIONS, History, Request, start_spending
 from tests.integration.folders.outputs import read_outputs
 
@@ -17,6 +19,9 @@ MAX_STEPS = 8
 """About as many messages as bring two jobs to the provider."""
 BUDGETS = [1, 10, 25]
 """In credits: enough for no document, or for one on either tier."""
+PAGE_CREDITS = {"cost_effective": 3, "agentic": 10}
+RUNS_PER_SEQUENCE = 5
+"""One run in so many is a sequence of runs that chance would rarely draw. A long history has each of them."""
 FLAGS = {
     "path": ["in", "in", "in2"],
     "output": ["out", "out", "out", "out2"],
@@ -53,8 +58,13 @@ class User:
     def act(self, runs):
         self.history.write("in/a.pdf")
         self.history.write("in/b.pdf")
-        for _ in range(runs):
-            self.parse()
+        sequences = [self.split_in_two_folders, self.withdraw_resume_and_exclude]
+        self.lots.shuffle(sequences)
+        turns = sequences[: runs // RUNS_PER_SEQUENCE]
+        turns += [self.parse] * (runs - len(turns))
+        self.lots.shuffle(turns)
+        for take_turn in turns:
+            take_turn()
             for step in self.lots.choices(self.steps, k=self.lots.randint(1, 3)):
                 step()
         self.history.finish_jobs()
@@ -88,6 +98,33 @@ class User:
                 others = [value for value in FLAGS[name] if value != getattr(request, name)]
                 request = replace(request, **{name: self.lots.choice(others)})
         self.history.parse(request)
+
+    def split_in_two_folders(self):
+        """Two folders share a budget that covers one page a night."""
+        first = Request(tier=self.request.tier, is_split=True)
+        second = replace(first, path="in2", output="out2")
+        for request in (first, second):
+            self.history.write(Path(request.path, "b.pdf"))
+        for request in (first, second, self.lots.choice([first, second])):
+            self.history.parse(request, budget=PAGE_CREDITS[request.tier])
+        self.history.parse(self.lots.choice([first, second]))
+
+    def withdraw_resume_and_exclude(self):
+        """The job that is excluded in the end is a retry, and may be half paid."""
+        request = Request(tier=self.request.tier, is_split=self.lots.random() < 0.5)
+        only_b = replace(request, path="in/b.pdf")
+        without_b = replace(request, exclude="b.pdf")
+        self.history.write("in/a.pdf")
+        self.history.write("in/b.pdf")
+        self.history.parse(only_b, budget=PAGE_CREDITS[request.tier])
+        self.history.parse(without_b, budget=0)
+        self.history.parse(only_b, budget=0)
+        self.history.advance_jobs(self.lots.randrange(3))
+        output = self.lots.choice(["out", "out2", None])
+        if output is None:
+            self.compare(without_b)
+        else:
+            self.history.parse(replace(without_b, output=output))
 
     def compare(self, request=None):
         request = request or self.request
@@ -198,7 +235,8 @@ def run_history(site, seed, runs):
         start_spending(site)
         history = History(site, is_own_server=seed % 2 == 1, has_late_bills=seed % 3 == 0)
         try:
-            User(history, seed).act(runs)
+            with patch.object(page_limits, "MIN_SPLIT_PAGES", 1):  # A document has only two pages.
+                User(history, seed).act(runs)
         except Exception as error:
             error.add_note("\n".join([f"Seed {seed}, {runs} runs:", *history.log]))
             raise

@@ -1,6 +1,7 @@
 """Random histories keep the invariants in `history.py`, and each invariant finds a planted mistake."""
 
 from dataclasses import replace
+from uuid import uuid4
 
 import pytest
 
@@ -69,6 +70,10 @@ def continue_the_jobs_of_other_commands(patch):
     patch.setattr(earlier_jobs.EarlierJobs, "_is_of_any_command", lambda *_: False)
 
 
+def leave_retries_unmarked(patch):
+    patch.setattr(jobs, "new_command_id", lambda: str(uuid4()))
+
+
 def wait_for_no_bill(patch):
     patch.setattr(runner.Runner, "_wait_for_rest", lambda _: None)
 
@@ -129,6 +134,12 @@ def compare_after_a_stop(history):
     history.compare(WITHOUT_B)
 
 
+def compare_after_a_resumed_stop(history):
+    history.parse(budget=0)
+    history.parse(WITHOUT_B, budget=0)
+    compare_after_a_stop(history)
+
+
 def get_late_bills(history):
     history.site.has_late_bills = True
     history.parse()
@@ -143,6 +154,7 @@ def get_late_bills(history):
         (overlook_the_copies_of_a_local_only_file, edit_and_copy_a_tagged_file, 4),
         (overlook_what_is_excluded, exclude_on_a_running_server, 4),
         (continue_the_jobs_of_other_commands, compare_after_a_stop, 4),
+        (leave_retries_unmarked, compare_after_a_resumed_stop, 4),
         (leave_lost_documents_out_of_the_quote, add_a_format_after_deletion, 5),
         (leave_continued_jobs_out_of_the_price, resume, 5),
         (leave_continued_jobs_out_of_the_cost, replace_a_job_that_was_sent, 5),
