@@ -20,7 +20,7 @@ from domain.errors import ParsegateError
 from domain.job import events
 from domain.job.change import Change, HistoryEntry, Posting
 from domain.job.states import JobState
-from domain.job.transitions import decide
+from domain.job.transitions import REFUSED_PROBE, decide
 from domain.money.budgets import applicable_budgets
 from domain.settings import Mode, Settings
 from models.db.database import Base, database, savepoint, transaction
@@ -156,6 +156,8 @@ def _write(before: Snapshot, change: Change, environment: Environment) -> Snapsh
     after = _changed(before, change)
     if not write_batch(_row_writes(before, change, after)):
         return None
+    if any(entry.code == REFUSED_PROBE for entry in change.history):
+        _delete_previous_probe(job.job_id)
     if change.wakes_duplicates:
         # A statement of its own, which sees a duplicate that began to wait while the one above waited for its lock.
         write_batch([update(Job, {"due_at": now, "leader_job_id": None}, leader_job_id=job.job_id)])
@@ -216,6 +218,19 @@ def _row_writes(before: Snapshot, change: Change, after: Snapshot) -> list[Write
 def _insert_history(job_id: UUID, entries: list[HistoryEntry], now: datetime) -> Write:
     rows = (entry._asdict() | {"why": entry.why[:MAX_WHY_LENGTH], "job_id": job_id, "at": now} for entry in entries)
     return insert(History, *rows)
+
+
+def _delete_previous_probe(job_id: UUID) -> None:
+    """Keep only the latest refused probe in a job's history, so that it does not grow while there are no credits.
+
+    A probe leads from `deferred` back to `deferred`, so this leaves no gap. Its attempt and ledger entries stay.
+    """
+    is_transition = (History.job_id == job_id) & (History.before.is_null() | (History.before != History.after))
+    query = History.select().where(is_transition, History.after == JobState.DEFERRED)
+    match list(query.order_by(History.history_id.desc()).limit(3)):
+        case [_latest, end, start] if end.code == REFUSED_PROBE:
+            is_of_probe = (History.history_id > start.history_id) & (History.history_id <= end.history_id)
+            History.delete().where(is_transition, is_of_probe).execute()
 
 
 def _with_defaults(model: type[Base], columns: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,14 +9,13 @@ from uuid import UUID
 
 from domain.money.amounts import Millicredits, allowance_credits, format_credits, format_credits_with_unit
 from domain.money.budgets import BudgetKey
+from models.admin.credit_outage import ACCOUNT
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
 from models.money.budgets import budget_keys
 from models.money.ledger import Refusal
 from models.tables import Job
 
-ACCOUNT: Final = "account"
-"""The `waits_for` of a job that waits for credits in the provider account."""
 REJECTED_BY_POLICY: Final = "The job was rejected because PARSEGATE_ON_BUDGET_EXHAUSTED is 'reject'. Retry it later."
 
 
@@ -66,6 +65,8 @@ class AdmissionPass:
     ignores_backlog: bool = False
     is_full: bool = False
     """The last job admitted used up the capacity for unsent jobs."""
+    awaits_probe: bool = False
+    """Billable jobs wait while another finds out whether the provider account has credits again."""
 
     def refuse(self, refusal: Refusal) -> None:
         """Skip all jobs that need more than this budget has left."""

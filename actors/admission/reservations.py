@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Final
 from uuid import UUID
 
-from actors.admission.admission_pass import ACCOUNT, Shortage
+from actors.admission.admission_pass import Shortage
 from actors.context import Context
 from actors.transitions import apply, continue_with
 from domain.errors import RequestRejected
@@ -20,6 +20,7 @@ from domain.job.states import AttemptState
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_range, replan_pages
 from domain.settings import Mode
+from models.admin.credit_outage import ACCOUNT
 from models.jobs import duplicates, queue, records
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
@@ -215,7 +216,9 @@ def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key
     return Outcome(defer(context, snapshot, Shortage.from_refusal(job, outcome.refusal), attempt_id).snapshot)
 
 
-def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: UUID | None = None) -> Outcome:
+def defer(
+    context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: UUID | None = None, *, was_probe: bool = False
+) -> Outcome:
     """Make a job wait for money. `attempt_id` is the unsent attempt of a job that was admitted already."""
     job, until = snapshot.job, shortage.until
     relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
@@ -228,7 +231,12 @@ def defer(context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: 
         context,
         snapshot,
         events.Deferred(
-            message=message, until=until, waits_for=shortage.waits_for, estimate=estimate, attempt_id=attempt_id
+            message=message,
+            until=until,
+            waits_for=shortage.waits_for,
+            estimate=estimate,
+            attempt_id=attempt_id,
+            was_probe=was_probe,
         ),
     )
 

@@ -23,6 +23,8 @@ from models.tables import Job
 
 SECONDS_PER_JOB: Final = 0.2
 """How much later a queued job is reviewed for each job ahead of it. Admission normally takes it sooner."""
+PROBE_WAIT: Final = timedelta(seconds=2)
+"""About how long a probe for credits takes: an upload and a create call."""
 
 
 def queue_priced(context: Context, snapshot: Snapshot, pricing: events.Pricing, backlog: queue.Backlog) -> None:
@@ -92,8 +94,17 @@ def _keep_waiting(context: Context, job: Job, admission_pass: AdmissionPass, beg
         if (refusal := admission_pass.oversized_for(job)) is not None:
             admit.refuse_oversized(context, snapshot, refusal)
         elif (shortage := admission_pass.shortage_for(job)) is None:
-            position = queue.queue_position(job)
-            due_at = context.clock() + max(LEASE, timedelta(seconds=position * SECONDS_PER_JOB))
-            records.postpone(job, due_at, message=f"Queued for admission. Jobs ahead: {position:,}.", counts=False)
+            _review_later(context, job, admission_pass)
         elif not admit.wait_for_headroom(context, job, admission_pass):
             admit.handle_shortage(context, snapshot, shortage)
+
+
+def _review_later(context: Context, job: Job, admission_pass: AdmissionPass) -> None:
+    """Postpone a job that no budget has refused in this pass."""
+    position = queue.queue_position(job)
+    delay = timedelta(seconds=position * SECONDS_PER_JOB)
+    if admission_pass.awaits_probe:
+        records.postpone(job, context.clock() + max(PROBE_WAIT, delay), counts=False)
+    else:
+        message = f"Queued for admission. Jobs ahead: {position:,}."
+        records.postpone(job, context.clock() + max(LEASE, delay), message=message, counts=False)

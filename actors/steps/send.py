@@ -19,7 +19,7 @@ from actors.permits import take_permit
 from actors.recovery.in_doubt import bind_provider_job, mark_in_doubt
 from actors.recovery.orphans import handle_orphan
 from actors.recovery.ownership import Origin, classify_created
-from actors.recovery.quota import handle_exhausted_credits
+from actors.recovery.quota import handle_exhausted_credits, record_acceptance, record_exhaustion
 from actors.recovery.retry_limit import NEVER_ACCEPTED, apply_call_limit, blame_api_key, is_document_fault
 from actors.recovery.salvage import salvage_paid_result
 from actors.recovery.search import MAX_CREATE_CALL_S
@@ -150,7 +150,7 @@ def _prepare_to_send(context: Context, snapshot: Snapshot) -> tuple[Attempt, Pro
         parse_locally(context, snapshot, attempt, why="parsed locally")
         admit_if_waiting(context)
     elif (account := context.exhausted()) is not None:
-        handle_exhausted_credits(context, snapshot, attempt, CreditsExhausted(account.message))
+        handle_exhausted_credits(context, snapshot, attempt, account)
     elif context.provider is None:
         error = BadSetting("LLAMA_CLOUD_API_KEY is not set. Set it to use the provider.")
         _handle_send_error(context, snapshot, attempt, error)
@@ -319,6 +319,7 @@ def _create_job(
         _undo_claim(context, snapshot, attempt, error)
     else:
         _record_created(context, snapshot, attempt, request, provider_job)
+        record_acceptance(context, attempt.submitted_at)
 
 
 def _record_created(
@@ -386,7 +387,7 @@ def _handle_send_error(
                 _give_way(context, current, attempt, plan)
         admit_if_waiting(context)
     elif isinstance(error, CreditsExhausted):
-        handle_exhausted_credits(context, snapshot, attempt, error)
+        handle_exhausted_credits(context, snapshot, attempt, record_exhaustion(context, error))
     elif isinstance(error, ProviderUnavailable) and _should_fall_back(context, job):
         parse_locally(context, snapshot, attempt, why=f"provider unavailable: {error}")
         admit_if_waiting(context)

@@ -133,13 +133,15 @@ class Change:
             raise Stale
         return attempt
 
-    def move_job(self, after: JobState, initiator: str, why: str, due_at: datetime | None) -> None:
+    def move_job(
+        self, after: JobState, initiator: str, why: str, due_at: datetime | None, code: str | None = None
+    ) -> None:
         """Move the job to another state. It has a `due_at` exactly if that state is not final."""
         before = self.state
         is_final = after in FINAL
         if not can_transition(before, after) or (due_at is None) != is_final:
             raise ValueError(f"A job cannot go from {before} to {after} with due_at={due_at}.")
-        self.history.append(HistoryEntry(None, before, after, initiator, why))
+        self.history.append(HistoryEntry(None, before, after, initiator, why, code))
         self.job |= {"state": after, "due_at": due_at, "updated_at": self.now, "tries": 0}
         if is_final:
             self.job["finished_at"] = self.now

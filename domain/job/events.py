@@ -146,13 +146,17 @@ class Admitted(Event):
 
 
 class Deferred(Event):
-    """A budget, or the provider account, has too little left. `estimate` is the reservation to wait for."""
+    """A budget, or the provider account, has too little left. `estimate` is the reservation to wait for.
+
+    `was_probe` means that the job was deferred before, and admitted only to find out whether there are credits again.
+    """
 
     message: str
     until: datetime
     waits_for: str
     estimate: Millicredits | None = None
     attempt_id: UUID | None = None
+    was_probe: bool = False
 
 
 class Rejected(Event):

@@ -38,6 +38,8 @@ JOINED: Final = "another caller"
 """The `initiator` of the history entries which show that a job's first caller is not the only one to wait for it."""
 WAS_UPLOADED: Final = "Its file was already uploaded to LlamaParse, which keeps uploads for 48 hours."
 """Ends the message of a job that was cancelled after its upload, but before it was sent."""
+REFUSED_PROBE: Final = "refused_probe"
+"""The `code` of the history entry that defers a job again, because the provider account still has no credits."""
 _SOON: Final = timedelta(seconds=1)
 
 
@@ -149,8 +151,10 @@ def _deferred(event: events.Deferred, change: Change) -> None:
         change.queue = "front"
     change.job |= {"message": event.message, "waits_for": event.waits_for, "due_at": event.until}
     if change.state is not JobState.DEFERRED:
-        change.move_job(JobState.DEFERRED, "admission", event.message, event.until)
-        change.publishes = EventType.DEFERRED
+        code = REFUSED_PROBE if event.was_probe else None
+        change.move_job(JobState.DEFERRED, "admission", event.message, event.until, code)
+        if not event.was_probe:
+            change.publishes = EventType.DEFERRED
         if event.estimate is not None:
             change.job["estimate"] = event.estimate
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final, Generic, TypeVar
 from uuid import uuid4
 
@@ -22,6 +22,7 @@ _T = TypeVar("_T")
 
 CACHE_S: Final = 0.5
 RESTORED: Final = "restored"
+CREDIT_OUTAGE: Final = "credit_outage"
 _LEFT_LOCAL_MODE: Final = "left_local_mode"
 
 
@@ -64,6 +65,18 @@ class Flags:
         return None if row is None else Exhausted(parse_utc(row.value["until"]), str(row.value["said"]))
 
     @property
+    def credit_pause_length(self) -> timedelta:
+        """How long the last out-of-credits record paused sending."""
+        pause = self.exhausted
+        return timedelta() if pause is None else pause.until - self.rows["account"].changed_at
+
+    @property
+    def credit_outage_since(self) -> datetime | None:
+        """When the account ran out of credits, unless it has accepted a job since."""
+        row = self.rows.get(CREDIT_OUTAGE)
+        return None if row is None else row.changed_at
+
+    @property
     def is_frozen(self) -> bool:
         """True from a database restore until its scan has finished. Nothing may be paid for meanwhile."""
         return RESTORED in self.rows
@@ -86,7 +99,9 @@ def _flags_query() -> Any:
         Change.change_id == first_orphan
     )
     settings = Setting.select(Setting.name, Setting.value, Setting.changed_at, Setting.changed_by)
-    return settings.where(Setting.name.in_(["mode", "workers_mode", "account", RESTORED])).union_all(orphan)
+    return settings.where(Setting.name.in_(["mode", "workers_mode", "account", CREDIT_OUTAGE, RESTORED])).union_all(
+        orphan
+    )
 
 
 _FLAGS: Final[Prepared[Setting]] = Prepared(_flags_query)
@@ -179,7 +194,7 @@ class Cached(Generic[_T]):
 
 
 def mark_exhausted(until: datetime, message: str, *, now: datetime) -> bool:
-    """Record that the account is out of credits. Return False if that was known. Call it in a transaction."""
+    """Pause sending for lack of credits. Return False if it is paused already. Call it in a transaction."""
     known = read_exhausted()
     if known is not None and now < known.until:
         return False
@@ -193,7 +208,7 @@ def read_exhausted() -> Exhausted | None:
 
 
 def clear_exhausted() -> bool:
-    """Clear the out-of-credits record. Return False if there was none."""
+    """End the pause for lack of credits. Return False if there was none."""
     with transaction():
         return bool(Setting.delete().where(Setting.name == "account").execute())
 

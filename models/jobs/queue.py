@@ -377,7 +377,7 @@ def has_waiting_for_capacity() -> bool:
         return _FIRST_UNREFUSED.first() is not None
 
 
-def has_waiting_for_budget(keys: Sequence[BudgetKey]) -> bool:
+def has_waiting_for_budget(keys: Sequence[BudgetKey | str]) -> bool:
     """True if a job waits that one of these budgets refused.
 
     A concurrent refusal may be missed; the scheduler checks the queue every minute.

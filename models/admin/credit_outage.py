@@ -1,0 +1,74 @@
+"""An outage of the provider account's credits, from its first refusal (402) until it accepts a job again.
+
+Each refusal pauses sending. Only a create call shows whether credits were bought, so after each pause one waiting job
+is sent as a probe.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from domain.job.states import JobState
+from domain.settings import Mode
+from models.admin.runtime_settings import CREDIT_OUTAGE, clear_exhausted, read_flags
+from models.db.database import reading, transaction
+from models.jobs import attempts, queue
+from models.service_tables import Setting
+from models.tables import Attempt, History
+
+ACCOUNT: Final = "account"
+"""The `waits_for` of a job that waits for credits in the provider account."""
+
+
+def begin_outage(now: datetime) -> bool:
+    """Record the start of an outage. Return False if it had begun already."""
+    insert = Setting.insert(name=CREDIT_OUTAGE, value={}, changed_at=now, changed_by="provider")
+    with transaction():
+        return bool(insert.on_conflict_ignore().as_rowcount().execute())
+
+
+def end_outage(sent_at: datetime) -> bool:
+    """End the outage and its pause, because a job was accepted. Return False unless it was sent during an outage."""
+    with transaction():
+        if not Setting.delete().where(Setting.name == CREDIT_OUTAGE, Setting.changed_at < sent_at).execute():
+            return False
+        clear_exhausted()
+    return True
+
+
+def is_probing() -> bool:
+    """True if there is an outage, and a job is on its way to the provider."""
+    if read_flags().credit_outage_since is None:
+        return False
+    return queue.backlog().unsent > 0 or bool(attempts.submitting())
+
+
+def is_probe(attempt: Attempt) -> bool:
+    """True if a job got this attempt, its latest, during the outage and while it was deferred."""
+    since = read_flags().credit_outage_since
+    if since is None or attempt.created_at <= since:
+        return False
+    # From these two states, a job becomes `reserved` with the attempt that it had.
+    opens_attempt = History.after == JobState.RESERVED, History.before.not_in([JobState.RESERVED, JobState.SUBMITTING])
+    query = History.select(History.before).where(History.job_id == attempt.job_id, *opens_attempt)
+    with reading():
+        return bool(query.order_by(History.history_id.desc()).limit(1).scalar() == JobState.DEFERRED)
+
+
+def is_out_of_credits(mode: Mode, now: datetime) -> bool:
+    """True if a lack of credits stops work. The dashboard, `doctor` and the metrics report this.
+
+    If no job waits, nothing would show that credits were bought. The report then ends two pauses after a refusal.
+    """
+    if mode is Mode.MOCK:
+        return False
+    flags = read_flags()
+    pause = flags.exhausted
+    if pause is not None and now < pause.until:
+        return True
+    if flags.credit_outage_since is None:
+        return False
+    if pause is not None and now < pause.until + flags.credit_pause_length:
+        return True
+    return queue.has_waiting_for_budget([ACCOUNT]) or is_probing()
