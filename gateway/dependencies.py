@@ -8,6 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
@@ -25,6 +26,7 @@ from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
+from models.storage.store_status import StoreStatus
 from models.tables import Job
 from parsegate_local.pool import MAX_CHILDREN, MAX_RENDERERS, ParserPool
 
@@ -81,6 +83,11 @@ class Dependencies:
     idle_queues: Callable[[], list[str]] = list
     stopping: threading.Event = field(default_factory=threading.Event)
     large_results: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_BUILDING_BUSY))
+
+    @cached_property
+    def store_status(self) -> StoreStatus:
+        """Whether the store accepts uploads, for the dashboard and the metrics."""
+        return StoreStatus(self.store, self.monotonic)
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

@@ -48,6 +48,27 @@ groups:
         annotations:
           summary: "Calls to the provider's {{ $labels.endpoint }} endpoint are stopped"
           description: "Run 'parsegate mode show' for the cause. In hybrid mode, documents are parsed locally meanwhile, unless the API key was rejected."
+      - alert: ParsegateOutOfCredits
+        expr: max(parsegate_provider_out_of_credits) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The provider account has no credits"
+          description: "Buy credits in LlamaCloud. Waiting jobs then resume by themselves."
+      - alert: ParsegateStoreNotWritable
+        # Each gateway tests its own disk.
+        expr: min by (instance) (parsegate_store_writable) == 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Gateway {{ $labels.instance }} cannot write to the file store"
+          description: "Uploads are refused, and the disk may be full. Run 'parsegate doctor' on that host for the cause."
+      - alert: ParsegateReceiverDisabled
+        expr: max(parsegate_disabled_receivers) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "Disabled callback receivers: {{ $value }}"
+          description: "They get no events. Run 'parsegate webhooks endpoints', fix each receiver and enable it."
       - alert: ParsegateBudgetNearlyUsed
         expr: max by (budget) ((parsegate_budget_spent_credits + parsegate_budget_reserved_credits) / parsegate_budget_limit_credits) > 0.9
         labels: { severity: ticket }

@@ -31,6 +31,7 @@ from gateway.v1.admin.dead_letters import REPLAY_IS_UNCHANGED, DeadLetterService
 from gateway.v1.admin.limits import LimitsResource
 from gateway.v1.admin.operations import ModeResource, check_mode
 from gateway.webhooks.rejections import RejectionLog
+from models.admin.credit_outage import is_out_of_credits
 from models.admin.rejected_webhooks import count_rejections, latest_rejections
 from models.admin.tokens import TokenScope
 from models.db.database import server_now
@@ -86,8 +87,10 @@ class ServicePage(Page):
         waiting = list_waiting_jobs(MAX_WAITING, viewer.reach)
         visible = list_jobs(JobFilter(job_ids=[each.job_id for each in waiting]), MAX_WAITING)
         filenames = {job.job_id: job.document.filename for job in visible}
+        mode = self._mode.show()
         return {
-            "mode": self._mode.show(),
+            "mode": mode,
+            "is_out_of_credits": is_out_of_credits(mode.mode, formatter.now),
             "modes": MODES,
             "fields": fields,
             "endpoints": [

@@ -12,10 +12,15 @@ from peewee import SQL, fn
 
 from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.ratelimit.breaker import BreakerState
+from domain.reach import EVERYTHING
+from domain.settings import Mode
+from models.admin.credit_outage import is_out_of_credits
 from models.admin.rejected_webhooks import count_rejections
+from models.admin.runtime_settings import effective_mode
 from models.db.database import reading
 from models.jobs.unresolved import UNSUCCESSFUL
 from models.money.budgets import Balance, find_balances
+from models.outbox.endpoints import count_disabled
 from models.ratelimit.breakers import list_breakers
 from models.service_tables import Permit
 from models.tables import Attempt, Delivery, Drift, Job
@@ -45,9 +50,13 @@ class Gauges:
     calls: Mapping[tuple[str, str], int]
     rejections: Mapping[str, int]
     failures: Mapping[str, int]
+    is_out_of_credits: bool = False
+    disabled_receivers: int = 0
 
 
 def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
+    # The default counts only until a worker has started, and nothing was sent before that.
+    mode = effective_mode(Mode.REAL).mode
     with reading():
         return Gauges(
             _unfinished(),
@@ -62,6 +71,8 @@ def read_gauges(now: datetime, zone: ZoneInfo) -> Gauges:
             _calls(now),
             count_rejections(),
             _failures(),
+            is_out_of_credits(mode, now),
+            count_disabled(EVERYTHING),
         )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -14,7 +15,7 @@ from uuid import UUID, uuid4
 from peewee import IntegrityError
 
 from domain.clock import format_utc
-from domain.errors import NotFound, RequestConflict, RequestRejected
+from domain.errors import NotFound, RequestConflict, RequestRejected, StoreUnavailable
 from domain.ids import CallerId, external_id, internal_id
 from domain.job.submission import DEFAULT_TENANT, NO_USER
 from domain.reach import EVERYTHING, Reach
@@ -24,6 +25,9 @@ from models.service_tables import Token
 
 PREFIX: Final = "pg_"
 LAST_USED_PRECISION: Final = timedelta(minutes=1)
+EXPIRY_NOTICE: Final = timedelta(days=7)
+IN_USE_FOR: Final = timedelta(days=30)
+"""A token counts as in use for this long after a request, so that a monthly client's does too."""
 
 
 class TokenScope(StrEnum):
@@ -192,7 +196,8 @@ def _find(condition: Any, now: datetime) -> Bearer | None:
     if row is None or (row.expires_at is not None and row.expires_at <= now):
         return None
     if row.last_used_at is None or now - row.last_used_at >= LAST_USED_PRECISION:
-        with transaction():
+        # On a full disk, the dashboard must still open to say so.
+        with suppress(StoreUnavailable), transaction():
             Token.update(last_used_at=now).where(Token.token_id == row.token_id).execute()
     return Bearer(
         row.token_id, row.name, TokenScope(row.scope), row.tenant, row.user_id, row.external_user_id, row.is_private
@@ -203,6 +208,20 @@ def list_tokens() -> Sequence[Token]:
     """Return all tokens, oldest first."""
     with reading():
         return list(Token.select().order_by(Token.created_at))
+
+
+def list_expiring(now: datetime, limit: int, *, token_id: UUID | None = None) -> Sequence[Token]:
+    """Return the tokens that are in use and expire soon, earliest first. `token_id` limits the search to one."""
+    query = Token.select().where(
+        Token.revoked_at.is_null(),
+        Token.expires_at > now,
+        Token.expires_at <= now + EXPIRY_NOTICE,
+        Token.last_used_at > now - IN_USE_FOR,
+    )
+    if token_id is not None:
+        query = query.where(Token.token_id == token_id)
+    with reading():
+        return list(query.order_by(Token.expires_at, Token.name).limit(limit))
 
 
 def get_token(token_id: UUID) -> Token:

@@ -69,6 +69,17 @@ def list_endpoints(reach: Reach, limit: int) -> Sequence[Endpoint]:
         return list(query.order_by(Endpoint.disabled_at.is_null(), Endpoint.failing_since).limit(limit))
 
 
+def count_disabled(reach: Reach) -> int:
+    """Count the disabled endpoints in reach. The dashboard, `doctor` and the metrics report this."""
+    if reach.user_id is not None:
+        return 0
+    query = Endpoint.select().where(Endpoint.disabled_at.is_null(False))
+    if reach.tenant is not None:
+        query = query.where(Endpoint.tenant == reach.tenant)
+    with reading():
+        return int(query.count())
+
+
 def enable(target_id: UUID, reach: Reach, *, initiator: str, now: datetime) -> Endpoint:
     """Enable an endpoint in reach and return its deleted failure record.
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Final
-from uuid import uuid4
 
 import httpx
 import peewee
@@ -18,8 +17,10 @@ import parsegate_client
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
+from domain.reach import EVERYTHING
 from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
+from models.admin.credit_outage import is_out_of_credits
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import (
@@ -35,8 +36,11 @@ from models.db.startup import check_startup_settings, database_url, store_url
 from models.importing.startup import check_import_finished, describe_unimported_data
 from models.migrations import check_schema
 from models.money.ledger_check import find_ledger_inconsistencies
+from models.outbox.endpoints import count_disabled, find_failing
+from models.outbox.service_events import OPERATOR_TENANT
 from models.recovery.checkpoint import read_restored
 from models.storage.store import Store
+from models.storage.write_check import find_write_problem
 from models.trial.marker import DataSet
 from models.trial.open_data import is_trial
 from models.trial.selection import open_data_to_read
@@ -105,6 +109,8 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield _run_check(
             "documents", _check_overdue_jobs, "start 'parsegate clock' and 'parsegate worker', or 'parsegate up'"
         )
+        yield from _check_credits(mode.mode)
+        yield _check_receivers(settings)
         close_connection()
     running = mode_response = None
     if settings.client_url is not None or (settings.data_dir / URL_FILE).exists():
@@ -340,6 +346,32 @@ def _check_overdue_jobs() -> str:
     return "no jobs are overdue"
 
 
+def _check_credits(mode: Mode) -> Iterator[Finding]:
+    """Report the workers' refusals. Without one the balance is unknown, because only a billable call shows it."""
+    if is_out_of_credits(mode, server_now()):
+        fix = f"buy credits in LlamaCloud; jobs resume by themselves, or at once with 'parsegate mode set {mode.value}'"
+        yield Finding("credits", False, "The provider account has no credits left.", fix)
+
+
+def _check_receivers(settings: Settings) -> Finding:
+    """Warn of disabled callback receivers. Only the operator's own, the alert URL, is a failure."""
+    count = count_disabled(EVERYTHING)
+    if not count:
+        return Finding("callbacks", True, "every receiver is enabled")
+    fix = "see 'parsegate webhooks endpoints', repair the receiver, and run 'parsegate webhooks enable'"
+    if _is_alert_url_disabled(settings):
+        return Finding("callbacks", False, "The receiver at PARSEGATE_BUDGET_ALERT_URL is disabled.", fix)
+    subject = "1 receiver is" if count == 1 else f"{count:,} receivers are"
+    return Finding("callbacks", True, f"{subject} disabled after failing for days", fix, is_warning=True)
+
+
+def _is_alert_url_disabled(settings: Settings) -> bool:
+    if settings.budget_alert_url is None:
+        return False
+    failing = find_failing(OPERATOR_TENANT, settings.budget_alert_url.get_secret_value())
+    return failing is not None and failing.disabled_at is not None
+
+
 def _check_proxy(settings: Settings) -> Iterator[Finding]:
     """Show the egress proxy. The provider check tests it, and reports an invalid one."""
     with suppress(BadSetting, ValueError):
@@ -382,12 +414,9 @@ def _check_store(settings: Settings) -> str:
     display_url = redact_url(url)
     if ("://" not in url or url.startswith("file://")) and not folder.exists():
         return f"{display_url} will be created at the first start"
-    store, probe = Store(url), f"doctor-{uuid4().hex}"
-    try:
-        store.write_bytes(probe, b"written by parsegate doctor")
-        store.read(probe)
-    finally:
-        store.delete(probe)
+    problem = find_write_problem(Store(url, spool=settings.data_dir))
+    if problem is not None:
+        raise StoreUnavailable(problem)
     return f"{display_url} is readable and writable"
 
 

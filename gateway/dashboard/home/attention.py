@@ -10,21 +10,25 @@ from typing import Final
 from domain.money.budgets import Period
 from domain.ratelimit.breaker import BreakerState
 from domain.settings import Mode
+from gateway.dashboard.admin.tokens import TOKENS_PATH
 from gateway.dashboard.job_view import JOBS_PATH
 from gateway.dashboard.joblist.search import UNRESOLVED
 from gateway.dashboard.money import BUDGETS_PATH, DRIFTS_PATH, Formatter, MoneyOverview, Viewer
 from gateway.dashboard.words.labels import counted, words
 from gateway.http.urls import url
 from gateway.v1.admin.operations import ModeResponse
+from models.admin.credit_outage import is_out_of_credits
 from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
+from models.admin.tokens import list_expiring
 from models.jobs.unresolved import count_deferred, count_unresolved
 from models.money.usage import recent_days
-from models.outbox.endpoints import list_endpoints
+from models.outbox.endpoints import count_disabled, list_endpoints
 
 MAX_COUNT: Final = 1000
 MAX_BUDGETS: Final = 3
+MAX_TOKENS: Final = 3
 FAILURE_DAYS: Final = 7
 OVERDUE_AFTER_S: Final = 300
 SERVICE_PATH: Final = "/dashboard/service"
@@ -32,30 +36,47 @@ SERVICE_PATH: Final = "/dashboard/service"
 
 @dataclass(frozen=True)
 class Item:
-    """A problem, and a link to where it is fixed. An urgent one keeps documents from being parsed now."""
+    """A problem, with a link if a page helps to fix it. An urgent one keeps documents from being parsed now."""
 
     name: str
     title: str
     detail: str
-    action: str
-    link: str
+    action: str | None = None
+    link: str | None = None
     is_urgent: bool = False
 
 
 def attention_items(
-    viewer: Viewer, formatter: Formatter, today: MoneyOverview, mode: ModeResponse, dead_letters: int | None
+    viewer: Viewer,
+    formatter: Formatter,
+    today: MoneyOverview,
+    mode: ModeResponse,
+    dead_letters: int | None,
+    store_problem: str | None,
 ) -> list[Item]:
     """List a viewer's items. `dead_letters` is their number, or None if they could not be counted."""
     items = [
+        *_store_items(viewer, store_problem),
         *_provider_items(mode, formatter),
         *_budget_items(today, mode.mode),
         *_job_items(viewer, formatter),
         *_billing_items(today),
         *_receiver_items(viewer),
+        *_token_items(viewer, formatter),
     ]
     if viewer.is_admin:
         items += _operator_items(formatter, dead_letters)
     return sorted(items, key=lambda item: not item.is_urgent)
+
+
+def _store_items(viewer: Viewer, problem: str | None) -> Iterator[Item]:
+    if problem is None:
+        return
+    if viewer.is_admin:
+        detail = f"{problem.rstrip('.')}. Check the disk or the object store."
+    else:
+        detail = "Files cannot be stored. Tell an admin."  # The cause may name a host or a bucket.
+    yield Item("store", "Uploads are being refused", detail, is_urgent=True)
 
 
 def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
@@ -64,8 +85,10 @@ def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
     if read_flags().is_frozen:
         detail = "The database was restored. Parsing resumes once it has been compared with LlamaParse's jobs."
         yield Item("restored", "Paid parsing is paused", detail, "View status", url(SERVICE_PATH), is_urgent=True)
-    if mode.out_of_credits_until is not None:
-        detail = f"Add credits in LlamaCloud. Parsegate tries again at {formatter.time(mode.out_of_credits_until)}."
+    if is_out_of_credits(mode.mode, formatter.now):
+        until = mode.out_of_credits_until
+        when = "with the next job" if until is None else f"at {formatter.time(until)}"
+        detail = f"Add credits in LlamaCloud. Parsegate tries again {when}."
         title = "The LlamaParse account is out of credits"
         yield Item("credits", title, detail, "View status", url(SERVICE_PATH), is_urgent=True)
     stopped = [words(each.endpoint, "endpoint") for each in mode.endpoints if each.state is not BreakerState.CLOSED]
@@ -131,11 +154,30 @@ def _billing_items(today: MoneyOverview) -> Iterator[Item]:
 
 
 def _receiver_items(viewer: Viewer) -> Iterator[Item]:
-    if list_endpoints(viewer.reach, 1):
-        detail = "A callback URL is failing or was disabled."
-        yield Item(
-            "receivers", "Events are not being delivered", detail, "View deliveries", url("/dashboard/deliveries")
-        )
+    if disabled := count_disabled(viewer.reach):
+        detail = f"{counted(disabled, 'callback receiver')} disabled after failing for days."
+    elif list_endpoints(viewer.reach, 1):
+        detail = "A callback URL is failing."
+    else:
+        return
+    yield Item("receivers", "Events are not being delivered", detail, "View deliveries", url("/dashboard/deliveries"))
+
+
+def _token_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
+    """Warn an admin of every token that is about to expire, and other viewers of their own."""
+    own_id = None if viewer.is_admin else viewer.bearer.token_id
+    tokens = list_expiring(formatter.now, MAX_TOKENS + 1, token_id=own_id)
+    for number, token in enumerate(tokens[:MAX_TOKENS], start=1):
+        assert token.expires_at is not None
+        name = f"token-{number}"
+        title = f"Token {token.name} expires at {formatter.time(token.expires_at)}"
+        if viewer.is_admin:
+            detail = "It is in use. Extend it, or replace and revoke it."
+            yield Item(name, title, detail, "View token", url(TOKENS_PATH, token.token_id))
+        else:
+            yield Item(name, title, "You are logged in with it. Ask an admin to extend or replace it.")
+    if len(tokens) > MAX_TOKENS:
+        yield Item("tokens", "More tokens expire within a week", "They are in use.", "View tokens", url(TOKENS_PATH))
 
 
 def _operator_items(formatter: Formatter, dead_letters: int | None) -> Iterator[Item]:

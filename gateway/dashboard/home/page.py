@@ -50,6 +50,7 @@ class HomeFigures(Page):
         today = load_overview(viewer.bearer, formatter.now, self._settings)
         mode = self._mode.show()
         dead_letters = self._dead_letters.get() if viewer.is_admin else 0
+        store_problem = self._dependencies.store_status.problem()
         jobs = list_jobs(JobFilter(viewer.reach), RECENT_JOBS)
         origin = public_origin() or f"{req.scheme}://{req.netloc}"
         return {
@@ -58,7 +59,7 @@ class HomeFigures(Page):
             "mode": mode.mode,
             # An admin sees every budget, and only the global ones limit all that is shown here.
             "budgets": [one for one in today.budgets if one.is_global or not (viewer.is_admin or one.is_each_user)],
-            "attention": attention_items(viewer, formatter, today, mode, dead_letters),
+            "attention": attention_items(viewer, formatter, today, mode, dead_letters, store_problem),
             "jobs": job_views(jobs, formatter, viewer.reach),
             "submit_url": origin + url("/v1/documents"),
         }

@@ -26,6 +26,7 @@ from models.admin.gauges import Gauges, read_gauges
 from models.money.usage import UsageRow
 from models.trial.open_data import is_trial
 
+STORE_WRITABLE: Final = "1 if this gateway can write to the file store, or 0, as on a full disk."
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
 
@@ -62,6 +63,8 @@ class Metrics(Resource, public=True):
             has_database.set(1)
         except StoreUnavailable:
             has_database.set(0)
+        has_store = Gauge("parsegate_store_writable", STORE_WRITABLE, registry=registry)
+        has_store.set(self._dependencies.store_status.problem() is None)
         return generate_latest(registry) + generate_latest(self._dependencies.times.registry)
 
 
@@ -103,6 +106,14 @@ class _GaugeCollector(Collector):
         for route, state in gauges.endpoints.items():
             endpoints.add_metric([route], ENDPOINT_UP[state])
         yield endpoints
+        yield GaugeMetricFamily(
+            "parsegate_provider_out_of_credits",
+            "1 while the provider account has no credits, else 0.",
+            int(gauges.is_out_of_credits),
+        )
+        yield GaugeMetricFamily(
+            "parsegate_disabled_receivers", "Number of disabled callback receivers.", gauges.disabled_receivers
+        )
         yield from self._collect_saving()
         yield from self._collect_activity()
 

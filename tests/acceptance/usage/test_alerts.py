@@ -131,6 +131,32 @@ def test_prometheus_accepts_the_shipped_files_with_alerting_uncommented(configur
     assert f"{RULES.read_text().count('- alert:')} rules found" in done.stdout
 
 
+@pytest.mark.parametrize(
+    ("alert", "metric", "values"),
+    [
+        ("ParsegateOutOfCredits", "parsegate_provider_out_of_credits", "0 0 1 1 1 1 0"),
+        ("ParsegateStoreNotWritable", "parsegate_store_writable", "1 1 0 0 0 0 1"),
+        ("ParsegateReceiverDisabled", "parsegate_disabled_receivers", "0 0 2 2 2 2 0"),
+    ],
+)
+def test_an_alert_for_stopped_work_fires_and_clears(alert, metric, values, tmp_path):
+    """The series has one value a minute."""
+    firing = f'count(ALERTS{{alertname="{alert}",alertstate="firing"}}) or vector(0)'
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": f'{metric}{{instance="gateway"}}', "values": values}],
+        "promql_expr_test": [
+            {"expr": firing, "eval_time": time, "exp_samples": [{"labels": "{}", "value": count}]}
+            for time, count in {"1m": 0, "5m": 1, "6m": 0}.items()
+        ],
+    }
+    path = tmp_path / "test.yml"
+    path.write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": [case]}))
+    promtool = require_binary(shutil.which("promtool"), Prometheus.package)
+    done = subprocess.run([promtool, "test", "rules", path], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
 def test_a_single_process_raises_an_alert_only_when_it_stops(scrape, start_program, tmp_path):
     up = start_program("up", "--simulator", "--port", "0")
     url = up.ready_url()

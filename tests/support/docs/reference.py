@@ -15,7 +15,7 @@ from domain.job.states import JOB_TRANSITIONS, JobState
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document
-from gateway.v1.admin.metrics import gauge_collector
+from gateway.v1.admin.metrics import STORE_WRITABLE, gauge_collector
 from models.admin.gauges import Gauges
 from models.money.usage import UsageRow
 from models.storage.store import Store
@@ -97,6 +97,7 @@ def _metrics() -> str:
     rows = [
         ("Metric", "Labels", "Description"),
         ("`parsegate_database_up`", "", "Whether this gateway can reach the database."),
+        ("`parsegate_store_writable`", "", STORE_WRITABLE),
     ]
     for one in gauge_collector(Gauges({}, {}, [], {}, 0.0, {}, {}, {}), UsageRow("total")).collect():
         rows.append((_metric(one), ", ".join(getattr(one, "_labelnames", ())), one.documentation))

@@ -1,0 +1,173 @@
+"""The dashboard, `doctor` and the metrics agree on each condition that stops work, and on its end."""
+
+import errno
+import os
+import shutil
+import threading
+from datetime import timedelta
+
+import pytest
+
+from domain.errors import StoreUnavailable
+from domain.reach import EVERYTHING
+from domain.settings import Mode
+from models.admin import tokens
+from models.admin.credit_outage import begin_outage, end_outage
+from models.admin.runtime_settings import configure_mode, mark_exhausted
+from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
+from models.db.database import transaction
+from models.outbox import endpoints
+from models.outbox.service_events import OPERATOR_TENANT
+from models.service_tables import Token
+from models.storage import store_status
+from models.storage.store import Store
+from models.storage.write_check import find_write_problem
+from parsegate.doctor import checks
+from tests.browser.day import NOON
+from tests.integration.gateway.dashboard.test_home import home, items
+from tests.integration.gateway.v1.test_metrics import numbers
+from tests.support.gateway_harness import settings_of
+
+RECEIVER = "https://acme.example/hook"
+
+
+@pytest.fixture
+def doctor(site, tmp_path, monkeypatch):
+    """Run `doctor` on the site's open database, as far as the store, and return each check's outcome."""
+    monkeypatch.setattr(checks, "_check_database", lambda settings: "open")
+    monkeypatch.setattr(checks, "server_now", lambda: NOON)
+
+    def run(**settings):
+        outcomes = {}
+        for finding in checks.run_checks(settings_of(PARSEGATE_DATA_DIR=str(tmp_path), **settings), []):
+            outcomes[finding.name] = "warning" if finding.is_warning else finding.ok
+            if finding.name == "store":
+                break
+        return outcomes
+
+    return run
+
+
+def fill_disk(patch, *, room=0):
+    def sync(descriptor):
+        if os.fstat(descriptor).st_size > room:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    usage = shutil.disk_usage(".")._replace(free=0)
+    patch.setattr(shutil, "disk_usage", lambda path: usage)
+    patch.setattr(os, "fsync", sync)
+
+
+def fail_for(duration, tenant):
+    with transaction():
+        for moment in [NOON - duration, *[NOON] * endpoints.DISABLE_FAILURES]:
+            endpoints.record_failure(tenant, RECEIVER, "HTTP 502", moment)
+
+
+def test_missing_credits_are_reported_everywhere_also_after_a_pause(site, doctor):
+    def reports():
+        gauge = numbers(site.gateway)["parsegate_provider_out_of_credits",]
+        return "credits" in items(admin), doctor().get("credits", True), gauge
+
+    admin = site.log_in()
+    refused_at = NOON - timedelta(minutes=6)
+    configure_mode(Mode.REAL, now=refused_at)
+    begin_outage(refused_at)
+    mark_exhausted(refused_at + timedelta(minutes=5), "402", now=refused_at)
+    end_outage(sent_at=refused_at - timedelta(seconds=1))
+    assert reports() == (True, False, 1)
+    end_outage(sent_at=NOON)
+    assert reports() == (False, True, 0)
+
+
+@pytest.mark.parametrize("room", [0, 50_000])
+def test_a_full_disk_is_reported_everywhere(site, doctor, monkeypatch, tmp_path, room):
+    def reports():
+        return '<li id="store"' in home(admin), doctor()["store"], numbers(site.gateway)["parsegate_store_writable",]
+
+    monkeypatch.setattr(store_status, "REMEMBER_S", 0)
+    admin = site.log_in()
+    with monkeypatch.context() as patch:
+        fill_disk(patch, room=room)
+        assert reports() == (True, False, 0)
+        page = home(site.log_in(TokenScope.READ))
+        assert ('<li id="store"' in page, os.strerror(errno.ENOSPC) in page) == (True, False)
+    assert reports() == (False, True, 1)
+    assert list((tmp_path / "store" / "staging").iterdir()) == []
+
+
+def test_a_disk_that_only_reports_no_free_space_is_writable(monkeypatch, tmp_path):
+    fill_disk(monkeypatch, room=10**9)
+    assert find_write_problem(Store(str(tmp_path))) is None
+
+
+def test_a_store_that_hangs_is_reported_without_waiting_for_it(monkeypatch, tmp_path):
+    released = threading.Event()
+    now_s = 0
+    monkeypatch.setattr(store_status, "MAX_WAIT_S", 0)
+    monkeypatch.setattr(store_status, "find_write_problem", lambda store: released.wait())
+    status = store_status.StoreStatus(Store(str(tmp_path)), lambda: now_s)
+    assert status.problem() is None
+    now_s = store_status.HUNG_AFTER_S
+    assert status.problem() is not None
+    released.set()
+
+
+def test_the_dashboard_opens_although_a_tokens_use_cannot_be_recorded(site, monkeypatch):
+    def refuse():
+        raise StoreUnavailable("database or disk is full")
+
+    admin = site.log_in()
+    Token.update(last_used_at=None).execute()
+    monkeypatch.setattr(tokens, "transaction", refuse)
+    assert admin.http.get("/dashboard").status_code == 200
+
+
+def test_a_tenants_disabled_receiver_is_a_warning_everywhere(site, doctor):
+    def reports():
+        gauge = numbers(site.gateway)["parsegate_disabled_receivers",]
+        return "receivers" in items(admin), doctor(PARSEGATE_BUDGET_ALERT_URL=RECEIVER)["callbacks"], gauge
+
+    admin = site.log_in()
+    fail_for(endpoints.DISABLE_AFTER, "acme")
+    assert reports() == (True, "warning", 1)
+    assert items(site.log_in(TokenScope.READ, tenant="other")) == {}
+    endpoints.enable(endpoints.endpoint_id("acme", RECEIVER), EVERYTHING, initiator="test", now=NOON)
+    assert reports() == (False, True, 0)
+    fail_for(timedelta(hours=1), "acme")
+    assert reports() == (True, True, 0)
+
+
+def test_a_disabled_alert_url_fails_doctor_until_it_is_replaced(doctor):
+    fail_for(endpoints.DISABLE_AFTER, OPERATOR_TENANT)
+    assert doctor(PARSEGATE_BUDGET_ALERT_URL=RECEIVER)["callbacks"] is False
+    assert doctor(PARSEGATE_BUDGET_ALERT_URL=f"{RECEIVER}/new")["callbacks"] == "warning"
+
+
+def add_token(name, *, days_left, days_idle=0):
+    expires_at = NOON + timedelta(days=days_left)
+    token = create_token(name, TokenScope.SUBMIT, now=NOON - timedelta(days=90), expires_at=expires_at)
+    if days_idle is not None:
+        find_bearer(token, NOON - timedelta(days=days_idle))
+
+
+def test_only_a_token_in_use_is_reported_in_its_last_week(site):
+    add_token("later", days_left=8)
+    add_token("unused", days_left=1, days_idle=None)
+    add_token("abandoned", days_left=1, days_idle=40)
+    add_token("expired", days_left=-1, days_idle=2)
+    add_token("uploader", days_left=7, days_idle=3)
+    admin = site.log_in()
+    [(title, link)] = items(admin).values()
+    assert "uploader" in title
+    assert "uploader" in admin.http.get(link).text
+    revoke_token("uploader", NOON)
+    assert items(admin) == {}
+
+
+def test_an_admin_sees_the_first_expiring_tokens_and_others_only_their_own(site):
+    for number in range(5):
+        add_token(f"uploader-{number}", days_left=1)
+    assert set(items(site.log_in())) == {"token-1", "token-2", "token-3", "tokens"}
+    page = home(site.log_in(TokenScope.READ, expires_at=NOON + timedelta(days=2)))
+    assert ('<li id="token-1"' in page, "uploader" in page) == (True, False)
