@@ -41,7 +41,7 @@ FONTS = {
     "fonts-wqy-microhei": "wqy-microhei.ttc",
 }
 """For the typeset sample and the pictures of text: each package, with one of its files."""
-TOOLS = {"default": ["curl"], "full": ["nginx", "npm", "pgbouncer", "prometheus"], "soak": ["wrk"]}
+TOOLS = {"default": ["curl"], "full": ["nginx", "npm", "pgbouncer", "prometheus", "sqlite3"], "soak": ["wrk"]}
 """By tier: curl runs the reference's example, npm installs amqplib and axe, wrk sends the benchmark's webhooks."""
 DRIVERS_LIBRARY, DRIVERS_PACKAGE = "libatomic.so.1", "libatomic1"
 """Playwright's bundled Node.js links to this library, which minimal systems lack."""

@@ -54,6 +54,9 @@ FINISH_STEPS: Final = (
     "Restart every process, in any order. Webhooks signed with the old keys are then rejected, and Parsegate polls "
     "for those jobs instead.",
 )
+BACKUP_STEP: Final = (
+    "Make a new backup whenever the keys change, and save them with it. Earlier backups have the old keys."
+)
 
 
 @click.group()
@@ -150,7 +153,7 @@ def rotate(finish: bool, yes: bool) -> None:
         write_private(path, value)
         click.echo(f"Removed the old keys from {path}." if finish else f"Added a new key to {path}.", err=True)
         steps = FINISH_STEPS if finish else SINGLE_PROCESS_STEPS + COMMON_STEPS
-    for number, step in enumerate(steps, 1):
+    for number, step in enumerate([*steps, BACKUP_STEP], 1):
         click.echo(f"{number}. {step}", err=True)
     for note in notes:
         click.echo(note, err=True)

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
+import sysconfig
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from uuid import UUID, uuid4
 
 import httpx
+import pytest
 
 from tests.acceptance.usage.test_embedded import client_of, settings_of
 from tests.conftest import fresh_database
+from tests.support.docs.markdown import examples_with
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.fifty_documents import stats_of, upload, wait_for_jobs
 from tests.support.system.processes import Program
@@ -75,6 +79,50 @@ def test_documented_restore_pays_nothing_twice(
     stats = stats_of(simulator_url)
     assert stats["jobs_created"] == paid
     assert set(stats["by_parsegate_job"].values()) == {1}
+
+
+def follow_manual(folder: Path, settings: dict[str, str], words: str, backup: str) -> None:
+    """Run the manual's commands that contain `words`, without the line for the other database."""
+    [block] = examples_with("bash", words)
+    other = "# SQLite" if "PARSEGATE_DATABASE_URL" in settings else "# PostgreSQL"
+    script = "\n".join(line for line in block.splitlines() if other not in line)
+    script = script.replace("/backup", str(folder / backup)).replace("db restored", "db restored --yes")
+    path = f"{sysconfig.get_path('scripts')}:{os.environ['PATH']}"
+    with Program("-ec", script, folder=folder, executable="bash", environment=settings | {"PATH": path}) as shell:
+        assert shell.wait() == 0, shell.output
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+def test_restore_brings_back_neither_a_retired_key_nor_newer_files(start_program, tmp_path, postgres_url, kind):
+    data = tmp_path / "parsegate-data"
+    simulator_url = start_program("simulator", "--port", "0").ready_url()
+    settings = settings_of(tmp_path, simulator_url) | {"PARSEGATE_DATA_DIR": str(data)}
+    if kind == "postgresql":
+        settings["PARSEGATE_DATABASE_URL"] = postgres_url
+
+    def parse(http, text):
+        job = http.post("/v1/documents", files={"file": ("a.txt", text)}).json()
+        wait_for_jobs(http, [job["job_id"]], lambda: True)
+        return job
+
+    with running(start_program, settings) as http:
+        kept = parse(http, b"Before the backup.")
+        follow_manual(tmp_path, settings, "VACUUM INTO", "first")
+    for options in ((), ("--finish", "--yes")):
+        assert start_program("secrets", "rotate", *options, environment=settings).wait() == 0
+    key = (data / "secret-key").read_text()
+    with running(start_program, settings) as http:
+        follow_manual(tmp_path, settings, "VACUUM INTO", "second")
+        newer = parse(http, b"After the backup.")
+    with fresh_database() as empty:
+        if kind == "postgresql":
+            settings["PARSEGATE_DATABASE_URL"] = empty
+        follow_manual(tmp_path, settings, "pg_restore --no-owner", "second")
+        with running(start_program, settings) as http:
+            assert "Before the backup." in http.get(f"/v1/documents/{kept['job_id']}/result").text
+    assert (data / "secret-key").read_text() == key != (tmp_path / "first-key" / "secret-key").read_text()
+    [old_store] = tmp_path.glob("second-old-store.*")
+    assert [any(folder.rglob(f"{newer['document_id']}.*")) for folder in (data, old_store)] == [False, True]
 
 
 def test_marking_an_empty_database_as_restored_warns(start_program: Start) -> None:
