@@ -94,6 +94,21 @@ def test_worker_reports_a_malformed_message_with_the_id_of_its_dead_letter(world
         assert next(letters.take("submit")).letter.letter_id in event["data"]["message"]
 
 
+def test_malformed_message_is_kept_if_its_first_dead_lettering_fails(queues, monkeypatch):
+    dead_letter = RabbitBroker.dead_letter
+    failures = [StoreUnavailable("RabbitMQ did not confirm the dead letter.")]
+
+    def fail_once(*arguments):
+        if failures:
+            raise failures.pop()
+        return dead_letter(*arguments)
+
+    monkeypatch.setattr(RabbitBroker, "dead_letter", fail_once)
+    publish(queues, document_id="letter-1", priority="high")
+    until(lambda: queues.count("submit.XQ") == 1, 30, what="the dead letter")
+    assert failures == []
+
+
 def test_the_message_of_a_refused_submission_begins_with_the_cause(world, queues):
     publish(queues, document_id="letter-1")
     [event] = until(lambda: failure_events(world), what="an event")

@@ -358,6 +358,20 @@ def test_reservation_moves_to_the_day_the_job_is_sent(make: WorldFactory) -> Non
     ]
 
 
+def test_reservation_moves_to_the_next_day_although_its_month_is_still_current(make: WorldFactory) -> None:
+    world = make(3)
+    month = BudgetKey(BudgetScope.GLOBAL, Period.MONTH)
+    budgets.set_budget(month, Millicredits(90_000), initiator="test", now=world.now(), zone=ZONE)
+    world.ahead = datetime(2030, 5, 1, 23, 50, tzinfo=UTC) - datetime.now(UTC)
+    job = world.submit_file(write_pdf(world, "a"))
+    while world.queue[0].actor_name != "start_parse":
+        world.handle(world.queue.popleft())
+    world.ahead += timedelta(minutes=20)
+    assert world.run_until(records.get_job(job.job_id)).state == JobState.COMPLETED
+    spent = {window.window_name: window.spent for window in BudgetWindow.select() if window.spent}
+    assert spent == {"2030-05-02": 3000, "2030-05": 3000}
+
+
 @pytest.mark.parametrize(("room", "state"), [(8, JobState.PARSING), (7, JobState.DEFERRED)])
 def test_reservation_carried_past_midnight_is_repriced(make: WorldFactory, room: float, state: JobState) -> None:
     """Two documents were admitted at 3 credits each, and are sent when a page costs 4."""

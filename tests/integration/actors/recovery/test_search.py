@@ -54,6 +54,16 @@ def test_absence_is_proven_only_after_the_doubt_period(world, hooks, attempts, a
     assert (run(search), len(search.proven_absent)) == (set(), len(attempts) * is_proven)
 
 
+def test_a_job_that_the_provider_stamped_a_minute_early_is_found(world, attempts):
+    for attempt in attempts:
+        # The job's time is then a minute before both our clock and the provider's Date header.
+        attempt.submitted_at += timedelta(minutes=1)
+        attempt.provider_date += timedelta(minutes=1)
+    world.ahead += RECENT
+    search = Search(world.services, world.services.provider, attempts)
+    assert (run(search), search.proven_absent) == ({attempt.attempt_id for attempt in attempts}, set())
+
+
 def test_a_failed_second_listing_proves_nothing(world, hooks, attempts):
     def fail_second(exchange, complete):
         exchange.status, exchange.response_json = (

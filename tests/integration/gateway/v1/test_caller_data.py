@@ -231,22 +231,15 @@ def test_malformed_message_reports_its_ids_and_leaves_them_free(world, pdf):
     assert events == [("document.failed", OWN), ("document.parsed", OWN)]
 
 
-@pytest.mark.parametrize("is_deleted", [True, False], ids=["deleted", "kept"])
-@pytest.mark.parametrize(("priority", "reason"), [(1, "order_conflict"), ("high", "message_refused")])
-def test_refusal_stores_no_user_or_metadata_of_a_deleted_document(gateway, world, pdf, is_deleted, priority, reason):
-    http = gateway.client(TokenScope.ADMIN)
-    job_id = upload(http, pdf, **OWN).json()["job_id"]
-    if is_deleted:
-        http.delete(f"/v1/documents/{job_id}").raise_for_status()
-    body = json.dumps({**OWN, "source": pdf.as_uri(), "priority": priority}).encode()
-    letter = DeadLetter("submit", body, f"{reason}: no", world.now(), {})
+@pytest.mark.parametrize(("owner", "shows_id"), [("default", True), ("acme", False)])
+def test_malformed_message_keeps_its_id_unless_its_own_tenant_uses_it(world, pdf, owner, shows_id):
+    kwargs = {**OWN, "source": pdf.as_uri()}
+    world.handle(Message("submit_document", kwargs | {"tenant": owner}, "m", 1))
+    body = Message("submit_document", kwargs | {"tenant": "acme", "priority": "high"}, "m", 1).encode()
+    letter = DeadLetter("submit", body, "message_refused: priority", world.now(), {})
     assert fail_dead_submission(world.services, letter)
-    refusal = Job.get(Job.reason == reason)
-    stored = str(
-        [refusal.__data__, refusal.document.__data__, *Delivery.select().where(Delivery.job == refusal).dicts()]
-    )
-    for private in (USER, str(internal_id("default", USER)), METADATA["order"]):
-        assert (private in stored) is not is_deleted
+    refused = Job.get(Job.reason == "message_refused").document
+    assert (refused.tenant, refused.given_id == DOCUMENT) == ("acme", shows_id)
 
 
 def test_003_webhook_may_name_the_document_by_either_id(gateway, pdf):

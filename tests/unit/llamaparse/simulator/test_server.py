@@ -19,6 +19,7 @@ import pytest
 
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, create_simulator, serve
 from llamaparse.simulator.provider.files import FileStore, FileTooLarge
+from tests.support.waiting import until
 
 FAST = {"configuration": '{"tier": "fast", "version": "latest"}'}
 PROGRAM = """
@@ -121,9 +122,7 @@ def test_client_disconnect_logs_no_errors(sent: bytes, caplog: pytest.LogCapture
     with serve(SimulatorSettings(max_file_mb=1000)) as server:
         with connected(server) as connection:
             connection.sendall(sent)
-        deadline = time.monotonic() + 10
-        while not httpx.get(f"{server.base_url}/_sim/stats").json()["requests"] and time.monotonic() < deadline:
-            time.sleep(0.01)
+        until(lambda: httpx.get(f"{server.base_url}/_sim/stats").json()["requests"], what="the request")
     assert [record.getMessage() for record in caplog.records if record.levelname in ("WARNING", "ERROR")] == []
 
 
