@@ -25,11 +25,14 @@ import structlog
 
 from actors.recovery import search
 from domain.errors import ParsegateError
+from domain.money.amounts import Millicredits
+from domain.money.budgets import BudgetKey, BudgetScope, Period
 from domain.settings import Settings, read_settings
 from domain.wire.messages import Message
 from models.db.database import close_connection, database, open_database
 from models.db.startup import configure_budget
 from models.migrations import migrate
+from models.money.budgets import set_budget
 from models.storage.store import Store
 from tests.simulation.adapters import Faults, Network, SimDatabase
 from tests.simulation.fibers import Fiber, Fibers
@@ -156,6 +159,9 @@ class History:
             Broken: an invariant does not hold.
         """
         configure_budget(self.settings, self.fibers.began)
+        if self.profile.has_monthly_budget:
+            month, zone = BudgetKey(BudgetScope.GLOBAL, Period.MONTH), self.settings.budget_timezone
+            set_budget(month, Millicredits(10**9), initiator="operator", now=self.fibers.began, zone=zone)
         self.people.submit_all(self.seed, 200.0)
         ends_by = max(letter.comes_at for letter in self.network.letters) + timedelta(days=MAX_DAYS)
         for host in self.hosts:
@@ -332,6 +338,11 @@ def _profile(seed: int, random: Random) -> Profile:
         return weeks_profile(random, profile)
     if has_overlaps(seed):
         profile = overlapping_profile(random, profile)
+    # These follow from the seed, so that it keeps its other draws.
+    if seed % 5 < 2:
+        profile = replace(profile, has_monthly_budget=True)
+    if seed % 7 == 0:
+        profile = replace(profile, stamps_early=timedelta(minutes=1))
     return replace(profile, reuse_limit=SHORT_REUSE if seed % 3 == 0 else None)
 
 

@@ -22,7 +22,7 @@ from models.jobs.redo import job_with_result
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.storage.results import read_markdown, read_pages
 from models.storage.store import Store
-from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, Result
+from models.tables import Attempt, BudgetWindow, Delivery, Erasure, History, Job, LedgerEntry, Result
 from tests.simulation.direct_run import misreported_savings
 from tests.simulation.documents import is_counted, is_easy, length_of, page_text
 from tests.simulation.people import People
@@ -69,6 +69,7 @@ class Invariants:
         attempts = Counter(job.user_metadata["parsegate_attempt"] for job in mine)
         if max(attempts.values()) > 1:
             raise InvariantViolation(f"an attempt was sent twice: {attempts.most_common(1)}")
+        self._check_reserved_on_its_day(made)
         if self.profile.daily_credits is not None:
             # A call belongs to the day in which it began, also if it lands after midnight.
             days = Counter[date]()
@@ -77,6 +78,13 @@ class Invariants:
                 days[attempt.submitted_at.date()] += job.credits
             if max(days.values(), default=0) > self.profile.daily_credits:
                 raise InvariantViolation(f"{max(days.values())} credits on a day of {self.profile.daily_credits}")
+
+    def _check_reserved_on_its_day(self, made: ProviderJob) -> None:
+        attempt_id = UUID(made.user_metadata["parsegate_attempt"])
+        [attempt] = _SUBMITTED.rows(attempt_id)
+        day = attempt.submitted_at.date().isoformat()
+        if day not in {entry.window_name for entry in _ENTRIES.rows(attempt_id)}:
+            raise InvariantViolation(f"{made.job_id} was sent on {day} without a reservation for that day")
 
     def _check_pages_paid_once(self, made: ProviderJob) -> None:
         """No job of a document pays for a page that it asked for before, or that an earlier job got."""
@@ -292,6 +300,9 @@ _NEW_STEPS: Final[Prepared[History]] = Prepared(
 )
 _SUBMITTED: Final[Prepared[Any]] = Prepared(
     lambda attempt_id: Attempt.select(Attempt.submitted_at).where(Attempt.attempt_id == attempt_id), Attempt.attempt_id
+)
+_ENTRIES: Final[Prepared[LedgerEntry]] = Prepared(
+    lambda attempt_id: LedgerEntry.select().where(LedgerEntry.attempt == attempt_id), Attempt.attempt_id
 )
 _WINDOWS: Final[Prepared[BudgetWindow]] = Prepared(BudgetWindow.select)
 _UNFINISHED: Final[tuple[Prepared[Any], ...]] = (

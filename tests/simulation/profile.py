@@ -92,6 +92,10 @@ class Profile:
     # Set by the kind of history, and not drawn
     is_calm: bool = False
     """There are no faults but failed pages, and jobs run one at a time."""
+    has_monthly_budget: bool = False
+    """It is never used up, but its window stays current at midnight, when the daily one does not."""
+    stamps_early: timedelta = timedelta()
+    """How far the creation times of the provider's jobs are behind its Date header."""
     has_timed_cache: bool = False
     page_fails: float = 0.05
     """The share of a long document's pages that fail."""

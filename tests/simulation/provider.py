@@ -292,7 +292,7 @@ class Provider(httpx.BaseTransport):
         found = [
             job
             for job in (*self.neighbours.values(), *self.jobs.values())
-            if job.listed_at <= self.fibers.now and not job.is_deleted and format_utc(job.created_at) >= since
+            if job.listed_at <= self.fibers.now and not job.is_deleted and self._stamp(job) >= since
         ]
         page = found[start : start + CREATED_PAGE]
         token = str(start + CREATED_PAGE) if start + CREATED_PAGE < len(found) else None
@@ -331,6 +331,9 @@ class Provider(httpx.BaseTransport):
         reply.extensions["tells_cost"] = now >= job.told_at
         return reply
 
+    def _stamp(self, job: ProviderJob) -> str:
+        return format_utc(job.created_at - self.profile.stamps_early)
+
     def _row(self, job: ProviderJob) -> dict[str, Any]:
         status, failure = job.status(self.fibers.now), self.profile.failure if job.pages else "NO_DATA_FOUND_IN_FILE"
         return {
@@ -338,7 +341,7 @@ class Provider(httpx.BaseTransport):
             "project_id": PROJECT,
             "status": status,
             "tier": job.tier,
-            "created_at": format_utc(job.created_at),
+            "created_at": self._stamp(job),
             "user_metadata": job.user_metadata,
             "error_message": failure if status == "FAILED" else None,
         }
