@@ -67,7 +67,8 @@ class Submission(BaseModel):
         document_id: your id for the document, of 1 to 128 characters. Repeating a request with the same id is safe and
             is not billed again. A document without a result accepts a corrected request.
         user_id: your id for the document's owner, of 1 to 128 characters. Budgets and usage can be per user.
-        source: the document's URL (``file://``, ``https://``, or a URL in Parsegate's store). Not set for an upload.
+        source: the document's URL (``file://``, ``https://``, ``s3://``, or a URL in Parsegate's store). Not set
+            for an upload.
         filename: the name to display and to detect the file type from. Defaults to the last segment of the source.
         tier: the LlamaParse tier.
         options: LlamaParse parse options, such as `page_ranges`. Options without a published price are rejected.

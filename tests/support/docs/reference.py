@@ -31,7 +31,7 @@ from tests.support.gateway_harness import RecordingPublisher, settings_of
 FOLDER: Final = Path(__file__).parents[3] / "docs" / "reference"
 STATES: Final[Mapping[JobState, str]] = {
     JobState.RECEIVED: "Stored, and waiting to be priced",
-    JobState.DEFERRED: "Waiting for budget",
+    JobState.DEFERRED: "Waiting for budget, for the provider's credits, or for a duplicate's result",
     JobState.RESERVED: "Budget is reserved",
     JobState.SUBMITTING: "The billable call is in progress",
     JobState.IN_DOUBT: "Its response was lost, and Parsegate is looking for the job",
