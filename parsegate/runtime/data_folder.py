@@ -76,8 +76,26 @@ def database_exists(url: str) -> bool:
     return not url.startswith("sqlite:") or sqlite_path(url).exists()
 
 
+def moved_note(database_file: Path) -> Path:
+    """The file that says where an imported database went. It outlasts the database and its mark."""
+    return Path(f"{database_file}-moved")
+
+
+def check_not_moved(url: str) -> None:
+    """Raise `BadSetting` for an SQLite database that was removed after an import. A new one would pay again."""
+    if database_exists(url):
+        return
+    note = moved_note(sqlite_path(url))
+    if address := read_line(note):
+        raise BadSetting(
+            f"This folder's data has moved to PostgreSQL at {address}. Set PARSEGATE_DATABASE_URL or PARSEGATE_URL "
+            f"to use it. To start a separate, empty installation here, delete {note}."
+        )
+
+
 def check_database_file(url: str) -> None:
     """Raise `BadSetting` for a missing SQLite database, which opening would create."""
+    check_not_moved(url)
     if not database_exists(url):
         path = sqlite_path(url)
         raise BadSetting(

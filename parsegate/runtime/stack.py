@@ -37,7 +37,14 @@ from models.migrations import migrate
 from models.trial.marker import DataSet
 from models.trial.selection import Provider, open_data_for
 from models.trial.watcher import exit_process, watching
-from parsegate.runtime.data_folder import OFFLINE_MARK, lock_data_dir, read_line, with_secret_key, write_private
+from parsegate.runtime.data_folder import (
+    OFFLINE_MARK,
+    check_not_moved,
+    lock_data_dir,
+    read_line,
+    with_secret_key,
+    write_private,
+)
 from parsegate.runtime.gateway import running_gateway, serving, thread_pool
 from parsegate.runtime.scheduler import running_scheduler
 from parsegate.runtime.supervisor import Component, RunningServer
@@ -141,6 +148,7 @@ def _warn_if_key_was_lost() -> None:
 
 def _migrate(settings: Settings) -> None:
     url = database_url(settings)
+    check_not_moved(url)
     open_database(url)
     wait_for(f"the database at {display_address(url)}", migrate, settings.start_wait_seconds)
     close_connection()

@@ -32,7 +32,7 @@ from parsegate.cli.commands.state import database_to_read
 from parsegate.cli.data_choice import reads_data
 from parsegate.cli.formatting import format_dollars
 from parsegate.cli.output import json_option, print_json
-from parsegate.runtime.data_folder import lock_data_dir
+from parsegate.runtime.data_folder import check_not_moved, lock_data_dir
 from parsegate.runtime.database import existing_database
 
 _BUDGET_FIELDS: Final = {Period.DAY: "daily_budget_usd", Period.MONTH: "monthly_budget_usd"}
@@ -247,7 +247,9 @@ def migrate_schema(new_installation: bool) -> None:
     Example: parsegate db migrate
     """
     settings = read_settings()
-    open_database(database_url(settings))
+    url = database_url(settings)
+    check_not_moved(url)
+    open_database(url)
     applied = migrate(new_installation=new_installation)
     close_connection()
     click.echo("\n".join(f"Applied {name}" for name in applied) if applied else "The schema is up to date.")

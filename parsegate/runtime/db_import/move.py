@@ -6,6 +6,7 @@ between the two leaves neither able to start. The claim then lets the same comma
 
 from __future__ import annotations
 
+import sqlite3
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
@@ -18,6 +19,7 @@ from models.importing.files import copy_files
 from models.importing.rows import RowCopy
 from models.importing.target import Claim
 from models.migrations import migrate
+from parsegate.runtime.data_folder import moved_note, write_private
 from parsegate.runtime.db_import.keys import copy_secrets
 from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped
 
@@ -71,9 +73,15 @@ def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
         rows.compare()
         copy_secrets(plan.source.folder, plan.settings)
         target.write_claim(replace(claim, is_complete=True))
-        write_moved_mark(old, MovedMark(claim.import_id, plan.address))
-        old.commit()
+        _mark_source(old, MovedMark(claim.import_id, plan.address))
+        write_private(moved_note(plan.source.file), plan.address)
     return Moved(count, rows.repaired)
+
+
+def _mark_source(connection: sqlite3.Connection, mark: MovedMark) -> None:
+    """From here on, only finishing the import makes the data usable again."""
+    write_moved_mark(connection, mark)
+    connection.commit()
 
 
 def _release_unless_marked(plan: Plan, claim: Claim) -> None:

@@ -9,7 +9,7 @@ from uuid import UUID
 
 import pytest
 
-from domain.errors import WrongSchema
+from domain.errors import BadSetting, WrongSchema
 from domain.job.states import JobState
 from models import migrations
 from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
@@ -71,6 +71,23 @@ def test_the_old_folder_says_where_its_data_went(move):
     with bound_to(move.old_url), pytest.raises(WrongSchema, match=move.url.partition("@")[2]):
         migrations.migrate()
     assert "owner-password" not in output + str(move.state())
+
+
+def test_no_empty_database_replaces_the_removed_one_but_a_backup_can(move, start_program):
+    on_sqlite = {"PARSEGATE_DATA_DIR": str(move.old), "PARSEGATE_DATABASE_URL": None}
+    file = move.old / "parsegate.db"
+    backup = file.read_bytes()
+    move.run()
+    file.unlink()
+
+    for command in ("db migrate", "token list"):
+        with pytest.raises(BadSetting, match="moved to PostgreSQL"):
+            move.command(*command.split(), **on_sqlite)
+    server = start_program("up", "--port", "0", environment={"PARSEGATE_DATA_DIR": str(move.old)})
+    assert server.wait() == 1
+
+    file.write_bytes(backup)
+    assert move.command("db", "migrate", **on_sqlite).exit_code == 0
 
 
 @pytest.mark.parametrize(
