@@ -73,6 +73,9 @@ def run(folder: Path, scratch: Path, rounds: int, seconds: float, say: Callable[
             except (BrowserError, DocumentRefused) as error:
                 say(f"{name} is not counted, because it cannot be shown: {str(error).splitlines()[0]}")
                 continue
+            if not comparison.words:
+                say(f"{name} is not counted, because it shows no words without its scripts.")
+                continue
             comparisons.append(comparison)
             if comparison.is_notable:
                 say(_describe(comparison))

@@ -75,9 +75,9 @@ def _saved_pages(archive: Message) -> Iterator[ParsedPage]:
     def read(address: str) -> str | None:
         return _text(by_address[address]) if address in by_address else None
 
-    for part in parts:
-        if part.get_content_type() == "text/html":
-            yield html_page(_text(part), LinkedFiles(_address(part), read))
+    pages = [part for part in parts if part.get_content_type() == "text/html"]
+    for page in pages:
+        yield html_page(_text(page), LinkedFiles(_address(page), read), is_frame=page is not pages[0])
 
 
 def _address(part: Message) -> str:

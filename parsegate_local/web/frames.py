@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from bs4 import BeautifulSoup
 from bs4.element import Tag
 
 from parsegate_local.caveats import Caveat, note_caveat
@@ -42,12 +41,13 @@ def expand_inner_pages(page: Tag, depth: int = 1) -> None:
         del frame["src"]
 
 
-def note_missing_frames(page: BeautifulSoup, text: str, files: LinkedFiles) -> None:
+def note_missing_frames(page: Tag, text: str, files: LinkedFiles, *, is_frame: bool = False) -> None:
     """Note a caveat that names the missing files of a workbook's sheets, or else of the visible frames."""
     tags = [tag for tag in page.descendants if isinstance(tag, Tag) and tag.name in {"link", "frame", "iframe"}]
     # Excel's frame shows only the first sheet, but the page has such a link to each.
     sheets = [str(tag.get("href", "")) for tag in tags if tag.get("id") == "shLink"]
-    frames = [str(tag.get("src", "")).strip() for tag in tags if _is_content_frame(tag, text)]
+    is_wrapper = not is_frame and len(text) <= _MAX_WRAPPER_CHARACTERS
+    frames = [str(tag.get("src", "")).strip() for tag in tags if _is_content_frame(tag, is_wrapper=is_wrapper)]
     links = dict.fromkeys(sheets or frames)
     missing = [link for link in links if not _NO_FILE.match(link) and files.text_of(link) is None]
     if not missing:
@@ -63,9 +63,9 @@ def note_missing_frames(page: BeautifulSoup, text: str, files: LinkedFiles) -> N
     )
 
 
-def _is_content_frame(tag: Tag, page_text: str) -> bool:
+def _is_content_frame(tag: Tag, *, is_wrapper: bool) -> bool:
     if tag.name != "iframe":
         return tag.name == "frame"
     if any(tag.get(side) in {"0", "1"} for side in ("width", "height")):
         return False
-    return len(page_text) <= _MAX_WRAPPER_CHARACTERS or not _WEB_ADDRESS.match(str(tag.get("src", "")).strip())
+    return is_wrapper or not _WEB_ADDRESS.match(str(tag.get("src", "")).strip())

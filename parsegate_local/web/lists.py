@@ -73,7 +73,7 @@ def number_lists(soup: BeautifulSoup) -> bool:
 def _nest_sublists(outer: Tag) -> bool:
     """Move each list that stands beside an item into that item, as it is shown. Return whether there was any."""
     children = list(outer.contents)
-    if not any(map(_is_list, children)):
+    if not any(map(_is_list, children)) or outer.find("li", recursive=False) is None:
         return False
     outer.clear()
     holder = outer

@@ -75,6 +75,8 @@ class _Scanner:
         content = self._take_content(name)
         if content is None:
             return tag
+        if self._is_xml or self._is_in_svg_or_math:
+            content = content.replace("<![CDATA[", "").replace("]]>", "")
         if name == "xmp":
             return f"<pre{tag[len('<xmp') :]}{escape(content)}</pre>"
         if name in _UNSHOWN_TAGS:

@@ -36,11 +36,12 @@ _SPACES: Final = re.compile(" {2,}")
 _UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
 
 
-def html_page(markup: str, files: LinkedFiles | None = None) -> ParsedPage:
+def html_page(markup: str, files: LinkedFiles | None = None, *, is_frame: bool = False) -> ParsedPage:
     """Return what a browser shows of a page, without running its scripts.
 
     Args:
         files: those that were saved with the page.
+        is_frame: it is shown within another page.
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
@@ -66,7 +67,7 @@ def html_page(markup: str, files: LinkedFiles | None = None) -> ParsedPage:
     _drop_unsafe_attributes(soup)
     number_lists(soup)
     text, depth, tags = _visible_text(soup)
-    note_missing_frames(soup, text, files)
+    note_missing_frames(soup, text, files, is_frame=is_frame)
     if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:
         return unstructured_page(text)
     try:

@@ -18,12 +18,13 @@ UNLAYERED: Final = (sys.maxsize,)
 """The rank of the rules outside any `@layer`, which win over those inside."""
 
 _MAX_LINKED_SHEETS: Final = 1000
-_MAX_NESTING: Final = 16
-"""Of imports, and of the parts of a layer's name."""
-_MAX_NESTED_SELECTOR_CHARACTERS: Final = 10_000
+_MAX_NESTING: Final = 8
+"""Of imports, of rules, and of the parts of a layer's name."""
+_MAX_NESTED_SELECTOR_CHARACTERS: Final = 2000
 """Each level of nested rules can multiply a selector's length."""
 _STATEMENT: Final = re.compile(rf"""((?:[^{{}};"'\\(]++|{OPAQUE}|[(\\])*+)([{{}};]|\Z)""", re.S)
-_WRAPPER: Final = re.compile(r"<!--|-->|<!\[CDATA\[|\]\]>")
+_OPAQUE: Final = re.compile(OPAQUE, re.S)
+_WRAPPER: Final = re.compile(r"<!--|-->")
 _AT_RULE: Final = re.compile(r"@([\w-]*)\s*(.*)", re.S)
 _IMPORT: Final = re.compile(r"""(?:url\(\s*+)?("[^"]*"|'[^']*'|[^\s)]*)\s*\)?\s*(.*)""", re.I | re.S)
 _PARENT: Final = re.compile(r"(?<!\\)&")
@@ -35,6 +36,7 @@ class Scope(NamedTuple):
     applies: Applies
     layer: tuple[int, ...] = UNLAYERED
     selectors: str = ""
+    depth: int = 0
 
     def only_if(self, condition: Applies) -> Scope:
         """Return the scope within one more condition."""
@@ -90,16 +92,19 @@ class Sheets:
         scopes = [outermost]
         declarations: list[str] = []
         may_import = True
+        understood = Applies.YES
         for statement in _STATEMENT.finditer(_WRAPPER.sub("", without_comments(css))):
             text, end = statement[1].strip(), statement[2]
-            scope = scopes[-1]
+            if _leaves_bracket_open(text):  # a browser skips everything up to the closing one
+                understood = Applies.MAYBE
+            scope = scopes[-1] if understood is Applies.YES else scopes[-1].only_if(understood)
             if end != "{" and text.startswith("@"):
                 self._read_at_statement(text, scope, files, may_import=may_import)
             elif end != "{":
                 declarations.append(text)
             if end == ";":
                 continue
-            if scope.selectors and scope.applies is not Applies.NO:
+            if scope.selectors and any(declarations) and scope.applies is not Applies.NO:
                 self.blocks.append((scope, ";".join(declarations)))
             if end == "{":
                 follows_stray_text = bool(declarations) and not scope.selectors
@@ -152,6 +157,13 @@ def _is_sheet(tag: Tag) -> bool:
     return "stylesheet" in relations and "alternate" not in relations and not tag.has_attr("disabled")
 
 
+def _leaves_bracket_open(text: str) -> bool:
+    if "(" not in text and "[" not in text:
+        return False
+    bare = _OPAQUE.sub("", text)
+    return bare.count("(") > bare.count(")") or bare.count("[") > bare.count("]")
+
+
 def _split_at_rule(text: str) -> tuple[str, str]:
     rule = _AT_RULE.match(text)
     return (rule[1].lower(), rule[2]) if rule else ("", "")
@@ -162,8 +174,9 @@ def _nest(selectors: str, outer: Scope) -> Scope:
     if not outer.selectors:
         return Scope(outer.applies, outer.layer, selectors)
     nested = ",".join(own if _PARENT.search(own) else f"& {own}" for own in split_selectors(selectors))
-    if nested.count("&") * len(outer.selectors) > _MAX_NESTED_SELECTOR_CHARACTERS:
+    is_too_long = nested.count("&") * len(outer.selectors) > _MAX_NESTED_SELECTOR_CHARACTERS
+    if is_too_long or outer.depth >= _MAX_NESTING:
         return outer.only_if(Applies.MAYBE)._replace(selectors="*")
     is_one_name = re.fullmatch(r"[#.](?:[\w-]|\\.)+", outer.selectors) and not re.search(r"&[\w-]", nested)
     parent = outer.selectors if is_one_name else f":is({outer.selectors})"  # a bare name can be indexed
-    return outer._replace(selectors=parent.join(_PARENT.split(nested)))
+    return outer._replace(selectors=parent.join(_PARENT.split(nested)), depth=outer.depth + 1)

@@ -223,7 +223,7 @@ def test_opendocument_omits_hidden_sections_and_sheets():
         "<p style='position:absolute;left:-9999px'>secret<p>shown",
         "<p style='color:#FFF'>secret<p style='color:white;background:navy'>shown",
         "<style>p{display:none} p.a{display:block} @media print{p.a{display:none}}</style><p>secret<p class=a>shown",
-        "<style>body{display:none} p:hover,p::after,p[{display:none} i{display:none}</style><body><p>shown<i>secret",
+        "<style>body{display:none} i{display:none} p:hover,p::after,p[{display:none}</style><body><p>shown<i>secret",
     ],
 )
 def test_html_that_no_reader_sees_is_omitted(html):

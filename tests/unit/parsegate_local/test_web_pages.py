@@ -93,6 +93,7 @@ def test_the_text_after_a_conditional_comment_stays(name):
         ("<p>a <<!-- -->b> c", "a <b> c"),
         ("<p>&#; &#; <b>Fee</b>", "&#; &#; Fee"),
         ("<p><svg><text><![CDATA[a < b]]></text></svg>", "a < b"),
+        ("<style><![CDATA[ i{color:red} p{display:none} ]]></style><p>Fee", "Fee"),
         ("<h1 hidden>Menu</h2>Fee", "Fee"),
         ("<a hidden>Menu<a>Fee", "Fee"),
         ("<table><form hidden><tr><td>Fee</table>", "Fee"),
@@ -121,6 +122,10 @@ def test_text_that_a_style_surely_hides_is_left_out(css):
     assert one_page(epub(FEES, css), "a.epub").text == "Open"
 
 
+def test_a_rule_that_is_nested_too_deeply_hides_nothing():
+    assert text_of("<style>.fee {" + "&, & {" * 2000 + "display: none</style>" + FEES) == "Open Fee"
+
+
 def test_text_stays_if_there_is_no_time_for_the_rule_that_shows_it(monkeypatch):
     monkeypatch.setattr(cascade, "MAX_MATCHES", 0)
     assert text_of("<style>.fee { display: none } #main .fee { display: block }</style>" + FEES) == "Open Fee"
@@ -144,7 +149,7 @@ def test_a_saved_page_gets_only_the_sheets_that_it_links_for_a_screen(head, is_s
     files = {
         "css/hide.css": ".fee { display: none }",
         "css/all.css": "@import 'all.css'; @import 'hide.css';",
-        "frame.html": "<link rel=stylesheet href=css/hide.css><p class=fee>secret",
+        "frame.html": "<link rel=stylesheet href=css/hide.css><p class=fee>secret</p><iframe src=cid:ad></iframe>",
     }
     document = saved_page(head + FEES, files)
     assert document.pages[0].text.split() == (["Open", "Fee"] if is_shown else ["Open"])
