@@ -110,7 +110,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
             "documents", _check_overdue_jobs, "start 'parsegate clock' and 'parsegate worker', or 'parsegate up'"
         )
         yield from _check_credits(mode.mode)
-        yield _check_receivers(settings)
+        yield from _check_receivers(settings)
         close_connection()
     running = mode_response = None
     if settings.client_url is not None or (settings.data_dir / URL_FILE).exists():
@@ -353,16 +353,17 @@ def _check_credits(mode: Mode) -> Iterator[Finding]:
         yield Finding("credits", False, "The provider account has no credits left.", fix)
 
 
-def _check_receivers(settings: Settings) -> Finding:
+def _check_receivers(settings: Settings) -> Iterator[Finding]:
     """Warn of disabled callback receivers. Only the operator's own, the alert URL, is a failure."""
     count = count_disabled(EVERYTHING)
     if not count:
-        return Finding("callbacks", True, "every receiver is enabled")
+        return
     fix = "see 'parsegate webhooks endpoints', repair the receiver, and run 'parsegate webhooks enable'"
     if _is_alert_url_disabled(settings):
-        return Finding("callbacks", False, "The receiver at PARSEGATE_BUDGET_ALERT_URL is disabled.", fix)
-    subject = "1 receiver is" if count == 1 else f"{count:,} receivers are"
-    return Finding("callbacks", True, f"{subject} disabled after failing for days", fix, is_warning=True)
+        yield Finding("callbacks", False, "The receiver at PARSEGATE_BUDGET_ALERT_URL is disabled.", fix)
+    else:
+        subject = "1 receiver is" if count == 1 else f"{count:,} receivers are"
+        yield Finding("callbacks", True, f"{subject} disabled after failing for days", fix, is_warning=True)
 
 
 def _is_alert_url_disabled(settings: Settings) -> bool:

@@ -106,7 +106,8 @@ def test_the_outage_is_reported_throughout_a_probe_and_ends_with_an_accepted_job
 def test_all_jobs_start_with_the_first_accepted_one_and_a_later_outage_is_a_new_event(world):
     submit_all(world, "ada", "bob", "eve")
     world.faults(payment_required=0)
-    probe(world)
+    wait(world)
+    world.drain()
     assert states() == [JobState.PARSING] * 3
     world.faults(payment_required=1)
     submit_all(world, "kim")
