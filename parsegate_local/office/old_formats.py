@@ -13,6 +13,7 @@ from parsegate_local.office.binary_dates import repair_xls_dates
 from parsegate_local.office.old_slides import check_old_slides
 from parsegate_local.office.old_word import check_old_word
 from parsegate_local.office.old_workbook import check_xls
+from parsegate_local.office.unread import note_stored_objects
 from parsegate_local.office.word_ruby import restore_doc_ruby
 
 _DAMAGE: Final = (OSError, ValueError, LookupError, struct.error)
@@ -45,6 +46,7 @@ def _prepare_xls(ole: olefile.OleFileIO) -> None:
     name = "Workbook" if ole.exists("Workbook") else "Book"
     stream = ole.openstream(name).read()
     with suppress(*_DAMAGE):
+        note_stored_objects(ole, "MBD")
         check_xls(stream)
     repaired = bytearray(stream)
     if repair_xls_dates(repaired):

@@ -16,7 +16,13 @@ from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.computed_fields import is_equation_field, symbol_field
 from parsegate_local.office.numerals import CODES_KNOWN_TO_ANYDOC
 from parsegate_local.office.old_word_text import Piece, pieces_between, text_pieces
-from parsegate_local.office.unread import note_equation, note_misread_signs, note_object, note_text_box
+from parsegate_local.office.unread import (
+    note_equation,
+    note_misread_signs,
+    note_object,
+    note_stored_objects,
+    note_text_box,
+)
 from parsegate_local.writing.symbol_fonts import inserted_sign, is_decoration, is_misread, is_symbol_font
 
 LOST_FORMATTING_WARNING: Final = (
@@ -39,8 +45,10 @@ _FIELD_CODE: Final = re.compile("\x13([^\x13-\x15]*)(\x14[^\x15])?")
 """With the start of its result, if it has one."""
 _WORD_CHARACTER: Final = re.compile(r"\w")
 _FONT_NAME_OFFSET: Final = 40
-_FONT_PROPERTY: Final = b"\x4f\x4a"
+_FONT_PROPERTY: Final = re.compile(rb"\x4f\x4a(.[\0-\x03])", re.S)
 """``sprmCRgFtc0``"""
+_STYLE_PROPERTY: Final = re.compile(rb"\x30\x4a(.[\0-\x0f])", re.S)
+"""``sprmCIstd``"""
 _SYMBOL_PROPERTY: Final = re.compile(rb"\x09\x6a(.[\0-\x03]..)", re.S)
 """``sprmCSymbol``: the font and code of an inserted symbol. The text has a bracket in its place."""
 
@@ -61,8 +69,8 @@ def check_old_word(ole: olefile.OleFileIO, stream: bytes) -> None:
     boxed_text = "".join(piece.text(stream) for piece in stories["text boxes"])
     if _WORD_CHARACTER.search(_FIELD_CODE.sub(r"\2", boxed_text)):  # a floating object is a field in a text box
         note_text_box("DOCX")
-    _check_fields("".join(piece.text(stream) for piece in read_pieces) + boxed_text)
-    _check_fonts(stream, pages, sorted(read_pieces), dict(enumerate(_font_names(stream, table))))
+    _check_fields(ole, "".join(piece.text(stream) for piece in read_pieces) + boxed_text)
+    _check_fonts(stream, pages, sorted(read_pieces), _Fonts(stream, table))
 
 
 def _stories(stream: bytes, table: bytes) -> dict[str, list[Piece]]:
@@ -72,17 +80,21 @@ def _stories(stream: bytes, table: bytes) -> dict[str, list[Piece]]:
     return {name: list(pieces_between(pieces, *span)) for name, span in zip(_STORIES, spans, strict=True)}
 
 
-def _check_fields(text: str) -> None:
+def _check_fields(ole: olefile.OleFileIO, text: str) -> None:
+    has_unnamed_object = False
     for code, result in _FIELD_CODE.findall(text):
         name, _, arguments = code.strip().partition(" ")
         if name == "EMBED":
             note_object(arguments.lstrip(' "'))
+            has_unnamed_object |= not arguments
         elif result:
             continue
         elif is_equation_field(code):
             note_equation()
         elif inserted := symbol_field(code):
             _check_inserted_sign(*inserted)
+    if has_unnamed_object:  # as LibreOffice writes them
+        note_stored_objects(ole, "ObjectPool")
 
 
 def _check_inserted_sign(font: str, code: int) -> None:
@@ -90,24 +102,45 @@ def _check_inserted_sign(font: str, code: int) -> None:
         note_misread_signs(font, "DOCX")
 
 
-def _check_fonts(stream: bytes, pages: list[bytes], pieces: list[Piece], fonts: dict[int, str]) -> None:
+class _Fonts:
+    """The symbol fonts, and the styles that name one. Their indexes are two bytes, as in the properties of a run."""
+
+    def __init__(self, stream: bytes, table: bytes) -> None:
+        self.names = dict(enumerate(_font_names(stream, table)))
+        self._fonts = {struct.pack("<H", index): name for index, name in self.names.items() if is_symbol_font(name)}
+        self._styles: dict[bytes, str] = {}
+        for index, style in enumerate(_styles(stream, table)):
+            font = _FONT_PROPERTY.search(style)
+            if font and font[1] in self._fonts:
+                self._styles[struct.pack("<H", index)] = self._fonts[font[1]]
+
+    def are_used_on(self, page: bytes) -> bool:
+        """Whether any run on a format page may have a symbol font."""
+        if self._fonts.keys() & _FONT_PROPERTY.findall(page):
+            return True
+        return bool(self._styles.keys() & _STYLE_PROPERTY.findall(page))
+
+    def of_run(self, properties: bytes) -> str:
+        """Return a run's symbol font, or an empty string."""
+        if font := _FONT_PROPERTY.search(properties):
+            return self._fonts.get(font[1], "")
+        style = _STYLE_PROPERTY.search(properties)
+        return self._styles.get(style[1], "") if style else ""
+
+
+def _check_fonts(stream: bytes, pages: list[bytes], pieces: list[Piece], fonts: _Fonts) -> None:
     """Look for text in a symbol font. The bullets of lists have their formats elsewhere."""
-    settings = {
-        _FONT_PROPERTY + struct.pack("<H", index): font for index, font in fonts.items() if is_symbol_font(font)
-    }
-    relevant = re.compile(b"|".join([_SYMBOL_PROPERTY.pattern, *map(re.escape, settings)]), re.S)
-    for page in filter(relevant.search, pages):
+    for page in pages:
+        if not fonts.are_used_on(page) and not _SYMBOL_PROPERTY.search(page):
+            continue
         for start, end, properties in _runs(page):
-            setting = relevant.search(properties)
-            if setting is None:
-                continue
-            text = _text_at(stream, pieces, start, end)
             inserted = _SYMBOL_PROPERTY.search(properties)
-            if inserted and "(" in text:
+            font = fonts.of_run(properties)
+            if inserted and "(" in _text_at(stream, pieces, start, end):
                 index, code = struct.unpack("<HH", inserted[1])
-                _check_inserted_sign(fonts.get(index, ""), code)
-            elif is_misread(settings.get(setting[0], ""), text):
-                note_misread_signs(settings[setting[0]], "DOCX")
+                _check_inserted_sign(fonts.names.get(index, ""), code)
+            elif font and is_misread(font, _text_at(stream, pieces, start, end)):
+                note_misread_signs(font, "DOCX")
 
 
 def _text_at(stream: bytes, pieces: list[Piece], start: int, end: int) -> str:
@@ -127,6 +160,19 @@ def _font_names(stream: bytes, table: bytes) -> Iterator[str]:
         end = position + 1 + table[position]
         yield table[position + _FONT_NAME_OFFSET : end].decode("utf-16-le", errors="replace").partition("\0")[0]
         position = end
+
+
+def _styles(stream: bytes, table: bytes) -> Iterator[bytes]:
+    """Yield the definition of each style (``STSH``)."""
+    offset, size = struct.unpack_from("<II", stream, 0xA2)
+    if not size:
+        return
+    header_length, count = struct.unpack_from("<HH", table, offset)
+    end = offset + 2 + header_length
+    for _ in range(count):
+        start = end + 2
+        end = start + int.from_bytes(table[end:start], "little")
+        yield table[start:end]
 
 
 def _list_numerals(stream: bytes, table: bytes) -> Iterator[int]:

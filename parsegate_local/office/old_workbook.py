@@ -15,7 +15,7 @@ import xlrd
 from parsegate_local.office.binary_dates import xls_records, xlsb_records
 from parsegate_local.office.package import Package
 from parsegate_local.office.sheet_text_boxes import text_boxes
-from parsegate_local.office.unread import note_binary_object, note_filtered_rows, note_misread_signs, note_text_box
+from parsegate_local.office.unread import note_filtered_rows, note_misread_signs, note_text_box
 from parsegate_local.writing.symbol_fonts import is_misread, is_symbol_font
 
 _BEGIN: Final = 0x0809
@@ -23,17 +23,20 @@ _END: Final = 0x000A
 _FONT: Final = 0x0031
 _SHEET: Final = 0x0085
 _ROW: Final = 0x0208
+_DRAWING: Final = 0x00EC
+_CONTINUE: Final = 0x003C
 _OBJECT: Final = 0x005D
 _OBJECT_TEXT: Final = 0x01B6
 _FILTERS: Final = frozenset({0x009B, 0x009D})
 _VALUES: Final = frozenset({0x0006, 0x00BD, 0x00D6, 0x00FD, 0x0203, 0x0204, 0x0205, 0x027E})
 _HIDDEN_ROW: Final = 0x20
-_PICTURE: Final = 8
 _SHAPES: Final = frozenset({2, 3, 6, 9, 30})
 """The types of objects that are neither comments nor controls, and may have text."""
 _FILTER_HEADERS: Final = (b"\x9b\0\0\0", b"\x9d\0\x02\0")
-_OBJECT_HEADER: Final = re.compile(rb"\x5d\0..\x15\0\x12\0[\x02\x03\x06\x08\x09\x1e]", re.S)
+_OBJECT_HEADER: Final = re.compile(rb"\x5d\0..\x15\0\x12\0[\x02\x03\x06\x09\x1e]", re.S)
 """Most sheets have none of these headers, and need not be walked through."""
+_ANCHOR: Final = re.compile(rb"\x10\xf0\x12\0\0\0..(.{4})(.{4})(.{4})(.{4})", re.S)
+"""The four edges of a drawing. Two are the same once its rows or columns are deleted."""
 
 _XLSB_ROW: Final = 0
 _XLSB_VALUES: Final = range(2, 12)
@@ -44,7 +47,7 @@ _XLSB_HIDDEN_ROW: Final = 0x10
 
 
 def check_xls(stream: bytes) -> None:
-    """Note a caveat for the filtered rows, text boxes, objects and symbol fonts of the visible sheets."""
+    """Note a caveat for the filtered rows, text boxes and symbol fonts of the visible sheets."""
     is_shown: dict[int, bool] = {}
     has_symbol_font = False
     for kind, start, end in xls_records(stream):
@@ -67,7 +70,7 @@ def _check_sheet(sheet: bytes) -> None:
     if any(header in sheet for header in _FILTER_HEADERS):
         _check_filter(sheet)
     if _OBJECT_HEADER.search(sheet):
-        _check_objects(sheet)
+        _check_text_boxes(sheet)
 
 
 def _check_filter(sheet: bytes) -> None:
@@ -87,16 +90,18 @@ def _check_filter(sheet: bytes) -> None:
         note_filtered_rows()
 
 
-def _check_objects(sheet: bytes) -> None:
+def _check_text_boxes(sheet: bytes) -> None:
     object_type = 0
+    has_area = True
     for kind, record in _own_records(sheet):
-        if kind == _OBJECT:
+        if kind in {_DRAWING, _CONTINUE}:
+            for left, top, right, bottom in _ANCHOR.findall(record):
+                has_area = left != right and top != bottom
+        elif kind == _OBJECT:
             object_type = record[4]
-            if object_type == _PICTURE:
-                note_binary_object(record)
         elif kind == _OBJECT_TEXT and object_type in _SHAPES:
             (text_length,) = struct.unpack_from("<H", record, 10)
-            if text_length:
+            if text_length and has_area:
                 note_text_box("XLSX")
 
 

@@ -28,8 +28,19 @@ def _shown_paragraphs(parent: Element) -> Iterator[Element]:
         name = local_name(element)
         if name == "p":
             yield element
-        elif name != "Fallback" and not is_hidden(element):  # a fallback is a notice for older versions of Excel
+        elif name == "Fallback":  # a notice for older versions of Excel
+            continue
+        elif not is_hidden(element) and not _is_collapsed(element):
             yield from _shown_paragraphs(element)
+
+
+def _is_collapsed(anchor: Element) -> bool:
+    """Whether a drawing has no width or no height. Excel leaves it so when its rows or columns are deleted."""
+    start, end = child(anchor, "from"), child(anchor, "to")
+    if start is None or end is None:
+        return False
+    same = {local_name(first) for first, last in zip(start, end, strict=False) if first.text == last.text}
+    return same >= {"col", "colOff"} or same >= {"row", "rowOff"}
 
 
 def _text(paragraph: Element) -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+import olefile
+
 from parsegate_local.caveats import Caveat, note_caveat
 
 _ADVICE: Final = "Convert the file to PDF, or send it to the provider."
@@ -44,6 +46,13 @@ def note_binary_object(description: bytes) -> None:
     """Note an embedded object by a record or stream that names its program."""
     for program in _PROGRAM_NAME.findall(description):
         note_object(program.decode("latin-1"))
+
+
+def note_stored_objects(ole: olefile.OleFileIO, storage_prefix: str) -> None:
+    """Note the embedded objects in those storages of a compound file whose names have this prefix."""
+    for path in ole.listdir():
+        if path[0].startswith(storage_prefix) and path[-1] == "\x01CompObj":
+            note_binary_object(ole.openstream(path).read())
 
 
 def note_text_box(better_format: str) -> None:

@@ -33,6 +33,8 @@ from parsegate_local.office.slide_layout import (
     placeholder_of,
 )
 from parsegate_local.office.slides import read_slides, visible_slides
+from parsegate_local.writing.clean_text import clean
+from parsegate_local.writing.symbol_fonts import private_characters
 
 _PRESENTATION_LINKS: Final = names(
     "slide slideMaster notesMaster handoutMaster theme presProps viewProps tableStyles printerSettings customXml tags "
@@ -156,8 +158,7 @@ def _check_elements(element: Element) -> None:
     if name == "tr":
         _check_row(element)
     elif name == "r":
-        font = child(element, "rPr", "latin")
-        check_font("" if font is None else font.get("typeface", ""), "".join(element.itertext()))
+        _check_run(element)
     elif name in {"pPr", "lstStyle"}:
         formats = {number.get("type") for number in descendants(element, "buAutoNum")}
         if formats - _NUMBER_FORMATS:
@@ -165,6 +166,14 @@ def _check_elements(element: Element) -> None:
     if name not in _ELEMENTS.formatting:
         for inner in element:
             _check_elements(inner)
+
+
+def _check_run(run: Element) -> None:
+    text = "".join(run.itertext())
+    if (font := child(run, "rPr", "latin")) is not None:
+        check_font(font.get("typeface", ""), text)
+    if (sign_font := child(run, "rPr", "sym")) is not None:
+        check_font(sign_font.get("typeface", ""), private_characters(clean(text)))
 
 
 def _check_row(row: Element) -> None:

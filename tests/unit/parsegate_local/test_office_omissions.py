@@ -2,6 +2,7 @@
 
 import io
 import struct
+import zlib
 
 import pptx
 import pytest
@@ -131,6 +132,7 @@ def deck(*paragraphs, place="body"):
 def test_pptx_has_the_signs_that_powerpoint_shows(kind, text, place):
     content = deck(f'<r><rPr><{kind} typeface="Symbol"/></rPr><t>\uf0a3m</t></r>', place=place)
     assert read(content, "a.pptx") == (text, [])
+    assert classify_file(io.BytesIO(content), "a.pptx").file_reason == "garbled"
 
 
 @pytest.mark.parametrize("place", ["body", "notes", "cell"])
@@ -158,11 +160,20 @@ def test_xlsx_has_its_signs_and_text_boxes():
         sheet, greek = book.add_worksheet("S"), book.add_format({"font_name": "Symbol"})
         sheet.write_row(0, 0, ["D", -5], greek)
         sheet.write_rich_string(0, 2, "50 ", greek, "m", "m")
+        sheet.insert_textbox(5, 0, "Its rows were deleted.", {"height": 0.00001})
         book.add_worksheet("T").insert_textbox(0, 0, "Prices are net.")
     parsed = parse(output.getvalue(), "a.xlsx")
     assert [page.text for page in parsed.pages] == ["S\nΔ\t-5\t50 μm", "T\nPrices are net."]
     assert parsed.pages[1].markdown == "## T\n\nPrices are net."
     assert not parsed.warnings
+
+
+def test_an_xml_spreadsheet_has_its_signs():
+    content = (
+        '<?xml version="1.0"?><Workbook xmlns="urn:schemas-microsoft-com:office:spreadsheet"><Worksheet><Table><Row>'
+        '<Cell><Data Type="String">50 <Font Face="Symbol">m</Font>m</Data></Cell></Row></Table></Worksheet></Workbook>'
+    )
+    assert read(content, "a.xls") == ("50 μm", [])
 
 
 ODF_STYLES = (
@@ -219,33 +230,36 @@ def doc(text, formatting=b"", boxed=""):
     stream = bytearray(1024) + (body + boxed).encode("utf-16-le")
     names = (f"{name}\0".encode("utf-16-le") for name in ("Arial", "Symbol"))
     fonts = struct.pack("<I", 2) + b"".join(struct.pack("B39x", 39 + len(name)) + name for name in names)
+    styles = struct.pack("<4H4s", 2, 2, 0, 4, b"\x4f\x4a\1\0")  # the second has Symbol
     end = 1024 + 2 * len(body)
     struct.pack_into("<HH", stream, 0, 0xA5EC, 0xC1)
     struct.pack_into("<I20xI", stream, 0x4C, len(body), len(boxed))
     struct.pack_into("<II", stream, 0xFA, 21, 12)  # the list of format pages
     struct.pack_into("<II", stream, 0x112, 33, len(fonts))
+    struct.pack_into("<II", stream, 0xA2, 33 + len(fonts), len(styles))
     struct.pack_into("<II", stream, 0x1A2, 0, 21)  # the piece table
     struct.pack_into("<IIB", stream, 512, 1028, end, 250)
     struct.pack_into("11pB", stream, 1012, formatting, 1)
     table = struct.pack("<BI2IHIH3I", 2, 16, 0, len(body + boxed), 0, 1024, 0, 1028, end, 1)
-    return ole({"0Table": table + fonts, "WordDocument": bytes(stream)})
+    return ole({"0Table": table + fonts + styles, "WordDocument": bytes(stream)})
 
 
-def ppt(text, *, font=0, sign_font=0, program="PBrush"):
+def ppt(text, *, font=0, sign_font=0, program="PBrush", stored=b""):
     """PowerPoint 97 with the fonts Arial and Symbol. The text has a bullet in Symbol."""
 
     def record(kind, data, options=0):
         return struct.pack("<HHI", options, kind, len(data)) + data
 
     fonts = b"".join(record(0x0FB7, name.encode("utf-16-le").ljust(68, b"\0")) for name in ("Arial", "Symbol"))
-    document = record(0x03E8, fonts + record(0x0FBA, program.encode("utf-16-le"), 0x20), 15)
+    document = record(0x03E8, fonts + record(0x0FC3, bytes(24)) + record(0x0FBA, program.encode("utf-16-le"), 0x20), 15)
+    document += record(0x1011, bytes(4) + zlib.compress(stored), 0x10)
     paragraphs = struct.pack("<IHI3H", len(text) + 1, 0, 0x91, 1, 0xAE, 1)
     characters = struct.pack("<II2H", len(text) + 1, 0x81_0000, font, sign_font)
     atoms = record(0x0F9F, b"\1\0\0\0") + record(0x0FA0, text.encode("utf-16-le"))
     return ole({"PowerPoint Document": document + record(0x03EE, atoms + record(0x0FA1, paragraphs + characters), 15)})
 
 
-def xls(*, font=0, has_filter=False, hidden_row=9, object_type=None):
+def xls(*, font=0, has_filter=False, hidden_row=9, object_type=None, height=1):
     """Excel 97 with the fonts Arial and Symbol, and a letter in each of two rows."""
 
     def record(kind, layout="", *values):
@@ -262,6 +276,7 @@ def xls(*, font=0, has_filter=False, hidden_row=9, object_type=None):
     sheet += record(0x0208, "H10xI", hidden_row, 0x20)
     sheet += b"".join(record(0x0204, "H4xHx1s", row, 1, b"m") for row in range(2))
     if object_type:
+        sheet += record(0xEC, "2xHI2x4I", 0xF010, 18, 0, 0, 1, height)
         sheet += record(0x5D, "3H20x", 0x15, 0x12, object_type) + record(0x01B6, "10xH6x", 1)
     return ole({"Workbook": book + sheet + record(0x0A)})
 
@@ -282,6 +297,7 @@ def xlsb(*, has_filter):
 
 LOSSES = {
     "letter in Symbol.doc": (doc("m", b"\x4f\x4a\1\0"), Caveat.SYMBOL_FONT),
+    "character style.doc": (doc("m", b"\x30\x4a\1\0"), Caveat.SYMBOL_FONT),
     "inserted symbol.doc": (doc("(", b"\x09\x6a\1\0\xa3\xf0"), Caveat.SYMBOL_FONT),
     "symbol field.doc": (doc('\x13SYMBOL 163 \\f "Symbol"\x15'), Caveat.SYMBOL_FONT),
     "text box.doc": (doc("b", boxed="c\r\r"), Caveat.UNREAD_TEXT_BOX),
@@ -290,6 +306,7 @@ LOSSES = {
     "letter in Symbol.ppt": (ppt("m", font=1), Caveat.SYMBOL_FONT),
     "inserted symbol.ppt": (ppt("a \uf0a3", sign_font=1), Caveat.SYMBOL_FONT),
     "equation.ppt": (ppt("a", program="Equation.3"), Caveat.UNREAD_EQUATION),
+    "unnamed equation.ppt": (ppt("a", program="", stored=b"\x0b\0\0\0Equation.3\0"), Caveat.UNREAD_EQUATION),
     "worksheet.ppt": (ppt("a", program="Excel.Sheet.8"), Caveat.UNREAD_OBJECT),
     "letter in Symbol.xls": (xls(font=1), Caveat.SYMBOL_FONT),
     "text box.xls": (xls(object_type=6), Caveat.UNREAD_TEXT_BOX),
@@ -299,12 +316,14 @@ LOSSES = {
 ORDINARY = {
     "unused font.doc": doc("m", b"\x4f\x4a\0\0"),
     "digits and a typed bullet in Symbol.doc": doc("\uf0b7 -1.5", b"\x4f\x4a\1\0"),
+    "style with another font over it.doc": doc("m", b"\x30\x4a\1\0\x4f\x4a\0\0"),
     "empty text box.doc": doc("b", boxed="\r\r"),
     "floating picture.doc": doc("b", boxed="\x13 EMBED PBrush \x14\x01\x15\r\r"),
     "bullet and clip art.ppt": ppt("m"),
     "words after a sign.ppt": ppt("m", sign_font=1),
     "filter that hides no value.xls": xls(has_filter=True),
     "row hidden by hand.xls": xls(hidden_row=1),
+    "collapsed text box.xls": xls(object_type=6, height=0),
     "comment.xls": xls(object_type=25),
     "row hidden by hand.xlsb": xlsb(has_filter=False),
 }
