@@ -5,6 +5,7 @@ The jobs are copies of one that `parsegate parse` has finished, with all of its 
 
 from __future__ import annotations
 
+import os
 import shutil
 import sqlite3
 import time
@@ -30,6 +31,8 @@ MAX_SECONDS: Final = 300
 MAX_MEMORY_MB: Final = 300
 MAX_RATIO: Final = 12
 SAMPLE_S: Final = 0.2
+_CHILD_TICKS: Final = slice(13, 15)
+"""`cutime` and `cstime`, among the fields after the name in proc_pid_stat(5)."""
 _OWNERS: Final = {"document_id", "job_id", "attempt_id"}
 """A table with one of these columns has rows for each job."""
 _KEYS: Final = _OWNERS | {"delivery_id", "provider_job_id", "correlation_id", "request_key", "work_key", "raw_sha256"}
@@ -91,6 +94,16 @@ def _copied_key(key: str | None, number: int) -> str | None:
     return sha256(f"{key}:{number}".encode()).hexdigest()[: len(key)]
 
 
+def ended_cpu_s(postgres: Postgres) -> float:
+    """The CPU time of the commands and of PostgreSQL's sessions that have ended. Other load hardly changes it."""
+    server_id = (postgres.data / "postmaster.pid").read_text().split()[0]
+    ticks = 0
+    for process in ("self", server_id):
+        fields = Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()
+        ticks += sum(map(int, fields[_CHILD_TICKS]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
 def measure(postgres: Postgres, original: Path, jobs: int) -> Mapping[str, float]:
     """Import a copy of a data folder into an empty database."""
     with psycopg.connect(postgres.url, autocommit=True) as server:
@@ -101,6 +114,7 @@ def measure(postgres: Postgres, original: Path, jobs: int) -> Mapping[str, float
     data_dir = shutil.copytree(original, original.with_name("moving"))
     environment = {"PARSEGATE_DATABASE_URL": url, "PARSEGATE_DATA_DIR": str(data_dir)}
     memory_mb = 0.0
+    cpu_before_s = ended_cpu_s(postgres)
     begun = time.perf_counter()
     with Program("db", "import", str(data_dir), "--yes", folder=original.parent, environment=environment) as program:
         while program.process.poll() is None:
@@ -112,8 +126,9 @@ def measure(postgres: Postgres, original: Path, jobs: int) -> Mapping[str, float
     with psycopg.connect(url) as target:
         assert target.execute("SELECT count(*) FROM job WHERE cost > 0").fetchall() == [(jobs,)]
     shutil.rmtree(data_dir)
+    cpu_s = ended_cpu_s(postgres) - cpu_before_s
     file_mb = (original / "parsegate.db").stat().st_size / 1e6
-    return {"rows": rows, "file_mb": file_mb, "seconds": seconds, "memory_mb": memory_mb}
+    return {"rows": rows, "file_mb": file_mb, "seconds": seconds, "cpu_s": cpu_s, "memory_mb": memory_mb}
 
 
 def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -> Table:
@@ -133,11 +148,11 @@ def run(folder: Path, rounds: int, seconds: float, say: Callable[[str], None]) -
     rows = []
     for name, figures in found.items():
         sizes = [f"{figures[figure][0]:,.0f}" for figure in ("rows", "file_mb")]
-        costs = [Spread.of(figures[figure]).shown() for figure in ("seconds", "memory_mb")]
+        costs = [Spread.of(figures[figure]).shown() for figure in ("seconds", "cpu_s", "memory_mb")]
         rows.append((name, *sizes, *costs, f"{ratio(found, name, small, 'seconds'):.1f}"))
     return Table(
         name="import",
-        columns=("jobs", "rows", "SQLite file, MB", "seconds", "peak memory, MB", "ratio of times"),
+        columns=("jobs", "rows", "SQLite file, MB", "seconds", "CPU seconds", "peak memory, MB", "ratio of times"),
         rows=rows,
         data=found,
         targets=[

@@ -3,10 +3,12 @@
 import signal
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from domain.errors import ParsegateError
 from models import migrations
 from models.db.database import database
 from models.importing.errors import CannotImport
@@ -112,3 +114,21 @@ def test_a_copy_that_differs_is_not_committed(move, monkeypatch, damage):
     with pytest.raises(CannotImport, match="differs"):
         move.run()
     assert payers(move) == ["source"]
+
+
+@pytest.mark.parametrize("cause", ["Ctrl-C", "lost connection"])
+def test_an_interruption_while_copying_rows_leaves_both_databases_usable(move, monkeypatch, cause):
+    copy = RowCopy.copy
+
+    def interrupt(_count):
+        if cause == "Ctrl-C":
+            raise KeyboardInterrupt
+        query = "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_progress_copy WHERE datname = current_database()"
+        move.in_target(query)
+
+    monkeypatch.setattr(RowCopy, "copy", lambda self, _advance: copy(self, interrupt))
+
+    with suppress(ParsegateError):
+        assert move.command("db", "import", str(move.old), "--yes").exit_code == 1
+    assert payers(move) == ["source"]
+    assert may_start(move.url)
