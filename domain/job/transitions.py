@@ -153,8 +153,7 @@ def _deferred(event: events.Deferred, change: Change) -> None:
     if change.state is not JobState.DEFERRED:
         code = REFUSED_PROBE if event.was_probe else None
         change.move_job(JobState.DEFERRED, "admission", event.message, event.until, code)
-        if not event.was_probe:
-            change.publishes = EventType.DEFERRED
+        change.publishes = EventType.DEFERRED
         if event.estimate is not None:
             change.job["estimate"] = event.estimate
 
