@@ -289,6 +289,8 @@ def _first_text(item: ListItem) -> str:
 
 
 def _on_each_page(text: str, decorate: Callable[[str], str]) -> str:
+    if text and PAGE_BREAK not in text:  # nearly every text, and this is faster
+        return decorate(text)
     return PAGE_BREAK.join(decorate(piece) if piece else "" for piece in text.split(PAGE_BREAK))
 
 

@@ -93,7 +93,7 @@ def _check_filter(sheet: bytes) -> None:
 def _check_text_boxes(sheet: bytes) -> None:
     object_type = 0
     has_area = True
-    for kind, record in _own_records(sheet):
+    for (kind, record), (_, following) in pairwise(_own_records(sheet)):
         if kind in {_DRAWING, _CONTINUE}:
             for left, top, right, bottom in _ANCHOR.findall(record):
                 has_area = left != right and top != bottom
@@ -101,7 +101,8 @@ def _check_text_boxes(sheet: bytes) -> None:
             object_type = record[4]
         elif kind == _OBJECT_TEXT and object_type in _SHAPES:
             (text_length,) = struct.unpack_from("<H", record, 10)
-            if text_length and has_area:
+            is_blank = text_length == 0 or not following[1:].strip(b" \t\r\n\0")
+            if has_area and not is_blank:
                 note_text_box("XLSX")
 
 

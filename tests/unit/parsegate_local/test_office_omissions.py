@@ -259,7 +259,7 @@ def ppt(text, *, font=0, sign_font=0, program="PBrush", stored=b""):
     return ole({"PowerPoint Document": document + record(0x03EE, atoms + record(0x0FA1, paragraphs + characters), 15)})
 
 
-def xls(*, font=0, has_filter=False, hidden_row=9, object_type=None, height=1):
+def xls(*, font=0, has_filter=False, hidden_row=9, object_type=None, height=1, boxed=b"b"):
     """Excel 97 with the fonts Arial and Symbol, and a letter in each of two rows."""
 
     def record(kind, layout="", *values):
@@ -277,7 +277,9 @@ def xls(*, font=0, has_filter=False, hidden_row=9, object_type=None, height=1):
     sheet += b"".join(record(0x0204, "H4xHx1s", row, 1, b"m") for row in range(2))
     if object_type:
         sheet += record(0xEC, "2xHI2x4I", 0xF010, 18, 0, 0, 1, height)
-        sheet += record(0x5D, "3H20x", 0x15, 0x12, object_type) + record(0x01B6, "10xH6x", 1)
+        sheet += (
+            record(0x5D, "3H20x", 0x15, 0x12, object_type) + record(0x01B6, "10xH6x", 1) + record(0x3C, "x1s", boxed)
+        )
     return ole({"Workbook": book + sheet + record(0x0A)})
 
 
@@ -324,6 +326,7 @@ ORDINARY = {
     "filter that hides no value.xls": xls(has_filter=True),
     "row hidden by hand.xls": xls(hidden_row=1),
     "collapsed text box.xls": xls(object_type=6, height=0),
+    "blank text box.xls": xls(object_type=6, boxed=b" "),
     "comment.xls": xls(object_type=25),
     "row hidden by hand.xlsb": xlsb(has_filter=False),
 }
