@@ -257,7 +257,7 @@ def migrate_schema(new_installation: bool) -> None:
 
 
 @db.command("import")
-@click.argument("data_dir", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.argument("data_dir", type=click.Path(file_okay=False, path_type=Path))
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 def import_data(data_dir: Path, yes: bool) -> None:
     """Move a stopped SQLite installation to PostgreSQL.
