@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import io
-import struct
 from contextlib import suppress
-from typing import Final
 
 import olefile
 
@@ -16,13 +14,14 @@ from parsegate_local.office.old_workbook import check_xls
 from parsegate_local.office.unread import note_stored_objects
 from parsegate_local.office.word_ruby import restore_doc_ruby
 
-_DAMAGE: Final = (OSError, ValueError, LookupError, struct.error)
-
 
 def prepare_old_format(data: bytes, format_name: str) -> bytes:
-    """Return the file with its repairs. Damage and encryption are left to anydoc, which reports or tolerates them."""
+    """Return the file with its repairs.
+
+    No error here fails the file. Damage raises errors of many kinds in olefile and xlrd, and anydoc may tolerate it.
+    """
     content = io.BytesIO(data)
-    with suppress(*_DAMAGE), olefile.OleFileIO(content) as ole:
+    with suppress(Exception), olefile.OleFileIO(content) as ole:
         if format_name == "doc":
             _prepare_doc(ole)
         elif format_name == "ppt":
@@ -35,7 +34,7 @@ def prepare_old_format(data: bytes, format_name: str) -> bytes:
 
 def _prepare_doc(ole: olefile.OleFileIO) -> None:
     stream = ole.openstream("WordDocument").read()
-    with suppress(*_DAMAGE):
+    with suppress(Exception):
         check_old_word(ole, stream)
     repaired = restore_doc_ruby(stream)
     if repaired != stream:
@@ -45,8 +44,9 @@ def _prepare_doc(ole: olefile.OleFileIO) -> None:
 def _prepare_xls(ole: olefile.OleFileIO) -> None:
     name = "Workbook" if ole.exists("Workbook") else "Book"
     stream = ole.openstream(name).read()
-    with suppress(*_DAMAGE):
+    with suppress(Exception):
         note_stored_objects(ole, "MBD")
+    with suppress(Exception):
         check_xls(stream)
     repaired = bytearray(stream)
     if repair_xls_dates(repaired):

@@ -119,11 +119,10 @@ def _own_records(sheet: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _check_fonts(stream: bytes) -> None:
-    with suppress(Exception):  # xlrd raises errors of many kinds for files that anydoc can read
-        for font, text in _text_runs(stream):
-            if is_misread(font, text):
-                note_misread_signs(font, "XLSX")
-                return
+    for font, text in _text_runs(stream):
+        if is_misread(font, text):
+            note_misread_signs(font, "XLSX")
+            return
 
 
 def _text_runs(stream: bytes) -> Iterator[tuple[str, str]]:
@@ -144,7 +143,7 @@ def _text_runs(stream: bytes) -> Iterator[tuple[str, str]]:
 
 def check_xlsb(package: Package, main: str) -> None:
     """Note a caveat for the filtered rows and text boxes of the visible sheets."""
-    with suppress(ValueError, LookupError, struct.error):  # anydoc reports the damage
+    with suppress(Exception):  # anydoc reports or tolerates the damage
         for sheet in set(_visible_xlsb_sheets(package, main)):
             has_filter = any(_has_filter(package.parts[name]) for name in (sheet, *package.related(sheet, "table")))
             if has_filter and _has_hidden_values(package.parts[sheet]):

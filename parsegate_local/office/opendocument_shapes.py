@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-import io
 import posixpath
-import struct
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Final
 from xml.etree.ElementTree import Element
-
-import olefile
 
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name, sibling
 from parsegate_local.office.unread import note_binary_object, note_embedded_document, note_equation, note_text_box
@@ -65,9 +60,8 @@ def note_objects(package: Package, root: Element) -> None:
         content = _object_content(package, element)
         if b":spreadsheet>" in content or b"</office:text>" in content:
             note_embedded_document()
-        elif data := package.parts.get(path):
-            with suppress(OSError, ValueError, LookupError, struct.error), olefile.OleFileIO(io.BytesIO(data)) as ole:
-                note_binary_object(ole.openstream("\x01CompObj").read())
+        else:
+            note_binary_object(package.parts.get(path, b""))
 
 
 def _object_path(element: Element) -> str:

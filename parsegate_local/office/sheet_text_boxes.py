@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing_text import decode_runs, is_hidden, mark_scripts
 from parsegate_local.office.package import Package, child, descendants, local_name
 from parsegate_local.office.unread import note_equation
@@ -20,6 +21,8 @@ def text_boxes(package: Package, sheet: str) -> list[str]:
             continue
         if (drawing := package.read_optional(name)) is not None:
             texts += [_text(paragraph) for paragraph in _shown_paragraphs(drawing)]
+        else:
+            note_caveat(Caveat.UNREAD_TEXT_BOX, "Some text boxes were left out, because they are damaged.")
     return list(filter(None, texts))
 
 

@@ -8,9 +8,8 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from parsegate_local.office.markdown import NO_TEXT
-from parsegate_local.office.package import Package, attribute, child, local_name, sibling
+from parsegate_local.office.package import Package, attribute, child, descendants, local_name, sibling
 from parsegate_local.office.unread import note_missing_sign
-from parsegate_local.office.word_numbers import read_styles
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_mixed, inserted_sign, is_symbol_font
 
@@ -52,8 +51,13 @@ class RunFormatter:
     """Formats the parts of one document."""
 
     def __init__(self, package: Package, main: str) -> None:
-        self._styles = read_styles(package, main)
+        stylesheet = next(map(package.read_optional, package.related(main, "styles")), None)
+        styles = [] if stylesheet is None else descendants(stylesheet, "style")
+        self._styles = {attribute(style, "styleId"): style for style in styles}
         self._resolved: dict[tuple[str, str], _Properties] = {}
+        self._default_fonts = _only_fonts(_children(child(stylesheet, "docDefaults", "rPrDefault", "rPr")))
+        default_style = attribute(next(filter(_is_default_paragraph_style, styles), None), "styleId")
+        self._unstyled_fonts = self._default_fonts | _only_fonts(self._style(default_style, "rPr"))
         # White text may be in front of a shape or a coloured page.
         parts = (package.parts[name] for name in (main, *package.related(main, "header", "footer")))
         self._paper = "" if any(map(_BACKDROP.search, parts)) else "FFFFFF"
@@ -61,6 +65,8 @@ class RunFormatter:
     def may_change(self, part: bytes) -> bool:
         """Whether a part is worth parsing. Most have no such formatting."""
         if _FORMATTING.search(part) or _names_symbol_font(part):
+            return True
+        if any(map(is_symbol_font, _font_names(self._default_fonts) + _font_names(self._unstyled_fonts))):
             return True
         return any(self._style_matters(name.decode(errors="replace")) for name in set(_STYLE_REFERENCE.findall(part)))
 
@@ -118,12 +124,17 @@ class RunFormatter:
                 continue
             if name == "p":
                 own = _children(child(element, "pPr"))
-                inherited = self._style(_value(own, "pStyle"), "rPr")
+                inherited = self._paragraph_font(_value(own, "pStyle"))
                 background = _fill(self._style(_value(own, "pStyle"), "pPr") | own) or background
             elif name == "tc":
                 background = _fill(_children(child(element, "tcPr")))  # otherwise the table's style decides
             yield element, inherited, background
             stack.extend((inner, inherited, background) for inner in element)
+
+    def _paragraph_font(self, style_id: str) -> _Properties:
+        if style_id not in self._styles:
+            return self._unstyled_fonts
+        return self._default_fonts | self._style(style_id, "rPr")
 
     def _style(self, style_id: str, kind: str) -> _Properties:
         """Return a style's run or paragraph properties, with those of the styles that it is based on."""
@@ -137,6 +148,14 @@ class RunFormatter:
                 current = attribute(child(self._styles[current], "basedOn"), "val")
             self._resolved[style_id, kind] = properties
         return self._resolved[style_id, kind]
+
+
+def _is_default_paragraph_style(style: Element) -> bool:
+    return attribute(style, "default") in {"1", "true", "on"} and attribute(style, "type") == "paragraph"
+
+
+def _only_fonts(properties: _Properties) -> _Properties:
+    return {script: properties[script] for script in ("ascii", "hAnsi") if script in properties}
 
 
 def _names_symbol_font(part: bytes) -> bool:

@@ -2,6 +2,7 @@
 
 import io
 import struct
+import zipfile
 import zlib
 
 import pptx
@@ -66,6 +67,20 @@ def word_object(program):
 def test_docx_has_the_signs_that_word_shows(content, text):
     styles = f'<w:style w:styleId="Greek"><w:rPr>{SYMBOL}</w:rPr></w:style>'
     assert read(word(paragraph(run("5"), content), styles=styles), "a.docx") == (f"5{text}", [])
+
+
+DEFAULTS = f"<w:docDefaults><w:rPrDefault><w:rPr>{SYMBOL}</w:rPr></w:rPrDefault></w:docDefaults>"
+NORMAL = '<w:style w:type="paragraph" w:default="1" w:styleId="Normal"><w:rPr>{}</w:rPr></w:style>'
+ARIAL = '<w:rFonts w:ascii="Arial"/>'
+
+
+@pytest.mark.parametrize(
+    ("styles", "text"),
+    [(DEFAULTS, "μm"), (NORMAL.format(SYMBOL), "μm"), (DEFAULTS + NORMAL.format(ARIAL), "mm")],
+    ids=["defaults", "default style", "overridden"],
+)
+def test_docx_inherits_its_default_font(styles, text):
+    assert read(word(paragraph(run("m"), run("m", ARIAL)), styles=styles), "a.docx") == (text, [])
 
 
 @pytest.mark.parametrize(
@@ -166,6 +181,18 @@ def test_xlsx_has_its_signs_and_text_boxes():
     assert [page.text for page in parsed.pages] == ["S\nΔ\t-5\t50 μm", "T\nPrices are net."]
     assert parsed.pages[1].markdown == "## T\n\nPrices are net."
     assert not parsed.warnings
+
+
+def test_xlsx_keeps_its_cells_if_its_text_boxes_cannot_be_read():
+    output = io.BytesIO()
+    with xlsxwriter.Workbook(output) as book:
+        sheet = book.add_worksheet("S")
+        sheet.write(0, 0, "Fee")
+        sheet.insert_textbox(2, 0, "Prices are net.")
+    with zipfile.ZipFile(output) as source:
+        parts = {name: source.read(name) for name in source.namelist()}
+    damaged = archive(parts | {"xl/drawings/drawing1.xml": "<txBody>"})
+    assert read(damaged, "a.xlsx") == ("S\nFee", [Caveat.UNREAD_TEXT_BOX])
 
 
 def test_an_xml_spreadsheet_has_its_signs():
@@ -336,6 +363,14 @@ ORDINARY = {
 def test_a_binary_file_warns_of_what_is_lost(name):
     content, caveat = LOSSES[name]
     assert read(content, name)[1] == [caveat]
+
+
+def test_an_error_in_a_check_does_not_fail_the_file(monkeypatch):
+    def overflow(stream):
+        raise RecursionError
+
+    monkeypatch.setattr("parsegate_local.office.old_formats.check_old_slides", overflow)
+    assert read(ppt("Fee"), "a.ppt") == ("Fee", [])
 
 
 @pytest.mark.parametrize("name", ORDINARY)
