@@ -19,6 +19,8 @@ _MAX_NAMES: Final = 5
 _MAX_NAME_CHARACTERS: Final = 80
 _NO_FILE: Final = re.compile(r"$|#|about:|javascript:", re.I)
 _WEB_ADDRESS: Final = re.compile(r"https?:|cid:|/", re.I)
+_SAVED_FROM_WEB: Final = re.compile(r"[_-](?:files|Dateien|fichiers|archivos|arquivos|bestanden)/")
+"""The end of the folder into which a browser copies the frames of a page that it saves."""
 _QUERY_OR_LOGIN: Final = re.compile(r"\?.*|(?<=//)[^/]*@", re.S)
 """Either may hold a secret."""
 
@@ -66,6 +68,6 @@ def note_missing_frames(page: Tag, text: str, files: LinkedFiles, *, is_frame: b
 def _is_content_frame(tag: Tag, *, is_wrapper: bool) -> bool:
     if tag.name != "iframe":
         return tag.name == "frame"
-    if any(tag.get(side) in {"0", "1"} for side in ("width", "height")):
-        return False
-    return is_wrapper or not _WEB_ADDRESS.match(str(tag.get("src", "")).strip())
+    link = str(tag.get("src", "")).strip()
+    is_from_web = _WEB_ADDRESS.match(link) or _SAVED_FROM_WEB.search(link)
+    return is_wrapper or not is_from_web

@@ -42,6 +42,8 @@ def apply_list_style(tag: Tag, properties: Mapping[str, str]) -> None:
         tag["type"] = next((style for style in styles if style != "none"), "none")  # "none" may refer to the image
     elif tag.name == "ul":
         del tag["type"]  # only CSS can number such a list
+    elif UNKNOWN in styles and tag.name == "li" and tag.parent and tag.parent.get("type") in _UNNUMBERED:
+        tag.attrs.setdefault("type", "decimal")  # a rule may give the item the number that its list lacks
 
 
 def number_lists(soup: BeautifulSoup) -> bool:

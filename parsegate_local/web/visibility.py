@@ -108,12 +108,22 @@ def _is_hidden(tag: Tag, properties: Mapping[str, str]) -> bool:
     """Whether neither the element nor anything in it can be seen."""
     if properties.get("display", "none" if "hidden" in tag.attrs else "") == "none":
         return True
+    if tag.name == "iframe" and _is_unseen_frame(tag, properties):
+        return True
     if not properties or _is_animated(properties):
         return False
     if tag.name == "input" and tag.has_attr("checked"):
         return False  # the page draws a tick of its own in its place
     is_transparent = _ZERO.fullmatch(properties.get("opacity", "")) is not None
     return is_transparent or _is_flat(tag, properties) or _is_off_screen(tag, properties)
+
+
+def _is_unseen_frame(frame: Tag, properties: Mapping[str, str]) -> bool:
+    """Whether a frame is invisible or has no room, like one that only counts visitors."""
+    if frame.contents:  # without an end tag, it holds the rest of the page
+        return False
+    sizes = (properties.get(side, frame.get(side)) for side in ("width", "height"))
+    return properties.get("visibility") == "hidden" or any(size in {"0", "0px", "1", "1px"} for size in sizes)
 
 
 def _is_animated(properties: Mapping[str, str]) -> bool:

@@ -52,6 +52,7 @@ class Stylesheet:
         self.knows_colours = not sheets.has_links and not any(map(_makes_page_dark, tags))
         self._is_incomplete = sheets.is_incomplete
         self._matches_left = MAX_MATCHES
+        self._untested_values: dict[tuple[str, ...], dict[str, str]] = {}
         self._read_declarations = cache(read_declarations)
         self._rules: defaultdict[str, list[_Rule]] = defaultdict(list)
         names = {key for tag in tags for key in _keys(tag)} if sheets.blocks else set()
@@ -64,6 +65,15 @@ class Stylesheet:
         """Return an element's own values, in lower case, after the cascade."""
         if not self._rules and "style" not in tag.attrs:
             return {}
+        if self._matches_left > 0:
+            return self._cascade(tag)
+        # No selector is tested any more, so elements with the same style and names have the same values.
+        signature = (str(tag.get("style", "")), *(key for key in _keys(tag) if key in self._rules))
+        if signature not in self._untested_values:
+            self._untested_values[signature] = self._cascade(tag)
+        return self._untested_values[signature]
+
+    def _cascade(self, tag: Tag) -> dict[str, str]:
         matches = sorted(self._matches(tag))
         inline = self._read_declarations(str(tag.get("style", "")))
         values: dict[str, str] = {}

@@ -89,7 +89,7 @@ def compile_selector(selector: str) -> soupsieve.SoupSieve | None:
         return None
     try:
         return soupsieve.compile(selector)
-    except (soupsieve.SelectorSyntaxError, NotImplementedError, ValueError):
+    except (soupsieve.SelectorSyntaxError, NotImplementedError, ValueError, RecursionError):
         return None
 
 

@@ -17,7 +17,8 @@ from parsegate_local.web.linked_files import LinkedFiles
 UNLAYERED: Final = (sys.maxsize,)
 """The rank of the rules outside any `@layer`, which win over those inside."""
 
-_MAX_LINKED_SHEETS: Final = 1000
+_MAX_REPEATED_CHARACTERS: Final = 500_000
+"""What may be read again, because a page links to the same sheet more than once."""
 _MAX_NESTING: Final = 8
 """Of imports, of rules, and of the parts of a layer's name."""
 _MAX_NESTED_SELECTOR_CHARACTERS: Final = 2000
@@ -56,7 +57,8 @@ class Sheets:
         self.blocks: list[tuple[Scope, str]] = []
         self.has_links = False
         self.is_incomplete = False
-        self._links_left = _MAX_LINKED_SHEETS
+        self._seen_addresses: set[str] = set()
+        self._repeated_characters = 0
         self._importing: list[str] = []
         self._layers: dict[tuple[tuple[int, ...], str], int] = {}
         preferred_title = ""
@@ -78,12 +80,16 @@ class Sheets:
         if scope.applies is Applies.NO or target.address in self._importing:
             return
         self.has_links = True
-        self._links_left -= 1
-        is_within_limits = self._links_left >= 0 and len(self._importing) < _MAX_NESTING
-        css = files.text_of(link) if is_within_limits else None
+        is_repeat = target.address in self._seen_addresses
+        is_repeated_too_often = is_repeat and self._repeated_characters > _MAX_REPEATED_CHARACTERS
+        is_too_deep = len(self._importing) >= _MAX_NESTING
+        css = None if is_repeated_too_often or is_too_deep else files.text_of(link)
         if css is None:
             self.is_incomplete = True
             return
+        if is_repeat:
+            self._repeated_characters += len(css)
+        self._seen_addresses.add(target.address)
         self._importing.append(target.address)
         self._read(css, scope, target)
         self._importing.pop()

@@ -7,7 +7,7 @@ import pytest
 
 from domain.errors import DocumentRefused
 from parsegate_local.classifier.files.verdict import classify_file
-from parsegate_local.web.css import cascade
+from parsegate_local.web.css import cascade, sheets
 from tests.support.samples.local_parsing import one_page, parse
 from tests.unit.parsegate_local.test_formatting import epub
 from tests.unit.parsegate_local.test_list_numbers import WEB_FILES
@@ -129,6 +129,7 @@ def test_a_rule_that_is_nested_too_deeply_hides_nothing():
 def test_text_stays_if_there_is_no_time_for_the_rule_that_shows_it(monkeypatch):
     monkeypatch.setattr(cascade, "MAX_MATCHES", 0)
     assert text_of("<style>.fee { display: none } #main .fee { display: block }</style>" + FEES) == "Open Fee"
+    assert text_of("<style>.fee { display: none }</style><p style='display:none'>secret</p>" + FEES) == "Open"
 
 
 @pytest.mark.parametrize(
@@ -161,11 +162,23 @@ def test_a_saved_page_gets_only_the_sheets_that_it_links_for_a_screen(head, is_s
     [
         "<style>.text ol:not(.menu, .trail) { list-style-type: decimal }</style>",
         "<style>.text { & ol { list-style: decimal } }</style>",
+        "<style>@supports (display: grid) { li { list-style: decimal } }</style>",
         "<link rel=stylesheet href=missing.css>",
     ],
 )
 def test_a_list_keeps_numbers_that_a_later_rule_may_restore(later):
     assert one_page(RESET + later + STEPS, "a.html").markdown == "1. Open\n2. Load"
+
+
+def test_a_sheet_that_is_linked_too_often_counts_as_missing(monkeypatch):
+    monkeypatch.setattr(sheets, "_MAX_REPEATED_CHARACTERS", 30)
+    link, files = "<link rel=stylesheet href=a.css>", {"a.css": "ol { list-style: none }"}
+    assert saved_page(link * 2 + STEPS, files).pages[0].markdown == "- Open\n- Load"
+    assert saved_page(link * 9 + STEPS, files).pages[0].markdown == "1. Open\n2. Load"
+
+
+def test_a_selector_that_is_too_long_hides_nothing():
+    assert text_of("<style>" + "p " * 3000 + "{ display: none }</style>" + FEES) == "Open Fee"
 
 
 def test_routing_keeps_a_list_only_if_its_numbers_are_certain():
@@ -211,8 +224,9 @@ def test_a_workbook_without_its_sheets_is_refused_with_their_names():
         "<title>Depot</title><frameset><frame src=fees.html></frameset>",
         ARTICLE + "<iframe src=fees.html></iframe>",
         "<h1>Depot</h1><iframe src='https://depot.example/fees.html?token=secret'></iframe>",
+        "<h1>Depot</h1><iframe src=Depot_files/fees.html></iframe>",
     ],
-    ids=["frameset", "file", "wrapper"],
+    ids=["frameset", "file", "wrapper", "saved wrapper"],
 )
 def test_a_missing_frame_is_named_and_never_routed(markup):
     (warning,) = parse(markup, "a.html").warnings
@@ -221,7 +235,18 @@ def test_a_missing_frame_is_named_and_never_routed(markup):
     assert routing_reason(markup) != "plain_text"
 
 
-@pytest.mark.parametrize("frame", ["src=https://videos.example/1", "src=about:blank", "hidden src=a", "width=0 src=a"])
+@pytest.mark.parametrize(
+    "frame",
+    [
+        "src=https://videos.example/1",
+        "src=about:blank",
+        "hidden src=a",
+        "width=0 src=a",
+        "style='height:0px' src=a",
+        "style='visibility:hidden' src=a",
+        "src='./The depot_files/saved_resource.html'",
+    ],
+)
 def test_an_article_with_a_video_or_an_unseen_frame_gets_no_warning(frame):
     assert text_of(f"{ARTICLE}<iframe {frame}></iframe>") == text_of(ARTICLE)
 
