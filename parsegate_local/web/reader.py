@@ -86,7 +86,10 @@ def unstructured_page(text: str) -> ParsedPage:
 def _is_too_large_for_tree(markup: str) -> bool:
     if len(markup) <= SMALL_PAGE_CHARACTERS:
         return False
-    return len(markup) > MAX_TREE_CHARACTERS or markup.count("<") > MAX_TREE_TAGS
+    tags = markup.count("<")
+    if "srcdoc=" in markup:  # a frame's page, whose tags may be escaped
+        tags += markup.count("&lt;")
+    return len(markup) > MAX_TREE_CHARACTERS or tags > MAX_TREE_TAGS
 
 
 def _drop_unsafe_attributes(soup: BeautifulSoup) -> None:

@@ -251,6 +251,13 @@ def test_an_article_with_a_video_or_an_unseen_frame_gets_no_warning(frame):
     assert text_of(f"{ARTICLE}<iframe {frame}></iframe>") == text_of(ARTICLE)
 
 
+def test_the_tags_of_an_inline_frame_count_towards_the_limit(monkeypatch):
+    monkeypatch.setattr("parsegate_local.web.reader.SMALL_PAGE_CHARACTERS", 0)
+    monkeypatch.setattr("parsegate_local.web.reader.MAX_TREE_TAGS", 10)
+    (warning,) = parse(f"<p>Fee<iframe srcdoc='{'&lt;p&gt;a' * 10}'></iframe>", "a.html").warnings
+    assert "too large" in warning
+
+
 def test_frames_that_were_saved_with_their_page_are_read():
     document = saved_page("<frameset><frame src=a.html><noframes>No frames</noframes></frameset>", {"a.html": "Fee"})
     assert (document.pages[0].text, document.warnings) == ("Fee", ())
