@@ -6,6 +6,7 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from typing import Final
 from urllib.parse import quote
 
 from peewee import DatabaseError
@@ -24,6 +25,9 @@ from models.tables import Job
 from models.trial.marker import DataSet, read_marker
 from models.trial.released import Evidence, classify
 from models.trial.selection import Provider, open_data_for
+
+LOCK_WAIT_MS: Final = 1000
+"""Long enough for a command such as `doctor` to finish its look at the database."""
 
 
 class _Rollback(Exception):
@@ -87,24 +91,33 @@ class Source:
 
     @contextmanager
     def frozen(self) -> Iterator[sqlite3.Connection]:
-        """Yield a connection whose transaction keeps all other writers out. Only the block can commit it."""
+        """Yield a connection whose transaction keeps all others out. Only the block can commit it.
+
+        A process that had the database open would not notice the mark, and would go on paying.
+        """
         try:
             with closing(EmbeddedDatabase(str(self.file))) as separate:
                 connection = separate.connection()  # type: ignore[no-untyped-call]
-                connection.execute("BEGIN IMMEDIATE")
+                self._lock(connection)
                 yield connection
         except sqlite3.Error as error:
             raise self._unusable(error) from error
 
-    def is_open_elsewhere(self) -> bool:
-        """Whether any other connection has the database open."""
-        with closing(sqlite3.connect(self.file, timeout=0)) as connection:
-            try:
-                connection.execute("PRAGMA locking_mode = EXCLUSIVE")
-                connection.execute("BEGIN EXCLUSIVE")
-            except sqlite3.Error as error:
-                return error.sqlite_errorcode == sqlite3.SQLITE_BUSY
-        return False
+    def check_is_closed(self) -> None:
+        """Raise `CannotImport` if any other connection has the database open."""
+        # Opening it later gives a better message for any other error.
+        with suppress(sqlite3.Error), closing(sqlite3.connect(self.file)) as connection:
+            self._lock(connection)
+
+    def _lock(self, connection: sqlite3.Connection) -> None:
+        try:
+            connection.execute(f"PRAGMA busy_timeout = {LOCK_WAIT_MS}")
+            connection.execute("PRAGMA locking_mode = EXCLUSIVE")
+            connection.execute("BEGIN EXCLUSIVE")
+        except sqlite3.Error as error:
+            if error.sqlite_errorcode != sqlite3.SQLITE_BUSY:
+                raise
+            raise CannotImport(f"Parsegate or another program is running on {self.file}. Stop it first.") from None
 
     def _unusable(self, error: Exception) -> CannotImport:
         return CannotImport(f"Cannot use {self.file}: {error}.")

@@ -38,12 +38,14 @@ class Claim:
         import_id: the same as in the source's `MovedMark`.
         instance: the id of the source's installation.
         folder: the source's path, for messages.
+        store: where the files are, once it is complete.
     """
 
     import_id: str
     instance: str
     folder: str
     is_complete: bool = False
+    store: str | None = None
 
     def describe_unfinished(self) -> str:
         """The error for any other use of the target."""

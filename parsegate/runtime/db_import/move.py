@@ -21,7 +21,7 @@ from models.importing.target import Claim
 from models.migrations import migrate
 from parsegate.runtime.data_folder import moved_note, write_private
 from parsegate.runtime.db_import.keys import copy_secrets
-from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped
+from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped, describe_store
 
 ShowProgress = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
 """Takes a step's name and total, and yields the function that advances it."""
@@ -72,7 +72,7 @@ def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
             rows.copy(advance)
         rows.compare()
         copy_secrets(plan.source.folder, plan.settings)
-        target.write_claim(replace(claim, is_complete=True))
+        target.write_claim(replace(claim, is_complete=True, store=describe_store(plan.store)))
         _mark_source(old, MovedMark(claim.import_id, plan.address))
         write_private(moved_note(plan.source.file), plan.address)
     return Moved(count, rows.repaired)

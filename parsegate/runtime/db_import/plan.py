@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from domain.config.servers import display_address
-from domain.config.sources import LOCK_FILE
+from domain.config.sources import redact_url
 from domain.errors import StoreUnavailable
 from domain.settings import Settings
 from models.admin.runtime_settings import instance_id
@@ -76,11 +76,10 @@ def _check_folder(source: Source) -> None:
         raise CannotImport(f"{source.folder} has no live data: there is no {source.file.name} in it.")
     if not os.access(source.file, os.W_OK):
         raise CannotImport(f"Cannot write to {source.file}, which must be marked as moved. Run this as its owner.")
-    # Processes that use RabbitMQ do not lock the folder.
-    is_embedded = (source.folder / LOCK_FILE).exists()
-    is_running = is_locked(source.folder) if is_embedded else source.is_open_elsewhere()
-    if is_running:
+    if is_locked(source.folder):
         raise CannotImport(f"Parsegate is running on {source.folder}. Stop it first.")
+    # Processes that use RabbitMQ do not lock the folder.
+    source.check_is_closed()
 
 
 def _plan(source: Source, settings: Settings) -> Plan:
@@ -96,10 +95,25 @@ def _plan(source: Source, settings: Settings) -> Plan:
             files = plan_files(source.store, store)
     wait_for(f"the database at {address}", server_now, settings.start_wait_seconds)
     claim = check_target(instance, mark)
-    is_complete = claim is not None and claim.is_complete
-    if not is_complete:
-        check_target_is_stopped(source, settings)
-    return Plan(source, settings, store, address, contents, files, mark, is_complete)
+    if claim is not None and claim.is_complete:
+        _check_same_store(claim, store)
+        return Plan(source, settings, store, address, contents, files, mark, is_complete=True)
+    check_target_is_stopped(source, settings)
+    return Plan(source, settings, store, address, contents, files, mark, is_complete=False)
+
+
+def describe_store(store: Store) -> str:
+    """A store's location, without credentials and whatever the working directory."""
+    return redact_url(store.url) if store.folder is None else str(store.folder.resolve())
+
+
+def _check_same_store(claim: Claim, store: Store) -> None:
+    """With other settings, or from another directory, the store in use could be listed for removal."""
+    if claim.store != describe_store(store):
+        raise CannotImport(
+            f"The data has already moved, with its files in {claim.store}, but these settings name the store "
+            f"{describe_store(store)}. To list the old data again, use the settings of the import."
+        )
 
 
 def _describe_target(settings: Settings) -> str:

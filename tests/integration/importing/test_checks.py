@@ -28,11 +28,25 @@ def assert_refused(move, reason, **environment):
 
 
 def test_a_running_source_is_refused(move):
+    with lock_data_dir(move.old):
+        assert_refused(move, "is running")
+    # The lock's file is still there, as in a folder that was used before RabbitMQ was added.
     with closing(sqlite3.connect(move.old / "parsegate.db")) as process_without_lock:
         process_without_lock.execute("SELECT count(*) FROM job").fetchall()
         assert_refused(move, "is running")
-    with lock_data_dir(move.old):
-        assert_refused(move, "is running")
+
+
+def test_a_source_that_starts_during_the_import_is_not_moved(move, monkeypatch):
+    with closing(sqlite3.connect(move.old / "parsegate.db")) as process_without_lock:
+
+        def start_source(*_arguments):
+            process_without_lock.execute("SELECT count(*) FROM job").fetchall()
+
+        monkeypatch.setattr("parsegate.runtime.db_import.move.copy_files", start_source)
+        with pytest.raises(ParsegateError, match="is running"):
+            move.run()
+    assert may_start(move.old_url)
+    assert move.in_target("SELECT 1 FROM job") == []
 
 
 def test_a_running_target_is_refused_but_not_its_neighbour_in_another_schema(move, start_program, monkeypatch):

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from models.importing.errors import CannotImport
 from tests.integration.importing.installations import files_in
 
 
@@ -36,6 +37,14 @@ def test_a_store_that_stays_in_use_is_never_to_be_removed(move, tmp_path, settin
 
     assert "Copying files" not in output
     assert to_remove(output, move) == {"parsegate.db"}
+
+
+def test_a_repeat_with_other_settings_does_not_name_the_store_in_use(move):
+    move.run(PARSEGATE_DATA_DIR=str(move.old))
+
+    with pytest.raises(CannotImport, match="already moved"):
+        move.run()
+    assert to_remove(move.run(PARSEGATE_DATA_DIR=str(move.old)), move) == {"parsegate.db"}
 
 
 def test_files_of_an_upload_service_are_not_to_be_removed(move):
