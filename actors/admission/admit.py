@@ -32,7 +32,7 @@ from domain.money.amounts import format_allowance, format_cost
 from domain.money.budgets import BudgetKey
 from domain.money.page_limits import PagePlan
 from domain.settings import Mode, OnExhausted
-from models.admin.credit_outage import is_probing
+from models.admin.credit_outage import must_await_probe
 from models.db.database import reading
 from models.jobs import attempts, queue, records
 from models.jobs.duplicates import deferred_jobs_helped_by, jobs_with_offers
@@ -219,7 +219,7 @@ def _admit_or_refuse(context: Context, snapshot: Snapshot, admission_pass: Admis
         admission_pass.stop(account)
         handle_shortage(context, snapshot, Shortage.from_account(account))
         return
-    elif context.flags().credit_outage_since is not None and is_probing():
+    elif context.flags().credit_outage_since is not None and must_await_probe(context.clock()):
         admission_pass.blocked.paying = True
         admission_pass.awaits_probe = True
         return

@@ -6,19 +6,21 @@ is sent as a probe.
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
-from domain.job.states import JobState
+from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
 from models.admin.runtime_settings import CREDIT_OUTAGE, clear_exhausted, read_flags
 from models.db.database import reading, transaction
-from models.jobs import attempts, queue
+from models.jobs import queue
 from models.service_tables import Setting
-from models.tables import Attempt, History
+from models.tables import Attempt, History, Job
 
 ACCOUNT: Final = "account"
 """The `waits_for` of a job that waits for credits in the provider account."""
+PROBE_PATIENCE: Final = timedelta(seconds=30)
+"""After this long, the next job probes too. The first one's upload may hang, or its worker may have died."""
 
 
 def begin_outage(now: datetime) -> bool:
@@ -37,11 +39,24 @@ def end_outage(sent_at: datetime) -> bool:
     return True
 
 
-def is_probing() -> bool:
-    """True if there is an outage, and a job is on its way to the provider."""
+def must_await_probe(now: datetime) -> bool:
+    """True if there is an outage, and a job that was admitted a moment ago is on its way to the provider."""
     if read_flags().credit_outage_since is None:
         return False
-    return queue.backlog().unsent > 0 or bool(attempts.submitting())
+    probe = _latest_probe()
+    return probe is not None and now - probe.created_at < PROBE_PATIENCE
+
+
+def _latest_probe() -> Attempt | None:
+    """The newest billable attempt that is being sent and has not failed."""
+    is_being_sent = (
+        Job.state.in_([JobState.RESERVED, JobState.SUBMITTING]),
+        Attempt.state.in_([AttemptState.OPEN, AttemptState.SUBMITTING]),
+    )
+    query = Attempt.select().join(Job).where(*is_being_sent, Attempt.provenance == Provenance.REAL, Attempt.tries == 0)
+    with reading():
+        probe: Attempt | None = query.order_by(Attempt.created_at.desc()).first()
+    return probe
 
 
 def is_probe(attempt: Attempt) -> bool:
@@ -71,4 +86,4 @@ def is_out_of_credits(mode: Mode, now: datetime) -> bool:
         return False
     if pause is not None and now < pause.until + flags.credit_pause_length:
         return True
-    return queue.has_waiting_for_budget([ACCOUNT]) or is_probing()
+    return queue.has_waiting_for_budget([ACCOUNT]) or _latest_probe() is not None

@@ -6,6 +6,7 @@ from itertools import pairwise
 import pytest
 
 from actors.scheduler.loop import sweep
+from actors.steps.send import UPLOAD_LEASE_S
 from domain.job.states import JobState
 from domain.settings import Mode
 from models.admin.credit_outage import is_out_of_credits
@@ -172,3 +173,20 @@ def test_an_expired_pause_of_an_earlier_release_is_no_outage(world):
     assert not is_reported(world)
     submit_all(world, "ada")
     assert count_events("budget.exhausted") == 1
+
+
+def test_a_probe_whose_worker_died_does_not_hold_up_the_others_for_its_whole_lease(world):
+    first, second = submit_all(world, "ada", "bob")
+    world.faults(payment_required=0)
+    wait(world)
+    world.handle_until("upload_file")
+    records.postpone(records.get_job(first.job_id), world.services.after(UPLOAD_LEASE_S), counts=False)
+    assert world.run_until(second, rounds=60).state == JobState.COMPLETED
+
+
+@pytest.mark.parametrize("fault", ["create_500_before", "create_answer_lost"])
+def test_a_probe_in_doubt_does_not_hold_up_the_others(world, fault):
+    submit_all(world, "ada", "bob")
+    world.faults(payment_required=0, **{fault: 1})
+    probe(world)
+    assert JobState.DEFERRED not in states()
