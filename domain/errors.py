@@ -35,6 +35,8 @@ from functools import partial
 from uuid import UUID
 
 MAX_EVIDENCE_CHARS = 200
+NO_CREDITS = "The provider account has no credits left"
+"""Part of a deferred job's message. Commands tell by it that a higher budget would not help."""
 
 
 class ParsegateError(Exception):

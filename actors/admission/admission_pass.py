@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Final
 from uuid import UUID
 
+from domain.errors import NO_CREDITS
 from domain.money.amounts import Millicredits, allowance_credits, format_credits, format_credits_with_unit
 from domain.money.budgets import BudgetKey
 from models.admin.credit_outage import ACCOUNT
@@ -40,7 +41,7 @@ class Shortage:
 
     @classmethod
     def from_account(cls, account: Exhausted) -> Shortage:
-        return cls(f"The provider account has no credits left ({account.message.rstrip('.')}).", account.until, ACCOUNT)
+        return cls(f"{NO_CREDITS} ({account.message.rstrip('.')}).", account.until, ACCOUNT)
 
 
 @dataclass

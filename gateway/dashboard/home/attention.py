@@ -59,7 +59,7 @@ def attention_items(
         *_store_items(viewer, store_problem),
         *_provider_items(mode, formatter),
         *_budget_items(today, mode.mode),
-        *_job_items(viewer, formatter),
+        *_job_items(viewer, formatter, mode.mode),
         *_billing_items(today),
         *_receiver_items(viewer),
         *_token_items(viewer, formatter),
@@ -130,11 +130,15 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
             yield Item(name, title, "They have the default limit.", "View users", f"{url(BUDGETS_PATH)}#{name}")
 
 
-def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
+def _job_items(viewer: Viewer, formatter: Formatter, mode: Mode) -> Iterator[Item]:
     if deferred := count_deferred(viewer.reach, MAX_COUNT + 1):
-        detail = "They start when their budget resets or is raised."
-        link = url(JOBS_PATH, state="deferred")
-        yield Item("deferred", f"{_jobs(deferred)} waiting for budget", detail, "View jobs", link)
+        if is_out_of_credits(mode, formatter.now):
+            title = f"{_jobs(deferred)} waiting for credits"
+            detail = "They start once the LlamaParse account has credits, if their budget has room."
+        else:
+            title = f"{_jobs(deferred)} waiting for budget"
+            detail = "They start when their budget resets or is raised."
+        yield Item("deferred", title, detail, "View jobs", url(JOBS_PATH, state="deferred"))
     first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
     if failed := count_unresolved(first_day.starts_at, viewer.reach, MAX_COUNT + 1):
         detail = f"Submitted in the last {FAILURE_DAYS} days, and not retried."

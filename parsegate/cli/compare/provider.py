@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from domain.errors import NO_CREDITS
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
 from domain.result.margins import with_margins
@@ -26,13 +27,14 @@ from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Plan, Task
 from parsegate.cli.parse.planned_run import PlannedRun
 from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.report import Report, waits_for_credits
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError
 
 FORMATS: Final = ("json",)
 FALLBACK: Final = "The server fell back to the local parser, so there is no provider result to compare with."
 NO_BUDGET: Final = "The budget does not cover this page. Raise the budget, or run the command again later."
+BUY_CREDITS: Final = f"{NO_CREDITS}. Buy some in LlamaCloud, and run the command again."
 
 
 @dataclass(frozen=True)
@@ -151,4 +153,4 @@ class _Outcomes(Report):
         self.failed(name, f"The provider's result is incomplete. {why}".rstrip())
 
     def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
-        self.failed(name, NO_BUDGET)
+        self.failed(name, BUY_CREDITS if waits_for_credits(message) else NO_BUDGET)

@@ -15,6 +15,7 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
+from domain.errors import NO_CREDITS
 from domain.job.states import JobState
 from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.formatting import sentence
@@ -43,6 +44,11 @@ def count(number: int, noun: str) -> str:
 
 def format_time(text: str) -> str:
     return f"{text[:16].replace('T', ' ')} UTC"
+
+
+def waits_for_credits(message: str | None) -> bool:
+    """Whether a deferred job's message says that the provider account has no credits."""
+    return message is not None and NO_CREDITS in message
 
 
 def describe_wait(starts_at: str | None, message: str | None) -> str:
@@ -140,9 +146,10 @@ class Report:
         self._counts["unprotected"] += is_failure
 
     def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
-        """Report a job that waits for budget."""
+        """Report a job that waits for budget or credits."""
         self.note(f"deferred  {name}: {describe_wait(starts_at, message)}")
         self._count("deferred")
+        self._counts["without credits" if waits_for_credits(message) else "without budget"] += 1
 
     def waiting(self, name: str, message: str | None) -> None:
         """Show why a job is held up, once for all jobs with the same reason."""
@@ -169,7 +176,9 @@ class Report:
             )
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
-        if self._counts["deferred"]:
+        if self._counts["without credits"]:
+            self.note("To get the deferred results, buy credits in LlamaCloud and run this again after their start.")
+        if self._counts["without budget"]:
             self.note(
                 f"To get the deferred results, run this again after their start, or with more budget ({raise_it})."
             )

@@ -1,8 +1,11 @@
 """The summary at the end of `parsegate parse`."""
 
+from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
 
+from actors.admission.admission_pass import Shortage
+from models.admin.runtime_settings import Exhausted
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.report import Report
 
@@ -22,3 +25,15 @@ def test_a_result_that_routing_kept_local_is_not_called_simulated(capsys):
     report.unchanged("b.pdf", Entry("b", "b.pdf", "b.pdf", origin=Origin.SIMULATOR))
     report.summary(Decimal(1), is_server_temporary=True)
     assert "1 result came from the simulator" in capsys.readouterr().err
+
+
+def test_the_advice_for_a_deferred_job_names_what_it_lacks(capsys):
+    def advice_for(message):
+        report = Report(Path("parsed"), ["markdown"])
+        report.deferred("a.pdf", None, message)
+        report.summary(Decimal(1), is_server_temporary=True)
+        notes = capsys.readouterr().err
+        return "buy credits" in notes, "more budget" in notes
+
+    assert advice_for(Shortage.from_account(Exhausted(datetime.now(UTC), "402")).message) == (True, False)
+    assert advice_for("The daily budget has 0 of 60 credits left.") == (False, True)
