@@ -24,6 +24,7 @@ from gateway.http.problems import Problem
 from gateway.http.request_metrics import RequestTimes
 from gateway.http.threads import run_in
 from gateway.publishing.publisher import Publisher
+from models.db.startup import database_url
 from models.jobs.correlation import labels_of, labels_of_job
 from models.storage.store import Store
 from models.storage.store_status import StoreStatus
@@ -87,7 +88,7 @@ class Dependencies:
     @cached_property
     def store_status(self) -> StoreStatus:
         """Whether the store accepts uploads, for the dashboard and the metrics."""
-        return StoreStatus(self.store, self.monotonic)
+        return StoreStatus(self.store, database_url(self.settings), self.monotonic)
 
     async def read(self, req: falcon.asgi.Request, size: int, reader: Callable[[], T]) -> T:
         """Run `reader`, which parses `size` bytes or characters of a request.

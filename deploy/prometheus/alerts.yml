@@ -61,7 +61,7 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "Gateway {{ $labels.instance }} cannot write to the file store"
+          summary: "Gateway {{ $labels.instance }} cannot store uploads"
           description: "Uploads are refused, and the disk may be full. Run 'parsegate doctor' on that host for the cause."
       - alert: ParsegateReceiverDisabled
         expr: max(parsegate_disabled_receivers) > 0

@@ -23,8 +23,9 @@ HUNG_AFTER_S: Final = 30.0
 class StoreStatus:
     """Checks a store when it is asked, one check at a time."""
 
-    def __init__(self, store: Store, monotonic: Callable[[], float]) -> None:
+    def __init__(self, store: Store, database_url: str, monotonic: Callable[[], float]) -> None:
         self._store = store
+        self._database_url = database_url
         self._monotonic = monotonic
         self._lock = threading.Lock()
         self._check: Future[None] | None = None
@@ -50,4 +51,4 @@ class StoreStatus:
         return self._monotonic() - self._started_at_s >= remember_s
 
     def _refresh(self) -> None:
-        self._problem = find_write_problem(self._store)
+        self._problem = find_write_problem(self._store, self._database_url)

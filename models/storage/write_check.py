@@ -1,14 +1,17 @@
-"""Finds out whether the file store accepts uploads. The dashboard, `doctor` and the metrics report this."""
+"""Finds out whether uploads can be stored. The dashboard, `doctor` and the metrics report this."""
 
 from __future__ import annotations
 
 import os
 import shutil
-from contextlib import suppress
-from typing import Final
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import IO, Final
 from uuid import uuid4
 
-from domain.errors import ParsegateError
+from domain.config.trial_locations import sqlite_path
+from domain.errors import ParsegateError, StoreUnavailable
+from models.storage.errors import store_errors
 from models.storage.store import STAGING, Store
 
 MIN_FREE_BYTES: Final = 1024 * 1024
@@ -17,23 +20,42 @@ PROBE_BYTES: Final = 4096
 """One block. Some file systems keep a smaller file in its metadata, even when they are full."""
 
 
-def find_write_problem(store: Store) -> str | None:
-    """Write, read and delete a file. Return why that failed, or None if it worked."""
-    path = f"{STAGING}/{uuid4().hex}.probe"  # The scheduler removes it if the deletion fails.
+def find_write_problem(store: Store, database_url: str) -> str | None:
+    """Return why uploads cannot be stored, or None. SQLite's file may be on another disk than the store."""
     try:
-        store.write_bytes(path, os.urandom(_probe_size(store)))
-        try:
-            store.read(path)
-        finally:
-            store.delete(path)
+        _check_store(store)
+        if database_url.startswith("sqlite:"):
+            _check_database_disk(sqlite_path(database_url))
     except ParsegateError as error:
         return str(error)
     return None
 
 
-def _probe_size(store: Store) -> int:
-    """Test a disk that looks full with a larger file. Some network file systems always report no free space."""
-    with suppress(OSError):
-        if store.folder is not None and shutil.disk_usage(store.folder).free < MIN_FREE_BYTES:
-            return MIN_FREE_BYTES
-    return PROBE_BYTES
+def _check_store(store: Store) -> None:
+    # An upload to an object store passes through a local file too.
+    with store_errors("written", is_local=True), store.temporary_file() as file:
+        _check_room(file)
+    path = f"{STAGING}/{uuid4().hex}.probe"  # The scheduler removes it if the deletion fails.
+    store.write_bytes(path, os.urandom(PROBE_BYTES))
+    try:
+        store.read(path)
+    finally:
+        store.delete(path)
+
+
+def _check_database_disk(path: Path) -> None:
+    if not os.path.exists(path):
+        return
+    try:
+        with TemporaryFile(dir=path.resolve().parent) as file:
+            _check_room(file)
+    except OSError as error:
+        raise StoreUnavailable(f"The database's disk could not be written: {error.strerror}") from error
+
+
+def _check_room(file: IO[bytes]) -> None:
+    """Raise `OSError` if a temporary file's disk is full. Some network file systems only report that they are."""
+    if shutil.disk_usage(file.fileno()).free < MIN_FREE_BYTES:
+        file.write(os.urandom(MIN_FREE_BYTES))
+        file.flush()
+        os.fsync(file.fileno())

@@ -415,7 +415,7 @@ def _check_store(settings: Settings) -> str:
     display_url = redact_url(url)
     if ("://" not in url or url.startswith("file://")) and not folder.exists():
         return f"{display_url} will be created at the first start"
-    problem = find_write_problem(Store(url, spool=settings.data_dir))
+    problem = find_write_problem(Store(url, spool=settings.data_dir), database_url(settings))
     if problem is not None:
         raise StoreUnavailable(problem)
     return f"{display_url} is readable and writable"

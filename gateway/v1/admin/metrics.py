@@ -26,7 +26,7 @@ from models.admin.gauges import Gauges, read_gauges
 from models.money.usage import UsageRow
 from models.trial.open_data import is_trial
 
-STORE_WRITABLE: Final = "1 if this gateway can write to the file store, or 0, as on a full disk."
+STORE_WRITABLE: Final = "1 if this gateway can store uploads, or 0, as on a full disk."
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
 

@@ -18,8 +18,7 @@ from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_to
 from models.db.database import transaction
 from models.outbox import endpoints
 from models.outbox.service_events import OPERATOR_TENANT
-from models.service_tables import Token
-from models.storage import store_status
+from models.storage import store_status, write_check
 from models.storage.store import Store
 from models.storage.write_check import find_write_problem
 from parsegate.doctor import checks
@@ -27,8 +26,10 @@ from tests.browser.day import NOON
 from tests.integration.gateway.dashboard.test_home import home, items
 from tests.integration.gateway.v1.test_metrics import numbers
 from tests.support.gateway_harness import settings_of
+from tests.support.money import create_job, defer
 
 RECEIVER = "https://acme.example/hook"
+POSTGRESQL_URL = "postgresql://127.0.0.1/never-opened"
 
 
 @pytest.fixture
@@ -80,6 +81,15 @@ def test_missing_credits_are_reported_everywhere_also_after_a_pause(site, doctor
     assert reports() == (False, True, 0)
 
 
+def test_jobs_that_wait_for_credits_are_not_blamed_on_a_budget(site):
+    admin = site.log_in()
+    configure_mode(Mode.REAL, now=NOON)
+    defer(create_job(NOON), NOON + timedelta(minutes=5))
+    assert items(admin)["deferred"][0] == "1 job waiting for budget"
+    mark_exhausted(NOON + timedelta(minutes=5), "402", now=NOON)
+    assert items(admin)["deferred"][0] == "1 job waiting for credits"
+
+
 @pytest.mark.parametrize("room", [0, 50_000])
 def test_a_full_disk_is_reported_everywhere(site, doctor, monkeypatch, tmp_path, room):
     def reports():
@@ -98,29 +108,47 @@ def test_a_full_disk_is_reported_everywhere(site, doctor, monkeypatch, tmp_path,
 
 def test_a_disk_that_only_reports_no_free_space_is_writable(monkeypatch, tmp_path):
     fill_disk(monkeypatch, room=10**9)
-    assert find_write_problem(Store(str(tmp_path))) is None
+    assert find_write_problem(Store(str(tmp_path)), POSTGRESQL_URL) is None
+
+
+def test_a_full_disk_that_holds_only_the_database_is_reported(monkeypatch, tmp_path):
+    store = Store(str(tmp_path / "store"))
+    database = tmp_path / "database" / "parsegate.db"
+    database.parent.mkdir()
+    database.touch()
+    assert find_write_problem(store, f"sqlite:///{database}") is None
+    monkeypatch.setattr(write_check, "_check_store", lambda store: None)
+    fill_disk(monkeypatch, room=50_000)
+    assert os.strerror(errno.ENOSPC) in find_write_problem(store, f"sqlite:///{database}")
+    assert list(database.parent.iterdir()) == [database]
+
+
+def test_a_full_disk_in_front_of_an_object_store_is_reported(monkeypatch, tmp_path):
+    store = Store("memory://stopped-work", spool=tmp_path)
+    assert find_write_problem(store, POSTGRESQL_URL) is None
+    fill_disk(monkeypatch, room=50_000)
+    assert os.strerror(errno.ENOSPC) in find_write_problem(store, POSTGRESQL_URL)
 
 
 def test_a_store_that_hangs_is_reported_without_waiting_for_it(monkeypatch, tmp_path):
     released = threading.Event()
     now_s = 0
     monkeypatch.setattr(store_status, "MAX_WAIT_S", 0)
-    monkeypatch.setattr(store_status, "find_write_problem", lambda store: released.wait())
-    status = store_status.StoreStatus(Store(str(tmp_path)), lambda: now_s)
+    monkeypatch.setattr(store_status, "find_write_problem", lambda store, url: released.wait())
+    status = store_status.StoreStatus(Store(str(tmp_path)), POSTGRESQL_URL, lambda: now_s)
     assert status.problem() is None
     now_s = store_status.HUNG_AFTER_S
     assert status.problem() is not None
     released.set()
 
 
-def test_the_dashboard_opens_although_a_tokens_use_cannot_be_recorded(site, monkeypatch):
+def test_a_token_works_although_its_use_cannot_be_recorded(site, monkeypatch):
     def refuse():
         raise StoreUnavailable("database or disk is full")
 
-    admin = site.log_in()
-    Token.update(last_used_at=None).execute()
+    token = create_token("operator", TokenScope.ADMIN, now=NOON)
     monkeypatch.setattr(tokens, "transaction", refuse)
-    assert admin.http.get("/dashboard").status_code == 200
+    assert find_bearer(token, NOON).name == "operator"
 
 
 def test_a_tenants_disabled_receiver_is_a_warning_everywhere(site, doctor):
