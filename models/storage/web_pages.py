@@ -12,6 +12,7 @@ import httpx
 
 from domain.errors import RequestRejected
 from domain.job.submission import extension
+from models.storage.articles import PASSWORD_FIELD, is_article
 
 HEAD_BYTES: Final = 2 * 1024 * 1024
 """How much of a response is examined. A sign-in form may come after a megabyte of inline scripts."""
@@ -27,7 +28,6 @@ _HTML: Final = re.compile(
 _DOCUMENT: Final = re.compile(rb"\0|%PDF-")
 """A sign of a binary file. A server may label one as HTML, or print a warning ahead of it."""
 _DOCUMENT_SIGN_BYTES: Final = 1024
-_PASSWORD_FIELD: Final = re.compile(rb"<input\s[^<>]*type\s*=\s*[\"']?password", re.I)
 _INTERACTIVE: Final = re.compile(rb"<(?:form|script)[\s>]", re.I)
 _SIGN_IN_NAME: Final = re.compile(
     r"(?:[a-z]+[-_]|do|user|web|(?-i:[A-Za-z]+(?=[LS])))?(?:log|sign)[-_]?[io]n(?:[-_]?(?:page|form|required|\d))?"
@@ -40,17 +40,8 @@ _SIGN_IN_ACTION: Final = re.compile(r"sessions?/new\b(?!-)|[?&](?:action|do|mode
 _RETURN_ADDRESS: Final = re.compile(
     r"\b(?:continue|next|service|(?:return|redirect)(?:_?(?:ur[il]|to))?)=(?:/|%2F|http)|\bSAMLRequest=", re.I
 )
-_ARTICLE_ADDRESS: Final = re.compile(
-    r"\b(?:(?:blog|article|post|doc|guide|tutorial|topic|resource|insight|question|feature|product)s?"
-    r"|news|wiki|help|support|kb|learn|manual|glossary|20\d\d)[./]|single[-_]?sign",
-    re.I,
-)
-"""A site's section for reading, or a name that is more often a subject than a form."""
-_MARKUP: Final = re.compile(rb"<(script|style|template)\b.*?(?:</\1\s*>|\Z)|<!--.*?(?:-->|\Z)|<[^<>]*>", re.I | re.S)
-_MIN_PROSE_RUN_BYTES: Final = 40
-"""Shorter runs of text are mostly menus, labels and buttons."""
-_MIN_ARTICLE_BYTES: Final = 1000
-"""About 170 words of prose: more than the instructions around a sign-in form."""
+_TOPIC: Final = re.compile(r"(?<=.)/(?:sso|saml2?|oauth2?)\b|/(?:single[-_]?sign[-_]?on|social[-_]login)\b", re.I)
+"""A name in a path that is as often an article's topic as a form's address. ``/sso`` at a site's root is not."""
 _VIEWER_PATH: Final = re.compile(
     r"/(?:file|document|spreadsheets|presentation)(?:/u/\d+)?/d/[^/]+/(?:view|edit|preview)$"
     r"|/_layouts/15/(?:onedrive|doc2?|wopiframe)\.aspx$",
@@ -80,7 +71,7 @@ def reject_web_page(hops: Sequence[httpx.URL], headers: httpx.Headers, head: byt
     is_download = _EXPORT_TYPES.fullmatch(types[-1]) or "attachment" in headers.get("Content-Disposition", "").lower()
     is_application = is_labelled_html and not is_download and _INTERACTIVE.search(head)
     is_at_sign_in = not is_download and _has_sign_in_name(hops[-1])
-    is_no_export = is_application or is_at_sign_in or _PASSWORD_FIELD.search(head)
+    is_no_export = is_application or is_at_sign_in or PASSWORD_FIELD.search(head)
     for named in (*types, extension(filename)):
         if _BINARY_TYPES.fullmatch(named) or (is_no_export and _EXPORT_TYPES.fullmatch(named)):
             raise _rejection(hops[-1], f"a web page instead of a .{named} file")
@@ -98,19 +89,19 @@ def _is_sent_to_sign_in(hops: Sequence[httpx.URL], head: bytes) -> bool:
     if has_same_name and _address_signs(source) == _address_signs(target):
         return False
     has_name, has_return_address = _address_signs(target)
-    has_password_field = _PASSWORD_FIELD.search(head) is not None
+    has_password_field = PASSWORD_FIELD.search(head) is not None
     if has_return_address:
         return has_name or has_password_field
     return has_name and has_password_field and not _is_article(target, head)
 
 
 def _is_article(url: httpx.URL, head: bytes) -> bool:
-    """Whether a page is a long text at an article's address. Length is not enough: a form may come with its terms."""
-    if not _ARTICLE_ADDRESS.search(url.host + url.path):
+    """Whether a page is an article, although it has a password field and its address has a sign-in name."""
+    subdomain = url.host.partition(".")[0]
+    if _has_name_in(subdomain) or _SIGN_IN_ACTION.search(url.raw_path.decode()):
         return False
-    runs = _MARKUP.sub(b"\0", head).split(b"\0")
-    lengths = (len(b" ".join(run.split())) for run in runs)
-    return sum(length for length in lengths if length >= _MIN_PROSE_RUN_BYTES) >= _MIN_ARTICLE_BYTES
+    other_parts = url.host + _TOPIC.sub("/", url.path)
+    return is_article(head, address_names_topic=not _has_name_in(other_parts))
 
 
 def _address_signs(url: httpx.URL) -> tuple[bool, bool]:
@@ -121,7 +112,11 @@ def _address_signs(url: httpx.URL) -> tuple[bool, bool]:
 def _has_sign_in_name(url: httpx.URL) -> bool:
     if _SIGN_IN_ACTION.search(url.raw_path.decode()):
         return True
-    return any(_SIGN_IN_NAME.fullmatch(part) for part in re.split("[./;]", url.host + url.path))
+    return _has_name_in(url.host + url.path)
+
+
+def _has_name_in(address: str) -> bool:
+    return any(_SIGN_IN_NAME.fullmatch(part) for part in re.split("[./;]", address))
 
 
 def _rejection(url: httpx.URL, what: str) -> RequestRejected:

@@ -183,7 +183,7 @@ PROSE = "<p>One account opens every tool that the staff of the depot use.</p>" *
 
 @pytest.mark.parametrize(
     "target",
-    ["/blog/single-sign-on", "/single-sign-on", "/docs/oauth2/", "/2026/05/social-login", "https://blog.a.example/sso"],
+    ["/blog/single-sign-on", "/single-sign-on", "/docs/oauth2/", "/2026/05/social-login", "/ratgeber/sso"],
 )
 def test_a_long_article_about_signing_in_may_have_a_login_box(target):
     assert fetch_redirected("https://a.example/s/1", target, SIGN_IN + PROSE) == SIGN_IN + PROSE
@@ -203,6 +203,45 @@ def test_a_long_article_about_signing_in_may_have_a_login_box(target):
 def test_a_sign_in_page_does_not_pass_for_an_article(target, text):
     with pytest.raises(RequestRejected) as refused:
         fetch_redirected("https://a.example/s/1", target, SIGN_IN + text)
+    assert refused.value.reason == "source_is_web_page"
+
+
+BOX = '<form><h2>Sign in</h2><input type="password"></form>'
+STORY = f"<h1>Login methods compared</h1>{PROSE}"
+
+
+@pytest.mark.parametrize("target", ["/sso", "/wissen/login", "/conseils/passkey-login.html", "/handbuch/auth/tokens"])
+@pytest.mark.parametrize(
+    "body",
+    [
+        f"<div>{BOX}</div>{STORY}",
+        f"<header><h1>Acme</h1>{BOX}</header>{STORY}",
+        f"<main>{STORY}<aside>{BOX}</aside></main>",
+        f"<article>{STORY}</article><div>{BOX}</div>",
+    ],
+    ids=["above", "header", "sidebar", "below"],
+)
+def test_an_article_beside_a_login_box_is_fetched_from_any_section_of_a_site(target, body):
+    assert fetch_redirected("https://a.example/s/1", target, body) == body
+
+
+@pytest.mark.parametrize(
+    ("target", "body"),
+    [
+        ("/support/login", f"<h1>Welcome</h1>{BOX}<article>{PROSE}</article>"),
+        ("https://docs.a.example/login", f"<main><h1>Notice</h1>{PROSE}{BOX}</main>"),
+        ("/login", f"<title>Login | Acme</title><main>{PROSE}</main><aside>{BOX}</aside>"),
+        ("https://login.a.example/", f"<main>{PROSE}</main><aside>{BOX}</aside>"),
+        ("/sso", BOX + PROSE),
+        ("/idp/profile/SAML2/Redirect/SSO", BOX + PROSE),
+        ("/konto/sso", f"<h1>Anmelden</h1>{BOX}{PROSE}"),
+        ("/single-sign-on", f"{BOX}<footer>{PROSE}</footer>"),
+    ],
+    ids=["terms below", "terms above", "title", "host", "root", "endpoint", "heading", "footer"],
+)
+def test_a_sign_in_page_with_long_terms_is_rejected(target, body):
+    with pytest.raises(RequestRejected) as refused:
+        fetch_redirected("https://a.example/s/1", target, body)
     assert refused.value.reason == "source_is_web_page"
 
 
