@@ -21,8 +21,10 @@ MIN_SCARCE_INTERVAL_S: Final = 4.0
 """Under a limit over all calls. Five jobs leave five of the free plan's 20 calls for polls, which then cover 16 s."""
 MAX_SCARCE_INTERVAL_S: Final = 256.0
 """The last doubling within the five minutes that any backoff may reach."""
-SCARCE_INTERVAL_PER_AGE: Final = 2 / 3
-"""The interval grows up to this share of a job's age, so it doubles after 12 s, 24 s, 48 s and so on."""
+SHORT_JOB_S: Final = 12.0
+"""The age at which that interval first doubles."""
+SCARCE_INTERVAL_PER_AGE: Final = 1 / 3
+"""It then grows up to this share of a job's age, so it doubles after 48 s, 96 s and so on."""
 MIN_GAP_S: Final = 1.0
 """A poll that follows the create call or another poll more closely is unlikely to find anything new."""
 FEW_JOBS: Final = 100
@@ -64,7 +66,9 @@ def scarce_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_d
     Each interval divides the longer ones, so older jobs are due together with newer ones and share their listing.
     """
     age_s = (now - (attempt.submitted_at or now)).total_seconds()
-    by_age_s = max(MIN_SCARCE_INTERVAL_S, age_s * SCARCE_INTERVAL_PER_AGE)
+    by_age_s = MIN_SCARCE_INTERVAL_S
+    if age_s >= SHORT_JOB_S:
+        by_age_s = max(2 * MIN_SCARCE_INTERVAL_S, age_s * SCARCE_INTERVAL_PER_AGE)
     interval_s = min(2.0 ** int(log2(by_age_s)), max_delay_s, MAX_SCARCE_INTERVAL_S)
     poll_at = datetime.fromtimestamp(ceil((now.timestamp() + MIN_GAP_S) / interval_s) * interval_s, UTC)
     return _by_deadline(settings, now, attempt, poll_at)

@@ -102,6 +102,15 @@ def test_failed_list_is_left_alone_for_a_minute(world, hooks, jobs, status):
     assert (len(listings), alone) == (1, set())
 
 
+@pytest.mark.parametrize("status", [400, 402, 405, 414, 422, 501])
+def test_results_arrive_although_the_provider_rejects_the_filter(world, hooks, status):
+    jobs = submit_documents(world, 3)
+    world.settle_simulator()
+    listings, _ = poll(world, hooks, list_answering(status))
+    assert len(listings) == 1
+    assert states(jobs) == {JobState.COMPLETED}
+
+
 def test_rate_limited_list_is_not_followed_by_a_call_for_each_job(world, hooks, jobs):
     listings, alone = poll(world, hooks, list_answering(429))
     assert (len(listings), alone) == (1, set())

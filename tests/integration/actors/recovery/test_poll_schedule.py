@@ -130,27 +130,28 @@ def test_small_folder_fits_into_one_minute_of_the_free_plan(stuck_world, files, 
 def test_polls_under_the_free_plans_limit_slow_down_to_their_share(stuck_world):
     with stuck_world(PARSEGATE_HOURLY_LIMIT="20/60") as world:
         (job,) = submit_documents(world, 1)
-        delays = delays_s(world, job, 8)
+        delays = delays_s(world, job, 11)
         assert delays == sorted(delays)
         assert (delays[0], delays[-2:]) == (4, [16, 16])
 
 
 @pytest.mark.parametrize("start_s", [0, 1.5, 2.5, 6.5, 12])
-def test_five_short_jobs_share_their_polls_under_the_free_plans_limit(stuck_world, start_s):
+@pytest.mark.parametrize(("files", "job_s", "max_wait_s"), [(5, 9, 4), (3, 30, 8)])
+def test_a_few_jobs_share_their_polls_under_the_free_plans_limit(stuck_world, start_s, files, job_s, max_wait_s):
     with stuck_world(PARSEGATE_HOURLY_LIMIT="20/60") as world:
         clock = [datetime.fromtimestamp(world.now().timestamp() // 16 * 16 + start_s, UTC)]
         object.__setattr__(world.services, "clock", lambda: clock[0])
-        for _ in range(5):
+        for _ in range(files):
             submit_documents(world, 1)
             clock[0] += timedelta(seconds=0.2)
-        finished_at = clock[0] + timedelta(seconds=9)
+        finished_at = clock[0] + timedelta(seconds=job_s)
         while clock[0] < finished_at:
             clock[0] = max(clock[0], next_due())
             sweep(world.services)
             world.drain()
-        fetches = 5
+        fetches = files
         assert world.stats()["requests"] + fetches <= 20
-        assert clock[0] - finished_at <= timedelta(seconds=4)
+        assert clock[0] - finished_at <= timedelta(seconds=max_wait_s)
 
 
 def test_failed_polls_back_off_from_the_start_until_one_succeeds(world, hooks):
