@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final, TypedDict, Unpack
 from uuid import UUID
 
-from peewee import fn
+from peewee import JOIN, fn
 
 from domain.errors import NotFound
 from domain.job.page_sets import PageSet
@@ -82,21 +82,28 @@ def is_settled(job_id: UUID) -> bool:
         return _FIRST_UNSETTLED.first(job_id) is None
 
 
-def find_settled(jobs: Sequence[Job]) -> set[UUID]:
-    """The ids of the jobs whose `cost` covers every attempt. It does not if one was settled after the row was read."""
+def find_settled_and_uploaded(jobs: Sequence[Job]) -> tuple[set[UUID], set[UUID]]:
+    """The ids of the jobs whose `cost` covers every attempt, and of those that have begun to upload their file.
+
+    A job's `cost` does not cover an attempt that was settled after the job's row was read.
+    """
     costs = {job.job_id: job.cost for job in jobs}
-    unsettled = Attempt.select(Attempt.number).where(Attempt.job == Job.job_id, Attempt.settled_at.is_null())
-    query = Job.select(Job.job_id, Job.cost).where(Job.job_id.in_(list(costs)), ~fn.EXISTS(unsettled))
+    query = (
+        Job.select(Job.job_id, Job.cost, Attempt.number, Attempt.settled_at, Attempt.base_url)
+        .join(Attempt, JOIN.LEFT_OUTER, on=(Attempt.job == Job.job_id))
+        .where(Job.job_id.in_(list(costs)))
+    )
     with reading():
-        return {row.job_id for row in query if row.cost == costs[row.job_id]}
-
-
-def find_uploaded(jobs: Sequence[Job]) -> set[UUID]:
-    """The ids of the jobs that have begun to upload their file to the provider."""
-    job_ids = [job.job_id for job in jobs]
-    query = Attempt.select(Attempt.job).where(Attempt.job.in_(job_ids), Attempt.base_url.is_null(False)).distinct()
-    with reading():
-        return {attempt.job_id for attempt in query}
+        rows: list[Any] = list(query.tuples())
+    current, unsettled, uploaded = set(), set(), set()
+    for job_id, cost, number, settled_at, base_url in rows:
+        if cost == costs[job_id]:
+            current.add(job_id)
+        if number is not None and settled_at is None:
+            unsettled.add(job_id)
+        if base_url is not None:
+            uploaded.add(job_id)
+    return current - unsettled, uploaded
 
 
 def billed_below_reservation(job_id: UUID) -> bool:

@@ -43,7 +43,7 @@ from gateway.http.responses import (
     UsdSoFar,
     Warnings,
 )
-from models.jobs.attempts import find_settled, find_uploaded
+from models.jobs.attempts import find_settled_and_uploaded
 from models.jobs.visibility import hidden_jobs, without_hidden_jobs
 from models.money.job_savings import saved_by_job
 from models.money.price_history import past_prices
@@ -277,9 +277,10 @@ class JobListResponse(ResponseModel):
 def job_response(job: Job, settings: Settings, reach: Reach) -> JobResponse:
     """Describe a job. This may query the database, so call it in a thread."""
     saved = saved_by_job([job], reach)[job.job_id].total
-    settled = bool(find_settled([job]))
-    uploaded = bool(find_uploaded([job]))
-    response = JobResponse.from_job(job, settings, completeness_of(job), saved, settled=settled, uploaded=uploaded)
+    settled, uploaded = find_settled_and_uploaded([job])
+    response = JobResponse.from_job(
+        job, settings, completeness_of(job), saved, settled=bool(settled), uploaded=bool(uploaded)
+    )
     _remove_hidden_jobs([response], reach)
     return response
 
@@ -288,8 +289,7 @@ def job_responses(jobs: Sequence[Job], settings: Settings, reach: Reach) -> list
     """Describe several jobs, with no more queries than for one. Call it in a thread."""
     completeness = completeness_by_job(jobs)
     saved = saved_by_job(jobs, reach)
-    settled = find_settled(jobs)
-    uploaded = find_uploaded(jobs)
+    settled, uploaded = find_settled_and_uploaded(jobs)
     responses = [
         JobResponse.from_job(
             job,
