@@ -28,7 +28,7 @@ _REFERENCE: Final = re.compile(
 _TEXT_TYPES: Final = frozenset({"txt", "md", "markdown", "csv", "tsv", "htm", "html", "xml", "json"})
 _SIGNATURES: Final = (b"%PDF-", b"PK\x03\x04", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", b"{\\rtf")
 """PDF, the containers of newer and of older Office files, and RTF."""
-_BASE64: Final = re.compile(r'(?a)"?(?:data:[^,]*;base64,)?(?P<start>[\w+/-]{12})[\w+/=\\\r\n-]+"?')
+_BASE64: Final = re.compile(r'(?a)"?(?:data:[^,]*;base64,)?(?P<start>[\w+/-]{12})[\w+/=\\-]+"?')
 """Bare, as a data URL or as a JSON string. Twelve characters hold the longest signature."""
 _BYTE_LIST: Final = re.compile(r'(?a)(?:\{"type":"Buffer","data":)?\[?(?P<numbers>[\d\s,-]+)\]?\}?')
 """As JavaScript, Java, Python and Go print an array of bytes."""
@@ -41,7 +41,7 @@ def refuse_slip(start: bytes, filename: str) -> None:
         start: the part's first `MAX_SLIP_BYTES`.
         filename: the form's field of that name, or empty.
     """
-    text = start.decode(errors="replace")
+    text = start.decode("utf-8-sig", errors="replace")
     is_encoded = _decode_start(text.strip()).startswith(_SIGNATURES)
     if is_encoded and extension(filename) not in _TEXT_TYPES:
         raise _rejection("a file in Base64 or as a list of numbers")
@@ -67,7 +67,7 @@ def _decode_start(text: str) -> bytes:
         numbers = [int(number) for number in re.findall(r"-?\d+", match["numbers"])]
         if all(-128 <= number <= 255 for number in numbers):  # Java's bytes are signed.
             return bytes(number % 256 for number in numbers)
-    elif match := _BASE64.fullmatch(text):
+    elif match := _BASE64.fullmatch("".join(line.strip() for line in text.splitlines())):
         return base64.urlsafe_b64decode(match["start"].replace("+", "-").replace("/", "_"))
     return b""
 

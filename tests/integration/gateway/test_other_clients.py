@@ -253,6 +253,8 @@ def test_a_filename_field_does_not_excuse_a_slip(gateway, content, filename):
 ENCODINGS = {
     "Base64": base64.b64encode,
     "wrapped": base64.encodebytes,
+    "padded lines": lambda data: base64.encodebytes(data).replace(b"\n", b" \r\n  "),
+    "byte order mark": lambda data: base64.b64encode(data).decode().encode("utf-8-sig"),
     "URL-safe": base64.urlsafe_b64encode,
     "data URL": lambda data: b"data:application/octet-stream;base64," + base64.b64encode(data),
     "JSON string": lambda data: json.dumps(base64.encodebytes(data).decode()).encode(),
