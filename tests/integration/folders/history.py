@@ -20,7 +20,7 @@ from pathlib import Path
 from uuid import uuid4
 
 from domain.errors import RequestRejected
-from domain.job.states import FINAL
+from domain.job.states import ATTEMPT_FINAL, FINAL
 from domain.settings import Routing
 from models.jobs.records import get_job
 from models.tables import Attempt
@@ -272,6 +272,7 @@ class History:
         waiting = [job for job in self.site.jobs() if job["state"] not in FINAL]
         self.site.billed()
         settled = self._settled()
+        ended = self._ended()
         sent_before = len(self.site.provider_jobs())
         with self.site.budget(budget):
             outcome = self.site.run(
@@ -298,7 +299,7 @@ class History:
             self._check_plan(run, waiting, sent)
         self._check_bills()
         if outcome.status is not None:
-            self._check_cost(outcome, waiting, settled, sent)
+            self._check_cost(outcome, waiting, settled, ended, sent)
         self._was_stopped |= outcome.status is None or budget is not None
         return outcome
 
@@ -307,7 +308,12 @@ class History:
         attempts = Attempt.select(Attempt.provider_job_id).where(Attempt.job.in_(list(self._runs)))
         return {attempt.provider_job_id for attempt in attempts.where(Attempt.settled_at.is_null(False))}
 
-    def _check_cost(self, outcome, waiting, settled, sent):
+    def _ended(self):
+        """The ids of this history's provider jobs whose outcome the server has, with or without their bill."""
+        attempts = Attempt.select(Attempt.provider_job_id).where(Attempt.job.in_(list(self._runs)))
+        return {attempt.provider_job_id for attempt in attempts.where(Attempt.state.in_(list(ATTEMPT_FINAL)))}
+
+    def _check_cost(self, outcome, waiting, settled, ended, sent):
         """Compare the cost with the jobs that the run sent, or that were at the provider when it began."""
         total = self.site.billed() - self._billed_at_start
         waiting_ids = {job["job_id"] for job in waiting}
@@ -319,7 +325,10 @@ class History:
         for provider_job in self.site.provider_jobs():
             if provider_job.id in settled or provider_job.id not in job_of:
                 continue
-            if job_of[provider_job.id] in waiting_ids:
+            if provider_job.id in ended:
+                # It was billed before the run, even if it is a range of a job that still waits.
+                late += provider_job.billed
+            elif job_of[provider_job.id] in waiting_ids:
                 # A server without a key leaves a job at the provider as it is.
                 if provider_job.id in new_ids or provider_job.id in now_settled:
                     earlier += provider_job.billed
