@@ -214,7 +214,9 @@ def test_servers_that_are_given_need_nothing_installed() -> None:
 
 def test_tools_are_needed_whatever_is_given(tmp_path: Path) -> None:
     assert missing(PATH=str(tmp_path)) == ["chromium", "curl"]
-    full = [tool for tool in ("nginx", "npm", "pgbouncer", "prometheus") if not Path("/usr/sbin", tool).exists()]
+    full = [
+        tool for tool in ("nginx", "npm", "pgbouncer", "prometheus", "sqlite3") if not Path("/usr/sbin", tool).exists()
+    ]
     assert missing("--full", PATH=str(tmp_path)) == ["chromium", "curl", *full]
     assert missing("--soak", PATH=str(tmp_path)) == ["chromium", "curl", "wrk"]
 
