@@ -48,11 +48,12 @@ VERSIONS: Final[Mapping[Tier, tuple[str, ...]]] = {tier: tuple(dates.split()) fo
 def resolve_version(tier: Tier, version: str) -> str | None:
     """Return the dated version for `version`, or None if the tier does not have it.
 
-    The provider adds versions about monthly, so any date after the newest known one is accepted.
+    The provider adds versions about monthly, so any date after the newest known one of any tier is accepted.
     """
     if version == "latest":
         return VERSIONS[tier][0]
-    is_later = _is_date(version) and version > VERSIONS[tier][0]
+    newest = max(dates[0] for dates in VERSIONS.values())
+    is_later = _is_date(version) and version > newest
     return version if is_later or version in VERSIONS[tier] else None
 
 
