@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import base64
 import gc
+import logging
 import os
 import secrets
 import signal
+import threading
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -20,6 +22,7 @@ import certifi
 import hypothesis
 import psycopg
 import pytest
+import structlog
 from psycopg import sql
 
 from parsegate_local.pdf.tessdata import installed_languages
@@ -113,6 +116,19 @@ def _clean_up_temp_files(config: pytest.Config) -> None:
     config.add_cleanup(folder.cleanup)
     Path(folder.name).chmod(0o711)  # PostgreSQL's own user passes through
     os.environ["TMPDIR"] = folder.name
+
+
+@pytest.fixture(scope="module", autouse=True)
+def restored_logging() -> Iterator[None]:
+    """A command that a test runs in this process may silence the logs. That must not reach the next file's tests."""
+    root = logging.getLogger()
+    handlers, level = list(root.handlers), root.level
+    config, excepthook = structlog.get_config(), threading.excepthook
+    yield
+    root.handlers = handlers
+    root.setLevel(level)
+    structlog.configure(**config)
+    threading.excepthook = excepthook
 
 
 def server_url(variable: str) -> str:
