@@ -20,6 +20,7 @@ from domain.job.polling import (
     poll_delay_s,
     scarce_poll_at,
     tries_at,
+    uses_scarce_polls,
 )
 from domain.job.provider_options import to_provider_options
 from domain.job.states import AttemptState
@@ -59,7 +60,7 @@ def schedule_poll(
     settings, now = context.settings, context.clock()
     awaits_result_by_poll = settings.public_url is None and message is None and due_at is None
     backoff_s = poll_delay_s(settings, attempt, job.tries + 1)
-    if awaits_result_by_poll and settings.hourly_limit:
+    if awaits_result_by_poll and uses_scarce_polls(settings):
         poll_at = scarce_poll_at(settings, now, attempt, context.max_poll_delay_s())
         records.postpone_with_tries(job, poll_at, tries_at(max(MIN_DELAY_S, (poll_at - now).total_seconds())))
     elif awaits_result_by_poll and backoff_s > (delay_s := context.max_poll_delay_s()):

@@ -60,6 +60,13 @@ def aligned_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, dela
     return _by_deadline(settings, now, attempt, poll_at)
 
 
+def uses_scarce_polls(settings: Settings) -> bool:
+    """True under a limit over all calls that can sustain `scarce_poll_at`. Under a lower one, every delay doubles."""
+    if not settings.hourly_limit:
+        return False
+    return all(rate.seconds / rate.count <= MIN_SCARCE_INTERVAL_S for rate in settings.hourly_limit)
+
+
 def scarce_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_delay_s: float) -> datetime:
     """When to poll without webhooks under a limit over all calls: at the next multiple of a growing interval.
 
@@ -78,8 +85,10 @@ def first_poll_at(settings: Settings, now: datetime, attempt: AttemptRow, max_de
     """When to poll a new provider job. `max_delay_s` reads `max_poll_delay_s`, and is called only if that is needed."""
     if settings.public_url is not None:
         return next_poll_at(settings, now, attempt, 0)
-    if settings.hourly_limit:
+    if uses_scarce_polls(settings):
         return scarce_poll_at(settings, now, attempt, max_delay_s())
+    if settings.hourly_limit:
+        return next_poll_at(settings, now, attempt, 0)  # Later polls are rare, so the first is not hurried.
     return aligned_poll_at(settings, now, attempt, MIN_DELAY_S)
 
 

@@ -59,9 +59,10 @@ def delays_s(world, job, polls):
         ({"PARSEGATE_POLL_AFTER_SECONDS": "600"}, [2, 2, 2, 2, 2]),
         ({"PARSEGATE_READ_LIMIT": "80/1,15/60"}, [4, 8, 8, 8, 8]),
         ({"PARSEGATE_HOURLY_LIMIT": "100000/3600"}, [2, 2, 2, 2, 2]),
+        ({"PARSEGATE_HOURLY_LIMIT": "100/3600"}, [4, 8, 16, 32, 64]),
         ({"PARSEGATE_PUBLIC_URL": "https://parsegate.example"}, [120, 240, 300, 300, 300]),
     ],
-    ids=["default", "webhook setting", "low read limit", "high total limit", "webhooks"],
+    ids=["default", "webhook setting", "low read limit", "high total limit", "low total limit", "webhooks"],
 )
 def test_delays_between_the_polls_of_one_job(stuck_world, environment, expected):
     with stuck_world(**environment) as world:
