@@ -15,6 +15,8 @@ _DEFINITION: Final = re.compile(rb"\{(?:\\\*)?\\(?:fonttbl|stylesheet|listtable|
 _CHARACTER: Final = re.compile(
     rb"\\u(?P<unicode>-?[0-9]{1,10}) ?|\\'(?P<hex>[0-9a-fA-F]{2})|\\[a-z]+ ?|\\[~_-]|\\?(?P<byte>[^\r\n])"
 )
+_NOT_IN_SYMBOL: Final = range(0x80, 0xA0)
+"""The font Symbol has no signs where Windows has its dashes, quotation marks and bullet."""
 
 
 def used_symbol_fonts(data: bytes) -> dict[int, str]:
@@ -56,7 +58,10 @@ def decode_rtf_symbols(font: str, text: bytes, fallback_length: int) -> bytes:
         else:
             pieces.append(character[0])
             continue
-        pieces.append(escaped(decode_symbols(font, chr(code))))
+        if code in _NOT_IN_SYMBOL and font.lower() == "symbol":
+            pieces.append(escaped(bytes([code]).decode("cp1252", errors="ignore")))
+        else:
+            pieces.append(escaped(decode_symbols(font, chr(code))))
     return b"".join(pieces)
 
 

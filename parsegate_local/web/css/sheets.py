@@ -28,6 +28,7 @@ _OPAQUE: Final = re.compile(OPAQUE, re.S)
 _WRAPPER: Final = re.compile(r"<!--|-->")
 _AT_RULE: Final = re.compile(r"@([\w-]*)\s*(.*)", re.S)
 _IMPORT: Final = re.compile(r"""(?:url\(\s*+)?("[^"]*"|'[^']*'|[^\s)]*)\s*\)?\s*(.*)""", re.I | re.S)
+_SUPPORTED_EVERYWHERE: Final = re.compile(r"\(\s*display\s*:\s*(?:block|flex|grid)\s*\)", re.I)
 _PARENT: Final = re.compile(r"(?<!\\)&")
 
 
@@ -141,6 +142,8 @@ class Sheets:
             return outer.only_if(media_applies(arguments))
         if keyword == "layer":
             return outer._replace(layer=self._layer(arguments or str(len(self._layers)), outer))
+        if keyword == "supports" and _SUPPORTED_EVERYWHERE.fullmatch(arguments):
+            return outer
         return outer.only_if(Applies.MAYBE if keyword in {"supports", "container", "scope"} else Applies.NO)
 
     def _layer(self, name: str, outer: Scope) -> tuple[int, ...]:

@@ -105,6 +105,7 @@ def test_docx_with_unread_content_is_warned_of_and_not_kept(content, caveat):
         (r"{\f1 m\'a3}m", "μ≤m", []),
         (r"\f1 m\plain m\f1 D\f0 n", "μmΔn", []),
         (r"{\f1\u-3987\'6d\uc0\u916 a}", "μΔα", []),
+        (r"{\f1\'96}8{\f1\'95m}", "–8•μ", []),
         (r"{\f1\super -1}", "⁻¹", []),
         (r'{\field{\*\fldinst SYMBOL 163 \\f "Symbol"}{\fldrslt\f1}}x', "≤x", []),
         (r'{\field{\*\fldinst SYMBOL 163 \\f "Symbol"}{\fldrslt\f1\'a3}}', "≤", []),

@@ -24,7 +24,7 @@ SHOWING_STYLES = [
     "@media (orientation: portrait) { .fee { display: none } }",
     "@media (min-resolution: 2dppx) { .fee { display: none } }",
     "@supports not (display: grid) { .fee { display: none } }",
-    ".fee { display: none } @supports (display: grid) { .fee { display: grid } }",
+    ".fee { display: none } @supports (zoom: 2) { .fee { display: grid } }",
     ".fee { display: none } @media screen, print { .fee { display: block } }",
     ".fee { display: none } @media (max-width: 1500px) { .fee { display: block } }",
     r".fee { display: none } @media (min-width: 48em) { .md\:block { display: block } }",
@@ -51,7 +51,7 @@ HIDING_STYLES = [
     "@media only screen and (min-width: 600px) { .fee { display: none } }",
     ".fee { display: none } @media print, (max-width: 700px) { .fee { display: block } }",
     ".fee { display: none } .fee:hover, .fee::after { display: block }",
-    "#main .fee { display: none } @supports (display: grid) { .fee { display: grid } }",
+    "#main .fee { display: none } @supports (zoom: 2) { .fee { display: grid } }",
     ".fee, p::before, a:hover { display: none }",
     "@layer base { .fee { display: none } }",
     '@charset "utf-8"; /* it\'s off */ .fee { background: url(data:a;b); display: none }',
@@ -122,6 +122,12 @@ def test_text_that_a_style_surely_hides_is_left_out(css):
     assert one_page(epub(FEES, css), "a.epub").text == "Open"
 
 
+@pytest.mark.parametrize("condition", ["(display: grid)", "(display:flex)"])
+def test_a_layout_that_every_browser_supports_keeps_words_apart(condition):
+    style = "<style>@supports " + condition + " { p { display: flex } }</style>"
+    assert text_of(style + "<p><span>Room 1</span><span>20</span></p>") == "Room 1 20"
+
+
 def test_a_rule_that_is_nested_too_deeply_hides_nothing():
     assert text_of("<style>.fee {" + "&, & {" * 2000 + "display: none</style>" + FEES) == "Open Fee"
 
@@ -162,7 +168,7 @@ def test_a_saved_page_gets_only_the_sheets_that_it_links_for_a_screen(head, is_s
     [
         "<style>.text ol:not(.menu, .trail) { list-style-type: decimal }</style>",
         "<style>.text { & ol { list-style: decimal } }</style>",
-        "<style>@supports (display: grid) { li { list-style: decimal } }</style>",
+        "<style>@supports (zoom: 2) { li { list-style: decimal } }</style>",
         "<link rel=stylesheet href=missing.css>",
     ],
 )
