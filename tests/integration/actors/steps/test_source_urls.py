@@ -245,6 +245,31 @@ def test_a_sign_in_page_with_long_terms_is_rejected(target, body):
     assert refused.value.reason == "source_is_web_page"
 
 
+@pytest.mark.parametrize("target", ["/login", "/staff/sso"])
+@pytest.mark.parametrize(
+    "title",
+    [
+        "<title>Acme - Login</title>",
+        "<title>Acme: Sign in</title>",
+        "<title>Acme &ndash; Log in | Staff</title>",
+        "<title>Acme · Anmeldung</title>",
+        '<h1><i class="lock"></i> <span>Sign in</span></h1>',
+    ],
+)
+def test_a_sign_in_page_is_known_by_any_part_of_its_title(target, title):
+    with pytest.raises(RequestRejected) as refused:
+        fetch_redirected("https://a.example/s/1", target, f"{title}<main>{PROSE}</main><aside>{BOX}</aside>")
+    assert refused.value.reason == "source_is_web_page"
+
+
+@pytest.mark.parametrize(
+    "title", ["Acme | Login methods compared", "Acme - Single sign-on", "Passkey-Login", "Was ist ein Café Login"]
+)
+def test_the_title_of_an_article_may_mention_signing_in(title):
+    body = f"<title>{title}</title><main>{PROSE}</main><aside>{BOX}</aside>"
+    assert fetch_redirected("https://a.example/s/1", "/blog/sso", body) == body
+
+
 def test_an_error_does_not_quote_a_malformed_cookie():
     malformed = answering(b"HTTP/1.1 302 Found\r\nLocation: /b\r\nSet-Cookie: k=hush\x00\r\n\r\n")
     with RawServer(malformed) as server, pytest.raises(SourceUnavailable) as failure:
