@@ -72,8 +72,11 @@ def read_secret_keys(path: Path) -> tuple[str, ...]:
 
 
 def database_exists(url: str) -> bool:
-    """False for a SQLite database whose file does not exist."""
-    return not url.startswith("sqlite:") or sqlite_path(url).exists()
+    """False for a SQLite database whose file does not exist. Raises `BadSetting` if its folder cannot be read."""
+    try:
+        return not url.startswith("sqlite:") or sqlite_path(url).exists()
+    except OSError as error:
+        raise BadSetting(f"Cannot open the database {sqlite_path(url)}: {error.strerror}.") from None
 
 
 def moved_note(database_file: Path) -> Path:
