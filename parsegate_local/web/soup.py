@@ -47,7 +47,7 @@ _IMPLIED_ENDS: Final[dict[str, tuple[frozenset[str], frozenset[str]]]] = {
     "tr": (frozenset({"tr"}), frozenset({"table"})),
     **dict.fromkeys(("tbody", "tfoot", "thead"), (frozenset({"tbody", "tfoot", "thead"}), frozenset({"table"}))),
     "body": (frozenset({"head"}), frozenset()),
-    "a": (frozenset({"a"}), BLOCK_TAGS | CELL_TAGS),
+    "a": (frozenset({"a"}), BLOCK_TAGS | CELL_TAGS | {"s", "strike"}),  # in a browser, a strike-out goes on
     "button": (frozenset({"button"}), CELL_TAGS),
     "option": (frozenset({"option"}), frozenset({"select"})),
     **dict.fromkeys(("rb", "rt", "rp"), (frozenset({"rb", "rt", "rp"}), frozenset({"ruby"}))),

@@ -267,3 +267,9 @@ def test_the_tags_of_an_inline_frame_count_towards_the_limit(monkeypatch):
 def test_frames_that_were_saved_with_their_page_are_read():
     document = saved_page("<frameset><frame src=a.html><noframes>No frames</noframes></frameset>", {"a.html": "Fee"})
     assert (document.pages[0].text, document.warnings) == ("Fee", ())
+
+
+@pytest.mark.parametrize("tag", ["s", "strike"])
+def test_a_link_after_an_unclosed_anchor_stays_struck_out(tag):
+    page = f"<p><a name=fees>Fee <{tag}><a href=https://example.org/>90</a> EUR</{tag}> 70 EUR"
+    assert parse(page, "a.html").pages[0].markdown == "Fee [~~90~~](https://example.org/) ~~EUR~~ 70 EUR"
