@@ -40,7 +40,12 @@ class MovedMark:
 def read_moved_mark() -> MovedMark | None:
     """Return the mark of the open SQLite database, if it has one."""
     row = database.execute_sql("SELECT name FROM schema_migration WHERE number = ?", (MOVED_NUMBER,)).fetchone()
-    return None if row is None else MovedMark(**json.loads(row[0]))
+    if row is None:
+        return None
+    try:
+        return MovedMark(**json.loads(row[0]))
+    except (ValueError, TypeError):
+        return None  # No import wrote this row. The database is still refused, for its schema version.
 
 
 def write_moved_mark(connection: sqlite3.Connection, mark: MovedMark) -> None:
