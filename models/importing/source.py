@@ -127,7 +127,8 @@ def _migrate() -> None:
     """Upgrade the open database, even if an interrupted import has marked it. No other process sees it unmarked."""
     with transaction():
         mark = read_moved_mark()
-        delete_moved_mark()
+        if mark is not None:
+            delete_moved_mark()
         migrate()
         if mark is not None:
             write_moved_mark(database.connection(), mark)

@@ -64,6 +64,12 @@ def test_a_running_target_is_refused_but_not_its_neighbour_in_another_schema(mov
     assert move.in_target("SELECT (SELECT count(*) FROM public.job), (SELECT count(*) FROM second.job)") == [(0, 3)]
 
 
+@pytest.mark.parametrize("version", [999, 9999])
+def test_a_source_with_an_unknown_schema_is_refused(move, version):
+    move.in_source(f"INSERT INTO schema_migration SELECT {version}, name, applied_at FROM schema_migration LIMIT 1")
+    assert_refused(move, f"schema version {version},")
+
+
 def test_the_target_must_be_postgresql_without_jobs(move, simulator):
     assert_refused(move, "PARSEGATE_DATABASE_URL", PARSEGATE_DATABASE_URL=None)
 
