@@ -16,7 +16,8 @@ from tests.support.hostile.target import Target, check_afterwards, check_log, no
 from tests.support.load import MB, p99_ms, process_tree
 from tests.support.samples.bombs import bombs
 
-pytestmark = pytest.mark.tier("soak")
+# The parser's limits count CPU time, so they bound the elapsed time only while no other test takes the cores.
+pytestmark = [pytest.mark.alone, pytest.mark.tier("soak")]
 
 BOMBS = bombs()
 PARSE_S = 5
