@@ -53,6 +53,7 @@ def _handler(spec: ActorSpec, context: Callable[[], Context]) -> Callable[..., N
 
     def handle(**kwargs: Any) -> None:
         current, payload = context(), spec.payload.model_validate(kwargs)
+        current.store.guard.require()  # Until then, this worker has applied neither its mode nor its budget.
         values = [payload] if len(fields) > 1 else [getattr(payload, name) for name in fields]
         if not takes_snapshot:
             function(current, *values)

@@ -21,9 +21,11 @@ from dramatiq.worker import WorkerThread
 from actors.backlog import Backlog
 from actors.broker import WORKER_CONNECTION, EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
-from actors.data_set import ProviderOfOpenData, open_shared_data
+from actors.data_set import ProviderOfOpenData
+from actors.joining import check_has_workers_key, joining_shared_data
 from actors.permits import limited_call
 from actors.recovery.dead_letters import report_dead_letter
+from actors.roles import Role
 from domain.config.servers import display_address
 from domain.errors import ParsegateError, RequestRejected, StoreUnavailable
 from domain.ratelimit.policy import configured_limits
@@ -38,7 +40,7 @@ from models.db.startup import configure_budget, store_url, wait_for
 from models.jobs.old_work_keys import upgrade_work_keys
 from models.outbox.service_events import ServiceEvents
 from models.ratelimit.limiter import RateLimiter
-from models.storage.store import WORKER_PATIENCE_S, Store
+from models.storage.store import UNGUARDED, WORKER_PATIENCE_S, Store, StoreGuard
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import guarded_client
 from parsegate_local.pool import ParserPool
@@ -47,7 +49,7 @@ FIRST_WORKER_PROCESS: Final = "Process-1"
 """The name that `multiprocessing` gives to the first process of Dramatiq's CLI, with every start method."""
 
 
-def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> Context:
+def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker, guard: StoreGuard = UNGUARDED) -> Context:
     """Build the actors' context. The database must be open and its schema checked.
 
     Raises:
@@ -55,7 +57,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         StoreUnavailable: the database is unavailable.
     """
     clock = DatabaseClock()
-    configure_budget(settings, clock())
+    guard.when_accepted(lambda: configure_budget(settings, clock()))
     instance = instance_id(clock())
     emit = broker.emit_event if isinstance(broker, RabbitBroker) else None
     provider, events = None, ServiceEvents(instance, exchange=emit is not None)
@@ -73,7 +75,7 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker) -> 
         provider = LlamaParseProvider(client, private_hosts=settings.private_hosts, gate=gate)
         limiter.close_breakers(unless_key=provider.key_id)
     flags = Cached(read_flags)
-    store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S)
+    store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S, guard=guard)
     context = Context(
         settings=settings,
         clock=clock,
@@ -148,7 +150,13 @@ def warn_about_parsers(parsers: ParserPool) -> None:
 
 def store_configured_mode(context: Context) -> None:
     """Store the worker's configured mode in the database, where every process reads it."""
-    configure_mode(context.settings.effective_mode, now=context.clock())
+
+    def store_mode() -> None:
+        configure_mode(context.settings.effective_mode, now=context.clock())
+        context.flags.invalidate()
+
+    check_has_workers_key(context.settings)  # Again, because other workers may have started together with this one.
+    context.store.guard.when_accepted(store_mode)
 
 
 def close_context(context: Context) -> None:
@@ -202,7 +210,14 @@ class Startup(Middleware):
             raise StoreUnavailable("The worker has not finished starting.")
         return self._context
 
-    def start(self, broker: RabbitBroker, settings: Settings, connection_name: str = WORKER_CONNECTION) -> Context:
+    def start(
+        self,
+        broker: RabbitBroker,
+        settings: Settings,
+        connection_name: str = WORKER_CONNECTION,
+        *,
+        guard: StoreGuard = UNGUARDED,
+    ) -> Context:
         """Connect to RabbitMQ and build the context. The database must be open.
 
         Raises:
@@ -211,7 +226,7 @@ class Startup(Middleware):
         url = settings.amqp_url_with_vhost()
         broker.connect_to(url, connection_name)
         wait_for(f"RabbitMQ at {display_address(url)}", broker.declare_topology, settings.start_wait_seconds)
-        self._context = build_context(settings, broker)
+        self._context = build_context(settings, broker, guard)
         broker.on_dead_letter = partial(report_dead_letter, self._context)
         return self._context
 
@@ -222,8 +237,8 @@ class Startup(Middleware):
         with _exit_on_error():
             self._shutdown_traces = configure_traces("worker")
             settings = read_settings()
-            self._until_shutdown.enter_context(open_shared_data(settings, is_worker=True))
-            context = self.start(broker, settings)
+            guard = self._until_shutdown.enter_context(joining_shared_data(settings, Role.WORKER))
+            context = self.start(broker, settings, guard=guard)
             if multiprocessing.current_process().name == FIRST_WORKER_PROCESS:
                 warn_about_parsers(context.parsers)
             store_configured_mode(context)

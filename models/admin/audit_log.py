@@ -31,6 +31,7 @@ class ChangeKind(StrEnum):
     DOCUMENT_DELETED = "document.deleted"
     DOCUMENT_LOCAL_ONLY = "document.local_only"
     RESTORED = "database.restored"
+    STORE_ACCEPTED = "store.accepted"
     ORPHAN_JOB = "provider.stray_job"
     DEAD_LETTER_REPLAYED = "dead_letter.replayed"
     DEAD_LETTER_DROPPED = "dead_letter.dropped"

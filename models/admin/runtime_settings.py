@@ -15,7 +15,7 @@ from domain.clock import format_utc, parse_utc
 from domain.settings import Mode
 from models.admin.audit_log import ChangeKind, record_change
 from models.db.compiled_queries import Prepared
-from models.db.database import reading, transaction
+from models.db.database import advisory_lock, reading, transaction
 from models.service_tables import Change, Setting
 
 _T = TypeVar("_T")
@@ -24,6 +24,7 @@ CACHE_S: Final = 0.5
 RESTORED: Final = "restored"
 CREDIT_OUTAGE: Final = "credit_outage"
 _LEFT_LOCAL_MODE: Final = "left_local_mode"
+_WORKERS_MODE_LOCK: Final = 0x6D6F6465
 
 
 @dataclass(frozen=True)
@@ -121,10 +122,12 @@ def check_writable(now: datetime) -> None:
 def configure_mode(configured: Mode, *, now: datetime) -> None:
     """Record the configured mode when a worker starts. A changed configuration cancels any run-time switch."""
     with transaction():
-        known = _workers_mode()
+        advisory_lock(_WORKERS_MODE_LOCK)  # Workers start together, and one change gets one entry in the audit log.
+        known = workers_mode()
         if known is configured:
             return
-        _record_leaving_local_mode(effective_mode(configured).mode, configured, now)
+        before = effective_mode(configured).mode
+        _record_leaving_local_mode(before, configured, now)
         put_setting("workers_mode", configured.value, "worker", now)
         switch = find_setting("mode")
         if known is None and switch is not None:
@@ -132,6 +135,15 @@ def configure_mode(configured: Mode, *, now: datetime) -> None:
             put_setting("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
         elif switch is not None:
             switch.delete_instance()
+        if known is not None and before is not configured:
+            record_change(
+                ChangeKind.MODE,
+                "mode",
+                initiator="a worker's start",
+                now=now,
+                before=before.value,
+                after=configured.value,
+            )
 
 
 def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> None:
@@ -139,7 +151,7 @@ def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> 
     with transaction():
         before = effective_mode(configured).mode
         _record_leaving_local_mode(before, mode, now)
-        put_setting("mode", {"mode": mode.value, "over": (_workers_mode() or configured).value}, initiator, now)
+        put_setting("mode", {"mode": mode.value, "over": (workers_mode() or configured).value}, initiator, now)
         record_change(ChangeKind.MODE, "mode", initiator=initiator, now=now, before=before.value, after=mode.value)
 
 
@@ -162,13 +174,14 @@ def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
 
 def mode_after_start(configured: Mode) -> Mode:
     """The mode that is effective once a worker has called `configure_mode`."""
-    with reading():
-        keeps_switch = _workers_mode() in {None, configured}
+    keeps_switch = workers_mode() in {None, configured}
     return effective_mode(configured).mode if keeps_switch else configured
 
 
-def _workers_mode() -> Mode | None:
-    row = find_setting("workers_mode")
+def workers_mode() -> Mode | None:
+    """The configured mode of the worker that started last, or None if none has started."""
+    with reading():
+        row = find_setting("workers_mode")
     return None if row is None else Mode(row.value)
 
 

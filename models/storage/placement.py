@@ -84,6 +84,7 @@ def remove_abandoned(store: Store) -> None:
     """Delete the orphans of expired claims. Raises `StoreUnavailable`."""
     if store.remote is None:
         return
+    store.guard.require()
     with reading():
         expired = list(PendingWrite.select().where(PendingWrite.expires_at <= server_now()).limit(BATCH))
     for write in expired:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import glob
 import os
 import shutil
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime, timedelta
 from functools import partial
@@ -20,7 +20,7 @@ from tempfile import TemporaryFile
 from typing import IO, BinaryIO, Final, cast
 from uuid import UUID, uuid4
 
-from domain.errors import RequestRejected
+from domain.errors import NotFound, RequestRejected
 from domain.job.submission import describe_size_limit
 from models.jobs.records import StoredFile
 from models.storage.errors import must_exist, store_errors
@@ -43,30 +43,57 @@ def staged_path(job_id: UUID) -> str:
     return f"{STAGING}/{job_id}.{uuid4().hex}"
 
 
+class StoreGuard:
+    """Decides whether a process may use its store. This one always accepts it; see `guard.MarkGuard`."""
+
+    def require(self) -> None:
+        """Raise `StoreUnavailable` unless the store is accepted. Once it is, this makes no call."""
+
+    def check(self) -> None:
+        """Like `require`, but look at the store again."""
+
+    def when_accepted(self, action: Callable[[], object]) -> None:
+        """Run an action that changes the installation: now if the store is accepted, or else before its first use."""
+        action()
+
+
+UNGUARDED: Final = StoreGuard()
+
+
 class Store:
     """The files below one URL. Methods raise `StoreUnavailable` if the disk is full or the service is down.
 
     Args:
         spool: with an object store, the folder for temporary files.
+        guard: makes a store that is not the database's count as down.
 
     Raises:
         BadSetting: the URL's scheme is unknown, or its library is not installed.
     """
 
-    def __init__(self, url: str, *, spool: Path | None = None, patience_s: float = REQUEST_PATIENCE_S) -> None:
+    def __init__(
+        self,
+        url: str,
+        *,
+        spool: Path | None = None,
+        patience_s: float = REQUEST_PATIENCE_S,
+        guard: StoreGuard = UNGUARDED,
+    ) -> None:
         location = resolve(url, "PARSEGATE_RESULTS_URL")
         self.url = url.rstrip("/")
+        self.guard = guard
         self.folder = location if isinstance(location, Path) else None
         self.remote = None if isinstance(location, Path) else RemoteFiles(location, patience_s, spool)
         self._root = str(self.folder)
         self._reopen = partial(Store, url, spool=spool, patience_s=patience_s)
 
     def __reduce__(self) -> tuple[object, ...]:
-        """Another process opens the same store again."""
+        """Another process opens the same store again, without the guard."""
         return self._reopen, ()
 
     def check(self) -> None:
-        """Raise `StoreUnavailable` unless an object store answers."""
+        """Raise `StoreUnavailable` unless the store is accepted and, if it is an object store, answers."""
+        self.guard.require()
         if self.remote:
             self.remote.check()
 
@@ -104,22 +131,32 @@ class Store:
         return self._writer(path, max_bytes, allow_empty=allow_empty, in_place=path.startswith(f"{STAGING}/"))
 
     def _writer(self, path: str, max_bytes: int | None, *, allow_empty: bool, in_place: bool) -> Writer:
+        self.guard.require()
         if self.remote:
             return _SpoolWriter(self.remote, path, max_bytes, allow_empty, is_staged=in_place)
+        self._make_staging_folder()
         part = f"{self._root}/{path if in_place else f'{STAGING}/{uuid4().hex}.part'}"
         return _DiskWriter(f"{self._root}/{path}", part, max_bytes, allow_empty)
 
     def temporary_file(self) -> IO[bytes]:
         """A file without a name, beside the staged files: the system's temporary folder may be in memory."""
+        self.guard.require()
         if self.remote:
             return self.remote.temporary_file()
-        folder = f"{self._root}/{STAGING}"
+        self._make_staging_folder()
         with _disk_errors("written"):
-            os.makedirs(folder, mode=0o700, exist_ok=True)
-            return TemporaryFile(dir=folder)
+            return TemporaryFile(dir=f"{self._root}/{STAGING}")
+
+    def _make_staging_folder(self) -> None:
+        folder = f"{self._root}/{STAGING}"
+        if not os.path.isdir(folder):
+            self._check_still_mounted()
+            with _disk_errors("written"):
+                os.makedirs(folder, mode=0o700, exist_ok=True)
 
     def delete_stale_staged(self, now: datetime) -> int:
         """Delete what interrupted writes left in `staging` over a day ago. Return the number of files and uploads."""
+        self.guard.require()
         before = now - timedelta(seconds=MAX_STAGED_AGE_S)
         if self.remote:
             stale = [path for path, at in self.remote.list_files(STAGING) if at and at.timestamp() < before.timestamp()]
@@ -140,6 +177,7 @@ class Store:
 
     def delete_staged(self, prefix: str) -> None:
         """Delete the files in `staging` whose names start with `prefix`."""
+        self.guard.require()
         if self.remote:
             found = [path for path, _ in self.remote.list_files(STAGING, prefix)]
         else:
@@ -149,6 +187,7 @@ class Store:
 
     def delete_folder(self, folder: str) -> None:
         """Delete a folder that has only files, if it exists."""
+        self.guard.require()
         if self.remote:
             for path, _ in self.remote.list_files(folder):
                 self.delete(path)
@@ -159,13 +198,15 @@ class Store:
     @contextmanager
     def open(self, path: str) -> Iterator[BinaryIO]:
         """Open a seekable file for reading; an object is downloaded first. Raises `NotFound` if it is missing."""
-        with _disk_errors("read"), must_exist(path):
+        self.guard.require()
+        with _disk_errors("read"), self._must_exist(path):
             opened = self.remote.download(path) if self.remote else open(f"{self._root}/{path}", "rb")  # noqa: SIM115
         with opened:
             yield cast(BinaryIO, opened)
 
     def open_lazily(self, path: str) -> AbstractContextManager[IO[bytes]]:
         """Like `open`, but an object is downloaded as it is read, so reading may raise `StoreUnavailable`."""
+        self.guard.require()
         if self.remote and path in self.remote.staged:
             return nullcontext(self.remote.staged[path].content)
         return self.remote.open_ranged(path) if self.remote else self.open(path)
@@ -180,13 +221,14 @@ class Store:
 
         Sharing the bytes is safe because files are never modified in place.
         """
+        self.guard.require()
         if self.remote:
             with self.writing(target, allow_empty=True) as writer:
                 for chunk in self.remote.stream(source):
                     writer.write(chunk)
             return
         new = f"{self._root}/{target}"
-        with _disk_errors("written"), must_exist(source):
+        with _disk_errors("written"), self._must_exist(source):
             _make_parent(new)
             os.link(f"{self._root}/{source}", new)
             # Staged files are deleted by age.
@@ -207,7 +249,7 @@ class Store:
         with _disk_errors("written"):
             for source, target in targets.items():
                 new = f"{self._root}/{target}"
-                with must_exist(source):
+                with self._must_exist(source):
                     _make_parent(new)
                     os.replace(f"{self._root}/{source}", new)
             for folder in {os.path.dirname(target) for target in targets.values()}:
@@ -215,18 +257,47 @@ class Store:
 
     def discard(self, path: str) -> None:
         """Delete a file that this process staged, unless it was moved. It makes no request to an object store."""
-        (self.remote.discard if self.remote else self.delete)(path)
-
-    def delete(self, path: str) -> None:
-        """Delete a file if it exists."""
         if self.remote:
-            (self.remote.discard if path in self.remote.staged else self.remote.delete)(path)
+            self.remote.discard(path)
             return
         with _disk_errors("written"), suppress(FileNotFoundError):
             os.unlink(f"{self._root}/{path}")
 
+    def delete(self, path: str) -> None:
+        """Delete a file if it exists."""
+        self.guard.require()
+        if self.remote:
+            (self.remote.discard if path in self.remote.staged else self.remote.delete)(path)
+            return
+        with _disk_errors("written"), suppress(NotFound), self._must_exist(path):
+            os.unlink(f"{self._root}/{path}")
+
     def exists(self, path: str) -> bool:
-        return self.remote.exists(path) if self.remote else os.path.exists(f"{self._root}/{path}")
+        """False only if the file is not found. Any other error, such as a denied permission, is raised."""
+        self.guard.require()
+        if self.remote:
+            return self.remote.exists(path)
+        try:
+            with _disk_errors("read"), self._must_exist(path):
+                os.stat(f"{self._root}/{path}")
+        except NotFound:
+            return False
+        return True
+
+    @contextmanager
+    def _must_exist(self, path: str) -> Iterator[None]:
+        """Convert `FileNotFoundError` to `NotFound`, unless the whole store is gone."""
+        try:
+            with must_exist(path):
+                yield
+        except NotFound:
+            self._check_still_mounted()
+            raise
+
+    def _check_still_mounted(self) -> None:
+        """Call this before believing that something is missing: an unmounted volume looks like an empty folder."""
+        if self.folder is not None:
+            self.guard.check()
 
 
 def _disk_errors(action: str) -> AbstractContextManager[None]:
@@ -288,7 +359,6 @@ class _DiskWriter(Writer):
     def __init__(self, path: str, part: str, max_bytes: int | None, allow_empty: bool) -> None:
         self._path, self._part = path, part
         with _disk_errors("written"):
-            _make_parent(part)
             file = os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
         super().__init__(file, max_bytes, allow_empty)
 

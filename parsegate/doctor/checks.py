@@ -20,6 +20,7 @@ from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUn
 from domain.reach import EVERYTHING
 from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
+from models.admin import shared_settings
 from models.admin.credit_outage import is_out_of_credits
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
@@ -39,6 +40,8 @@ from models.money.ledger_check import find_ledger_inconsistencies
 from models.outbox.endpoints import count_disabled, find_failing
 from models.outbox.service_events import OPERATOR_TENANT
 from models.recovery.checkpoint import read_restored
+from models.storage.file_sample import sample_files
+from models.storage.mark import LOSS_ADVICE, STORE_ADVICE, needs_mark, read_mark
 from models.storage.store import Store
 from models.storage.write_check import find_write_problem
 from models.trial.marker import DataSet
@@ -52,7 +55,7 @@ from parsegate.doctor.broker_checks import check_broker, check_policies, check_w
 from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
-from parsegate.runtime.data_folder import check_database_file, read_secret_keys
+from parsegate.runtime.data_folder import check_database_file, read_secret_keys, with_secret_key
 from parsegate.runtime.local_work import describe_leaving_work
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 from parsegate_local.pool import ParserPool
@@ -102,6 +105,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         mode = effective_mode(mode.mode, mode.source)
         if (leaving := describe_leaving_work(settings)) is not None:
             yield Finding("local work", True, leaving)
+        yield from _check_shared_settings(settings)
         yield from _check_ledger()
         yield from _check_trial_budgets(settings)
         yield _check_clock_skew()
@@ -123,9 +127,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield Finding("mode", True, f"{name} ({running['source']}), reported by the local 'parsegate up'")
     else:
         yield Finding("mode", True, f"{mode_name(mode.mode.value)} ({mode.source})")
-    yield _run_check(
-        "store", lambda: _check_store(settings), "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
-    )
+    yield from _check_own_store(settings, has_database=reachable.ok)
     yield Finding("prices", True, _describe_rate(settings, ask_gateway=mode_response is not None))
     yield _check_ocr(settings)
     yield _check_sandbox(settings)
@@ -239,6 +241,14 @@ def _check_required_settings(settings: Settings) -> str:
     uses_key_file = not settings.secret_key and (has_key_file or settings.amqp_url is None)
     check_startup_settings(settings.model_copy(update={"public_url": None}) if uses_key_file else settings)
     return "all required settings are present"
+
+
+def _check_shared_settings(settings: Settings) -> Iterator[Finding]:
+    if (settings.data_dir / SECRET_KEY_FILE).exists():
+        with suppress(BadSetting):  # The check of the secret key reports that.
+            settings = with_secret_key(settings)
+    for difference in shared_settings.describe_differences(settings):
+        yield Finding("shared settings", True, difference, shared_settings.ADVICE, is_warning=True)
 
 
 def _check_secret_key(settings: Settings) -> Finding:
@@ -407,6 +417,33 @@ def _check_public_url(url: str, proxies: Proxies) -> str:
     if response.status_code != 200 or response.text != '{"status": "ok"}':
         raise StoreUnavailable(f"{redact_url(url)} is not a Parsegate gateway (HTTP {response.status_code}).")
     return f"{redact_url(url)} reaches a gateway from this host"
+
+
+def _check_own_store(settings: Settings, *, has_database: bool) -> Iterator[Finding]:
+    """Check that the store is the database's, and only then write to it."""
+    fix = "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
+    if has_database and needs_mark(settings):
+        try:
+            problem = _find_mark_problem(settings)
+        except ParsegateError as error:
+            problem = Finding("store", False, str(error), fix)
+        close_connection()
+        if problem is not None:
+            yield problem
+            if not problem.ok:
+                return
+    yield _run_check("store", lambda: _check_store(settings), fix)
+
+
+def _find_mark_problem(settings: Settings) -> Finding | None:
+    store = Store(store_url(settings), spool=settings.data_dir)
+    mark = read_mark()
+    if mark is not None:
+        return None if store.exists(mark.path) else Finding("store", False, mark.describe_absence(store))
+    sample = sample_files(store)
+    if sample.is_held:
+        return None
+    return Finding("stored files", True, sample.describe_doubt(store), f"{STORE_ADVICE} {LOSS_ADVICE}", is_warning=True)
 
 
 def _check_store(settings: Settings) -> str:

@@ -19,7 +19,7 @@ from gateway.publishing.publisher import AmqpPublisher, Publisher
 from gateway.server.threaded import ServerThread
 from models.db.database import CLOCK_REFRESH_S, DatabaseClock
 from models.db.startup import configure_budget, store_url, wait_for
-from models.storage.store import Store
+from models.storage.store import UNGUARDED, Store, StoreGuard
 from parsegate.runtime.supervisor import Component, RunningServer, running_thread
 
 POOL_THREADS: Final = 8
@@ -29,7 +29,11 @@ GC_THRESHOLD: Final = 10_000
 
 @contextlib.contextmanager
 def running_gateway(
-    settings: Settings, listening: socket.socket, idle_queues: Callable[[], list[str]] = list
+    settings: Settings,
+    listening: socket.socket,
+    idle_queues: Callable[[], list[str]] = list,
+    *,
+    guard: StoreGuard = UNGUARDED,
 ) -> Iterator[RunningServer]:
     """Run the gateway over RabbitMQ, waiting for the broker. The database must be open.
 
@@ -38,11 +42,11 @@ def running_gateway(
         Misconfigured: RabbitMQ rejects the connection.
     """
     gc.set_threshold(GC_THRESHOLD)
-    configure_budget(settings, DatabaseClock()())
+    guard.when_accepted(lambda: configure_budget(settings, DatabaseClock()()))
     url = settings.amqp_url_with_vhost()
     publisher = AmqpPublisher(url)
     connector = Component("the gateway's connection to RabbitMQ", lambda: publisher.is_running)
-    with thread_pool() as pool, serving(settings, publisher, pool, listening, idle_queues) as gateway:
+    with thread_pool() as pool, serving(settings, publisher, pool, listening, idle_queues, guard=guard) as gateway:
         wait_for(f"RabbitMQ at {display_address(url)}", publisher.check, settings.start_wait_seconds)
         yield RunningServer(gateway.url, (*gateway.components, connector))
 
@@ -54,13 +58,15 @@ def serving(
     pool: ThreadPoolExecutor,
     listening: socket.socket,
     idle_queues: Callable[[], list[str]] = list,
+    *,
+    guard: StoreGuard = UNGUARDED,
 ) -> Iterator[RunningServer]:
     """Run only the HTTP server, over any publisher. The database must be open."""
     with _background_clock() as (clock, ticking):
         dependencies = Dependencies(
             settings=settings,
             publisher=publisher,
-            store=Store(store_url(settings), spool=settings.data_dir),
+            store=Store(store_url(settings), spool=settings.data_dir, guard=guard),
             clock=clock,
             configured_mode=settings.effective_mode,
             pool=pool,

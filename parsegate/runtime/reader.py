@@ -11,6 +11,7 @@ from domain.telemetry.logs import configure_logs
 from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
 from models.db.database import server_now
+from models.storage.guard import MarkGuard
 from parsegate.runtime.gateway import serving, thread_pool
 
 
@@ -24,5 +25,5 @@ def running_reader(settings: Settings) -> Iterator[str]:
     settings = settings.model_copy(update={"public_url": None})
     with contextlib.closing(bind("127.0.0.1", 0)) as listener, thread_pool() as pool:
         publisher = EmbeddedPublisher(lambda _message: None, pool, server_now)
-        with serving(settings, publisher, pool, listener) as server:
+        with serving(settings, publisher, pool, listener, guard=MarkGuard(settings)) as server:
             yield server.url

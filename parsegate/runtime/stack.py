@@ -17,10 +17,12 @@ import actors
 from actors.broker import EmbeddedBroker
 from actors.context import log
 from actors.data_set import identify_provider
+from actors.joining import joining
 from actors.middleware.chain import build_middleware
 from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.lost_simulator import resend_simulated
 from actors.registry import declare_actors
+from actors.roles import Role
 from actors.startup import build_context, check_parsers, close_context, store_configured_mode
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
@@ -34,6 +36,7 @@ from models.db.startup import check_startup_settings, database_url, open_shared_
 from models.importing.startup import check_import_finished, warn_of_unimported_data
 from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
+from models.storage.store import StoreGuard
 from models.trial.marker import DataSet
 from models.trial.selection import Provider, open_data_for
 from models.trial.watcher import exit_process, watching
@@ -75,7 +78,7 @@ def running_up(
 
     Args:
         is_idle: an embedded stack answers requests but runs no job until its `start_work` is called.
-            Other commands cannot join it until then.
+            Other commands cannot join it until then. This is how a command runs its own server.
         is_offline: an embedded stack leaves the installation's mode as it is, and only local runs can join it.
         background_jobs: for an embedded stack's `Context`. The caller may fill it until `start_work`.
         before_work: called once the data is open, before any job runs.
@@ -101,6 +104,7 @@ def running_up(
         databases = open_data_for(
             settings, identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
         )
+        guard = stack.enter_context(joining(settings, Role.COMMAND if is_idle else Role.WORKER))
         before_work()
         if not had_key:
             _warn_if_key_was_lost()
@@ -110,6 +114,7 @@ def running_up(
                     settings,
                     listener,
                     background_jobs,
+                    guard,
                     is_simulated=provider is not None,
                     is_idle=is_idle,
                     is_offline=is_offline,
@@ -117,9 +122,9 @@ def running_up(
             )
         else:
             stack.enter_context(watching(databases, exit_process))
-            worker, scheduler = stack.enter_context(running_worker(settings, is_simulated=provider is not None))
+            worker, scheduler = stack.enter_context(running_worker(settings, guard, is_simulated=provider is not None))
             idle_queues = partial(actors.broker.consumer_status.idle_queues, worker)
-            gateway = stack.enter_context(running_gateway(settings, listener, idle_queues))
+            gateway = stack.enter_context(running_gateway(settings, listener, idle_queues, guard=guard))
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
         _ensure_admin_token(settings.data_dir, DatabaseClock()())
         write_private(settings.data_dir / URL_FILE, running.url)
@@ -159,6 +164,7 @@ def _embedded(
     settings: Settings,
     listener: socket.socket,
     background_jobs: Container[str],
+    guard: StoreGuard,
     *,
     is_simulated: bool,
     is_idle: bool,
@@ -167,7 +173,7 @@ def _embedded(
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
-        context = replace(build_context(settings, broker), background_jobs=background_jobs)
+        context = replace(build_context(settings, broker, guard), background_jobs=background_jobs)
         stack.callback(close_context, context)
         if not is_offline:
             store_configured_mode(context)
@@ -192,16 +198,16 @@ def _embedded(
         pool = stack.enter_context(thread_pool())
         publisher = EmbeddedPublisher(broker.send, pool, context.clock)
         idle_queues = partial(broker.consumer_status.idle_queues, worker)
-        gateway = stack.enter_context(serving(settings, publisher, pool, listener, idle_queues))
+        gateway = stack.enter_context(serving(settings, publisher, pool, listener, idle_queues, guard=guard))
         yield RunningServer(gateway.url, (*scheduler, *gateway.components), start_work, work.close)
 
 
 @contextlib.contextmanager
 def running_worker(
-    settings: Settings, *, is_simulated: bool
+    settings: Settings, guard: StoreGuard, *, is_simulated: bool
 ) -> Iterator[tuple[dramatiq.Worker, tuple[Component, ...]]]:
     """Run worker threads and a scheduler in this process, over RabbitMQ. The database must be open."""
-    context = actors.boot.start(actors.broker, settings)
+    context = actors.boot.start(actors.broker, settings, guard=guard)
     check_parsers(context.parsers)
     store_configured_mode(context)
     if is_simulated:

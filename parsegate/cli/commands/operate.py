@@ -229,7 +229,7 @@ def revoke(name: str) -> None:
 
 @click.group()
 def db() -> None:
-    """Migrate the database, move it to PostgreSQL, or mark it as restored from a backup.
+    """Migrate the database, move it to PostgreSQL, or recover from a restore or a lost store.
 
     Example: parsegate db migrate
     """
@@ -271,6 +271,21 @@ def import_data(data_dir: Path, yes: bool) -> None:
     from parsegate.cli.commands.db_import import run_import
 
     run_import(data_dir, is_confirmed=yes)
+
+
+@db.command("accept-store")
+@click.option("--yes", is_flag=True, help="Skip the confirmation.")
+def accept_store(yes: bool) -> None:
+    """Make the configured store this installation's, even if it is empty.
+
+    Use this only if the installation's store is lost for good, and stop Parsegate first. Results that the new store
+    lacks may be paid for again. If the store is already the installation's, nothing changes.
+
+    Example: parsegate db accept-store
+    """
+    from parsegate.cli.commands.accept_store import run_accept_store
+
+    run_accept_store(is_confirmed=yes)
 
 
 @db.command("restored")

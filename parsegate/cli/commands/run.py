@@ -72,7 +72,8 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
 
     Example: parsegate gateway --host 0.0.0.0 --port 8080
     """
-    from actors.data_set import open_shared_data
+    from actors.joining import joining_shared_data
+    from actors.roles import Role
     from actors.startup import warn_about_parsers
     from gateway.server.threaded import bind
     from parsegate.runtime.gateway import running_gateway
@@ -84,7 +85,10 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     settings = require_secret_key(_read_settings(proxy_headers))
     with closing(ParserPool(settings=settings)) as parsers:
         warn_about_parsers(parsers)
-    with open_shared_data(settings, is_worker=False), running_gateway(settings, listener) as server:
+    with (
+        joining_shared_data(settings, Role.GATEWAY) as guard,
+        running_gateway(settings, listener, guard=guard) as server,
+    ):
         print_mode(settings)
         print_ready(server.url)
         wait_for_signal(server.components)
@@ -101,16 +105,17 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
 
     Example: parsegate worker --processes 2 --threads 8
     """
-    from actors.data_set import open_shared_data
+    from actors.joining import joining_shared_data
+    from actors.roles import Role
     from domain.wire.messages import QUEUES
     from models.admin.runtime_settings import configure_mode
     from models.db.database import close_connection, server_now
 
     configure_logs()
     settings = read_settings()
-    with open_shared_data(require_secret_key(settings), is_worker=True):
+    with joining_shared_data(require_secret_key(settings), Role.WORKER) as guard:
         _warn_of_local_work(settings)
-        configure_mode(settings.effective_mode, now=server_now())
+        guard.when_accepted(lambda: configure_mode(settings.effective_mode, now=server_now()))
         print_mode(settings)
     close_connection()
     # The empty --path prevents imports from the working directory. The fork timeout lets the metrics exporter wait for
@@ -143,7 +148,8 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
     Example: parsegate clock
     """
     import actors
-    from actors.data_set import open_shared_data
+    from actors.joining import joining_shared_data
+    from actors.roles import Role
     from parsegate.runtime.scheduler import running_scheduler
     from parsegate.runtime.supervisor import wait_for_signal
 
@@ -153,8 +159,8 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
         from prometheus_client import start_http_server
 
         start_http_server(metrics_port, metrics_host)
-    with open_shared_data(settings, is_worker=False):
-        context = actors.boot.start(actors.broker, settings, "parsegate scheduler")
+    with joining_shared_data(settings, Role.CLOCK) as guard:
+        context = actors.boot.start(actors.broker, settings, "parsegate scheduler", guard=guard)
         with running_scheduler(context) as parts:
             print_mode(settings)
             click.echo("ready")

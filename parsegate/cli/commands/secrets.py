@@ -18,6 +18,7 @@ from domain.reach import EVERYTHING
 from domain.settings import Settings, read_settings
 from domain.wire.signatures import callback_secret, event_public_key, job_secret
 from models.admin.audit_log import OPERATOR, ChangeKind, list_changes, record_change
+from models.admin.shared_settings import record_rotated_key
 from models.db.database import server_now
 from models.db.startup import database_url
 from models.jobs.attempts import count_sent
@@ -183,6 +184,8 @@ def _record_rotation(settings: Settings, keys: Sequence[str], *, finish: bool, f
         with existing_database(settings, DataSet.LIVE):
             reencrypted = reseal([bytes.fromhex(key) for key in keys]) if finish else 0
             in_flight = count_sent() if finish else 0
+            if finish:
+                record_rotated_key(bytes.fromhex(keys[0]))
             details = {"finished": finish, "keys": 1 if finish else len(keys) + 1}
             record_change(ChangeKind.KEY_ROTATED, "secret key", initiator=OPERATOR, now=server_now(), after=details)
     except TooSoon:
@@ -208,6 +211,7 @@ def _reseal_trial(settings: Settings, keys: Sequence[str]) -> None:
         if opened is DataSet.LIVE and databases.has_trial():
             databases.open_trial()
             reseal([bytes.fromhex(key) for key in keys])
+            record_rotated_key(bytes.fromhex(keys[0]))
 
 
 def _check_key_age() -> None:

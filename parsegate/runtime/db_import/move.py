@@ -19,9 +19,10 @@ from models.importing.files import copy_files
 from models.importing.rows import RowCopy
 from models.importing.target import Claim
 from models.migrations import migrate
+from models.storage.mark import describe_store, record_mark, write_new_mark
 from parsegate.runtime.data_folder import moved_note, write_private
 from parsegate.runtime.db_import.keys import copy_secrets
-from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped, describe_store
+from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped
 
 ShowProgress = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
 """Takes a step's name and total, and yields the function that advances it."""
@@ -63,6 +64,8 @@ def _claim_target(plan: Plan, instance: str) -> Claim:
 
 
 def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
+    # The old store has every result too, so only a new mark tells the two apart.
+    store_mark = write_new_mark(plan.store)
     with plan.source.frozen() as old, target.importing() as new:
         # A copy of the same folder may have been imported meanwhile.
         check_target(claim.instance, mark=None)
@@ -71,6 +74,7 @@ def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
         with show_progress("Copying rows", count) as advance:
             rows.copy(advance)
         rows.compare()
+        record_mark(store_mark)
         copy_secrets(plan.source.folder, plan.settings)
         target.write_claim(replace(claim, is_complete=True, store=describe_store(plan.store)))
         _mark_source(old, MovedMark(claim.import_id, plan.address))

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from domain.config.servers import display_address
-from domain.config.sources import redact_url
 from domain.errors import StoreUnavailable
 from domain.settings import Settings
 from models.admin.runtime_settings import instance_id
@@ -24,6 +23,7 @@ from models.importing.files import FilePlan, is_same_path, plan_files
 from models.importing.source import Source
 from models.importing.target import Claim
 from models.migrations import applied, check_schema, newest
+from models.storage.mark import describe_store
 from models.storage.store import WORKER_PATIENCE_S, Store
 from models.trial.marker import DataSet
 from models.trial.queues import has_workers
@@ -100,11 +100,6 @@ def _plan(source: Source, settings: Settings) -> Plan:
         return Plan(source, settings, store, address, contents, files, mark, is_complete=True)
     check_target_is_stopped(source, settings)
     return Plan(source, settings, store, address, contents, files, mark, is_complete=False)
-
-
-def describe_store(store: Store) -> str:
-    """A store's location, without credentials and whatever the working directory."""
-    return redact_url(store.url) if store.folder is None else str(store.folder.resolve())
 
 
 def _check_same_store(claim: Claim, store: Store) -> None:

@@ -50,7 +50,9 @@ def submit_letter(world, name):
 
 
 def files_in(store):
-    return {str(path.relative_to(store)): path.read_bytes() for path in store.glob("files/**/*") if path.is_file()}
+    """The documents and results in a store, without its marks."""
+    paths = [path for path in store.glob("files/**/*") if path.is_file() and path.suffix != ".mark"]
+    return {str(path.relative_to(store)): path.read_bytes() for path in paths}
 
 
 @dataclass
@@ -117,7 +119,7 @@ class Move:
                 del types["user_key"], types["tags"]  # They are respelled, which has its own test.
             query = f"SELECT {', '.join(types)} FROM {table}"
             if table == "setting":
-                query += " WHERE name <> 'import'"
+                query += " WHERE name NOT IN ('import', 'store_mark')"
             expected = [list(map(_as_postgresql, row, types.values())) for row in self.in_source(query)]
             assert _comparable(self.in_target(query)) == _comparable(expected), table
 

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from actors.roles import Role
+from actors.store_watch import StoreWatch
 from domain.job.states import JobState
 from domain.money.budgets import parse_budget_key
 from llamaparse.simulator import SimulatorSettings, serve
@@ -58,10 +60,11 @@ DOCUMENTS = {
     "c9a124ad": SINCE_0_2,
     "a8322859": SINCE_0_2,
     "5dddd8c1": SINCE_0_2,
+    "b8467679": SINCE_0_2,
 }
-SCRIPTS = dict.fromkeys(("ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1"), "2750e616")
+SCRIPTS = dict.fromkeys(("ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679"), "2750e616")
 """The releases on which an earlier one's script still runs."""
-AGES = dict.fromkeys(("2750e616", "ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1"), timedelta(days=7))
+AGES = dict.fromkeys(("2750e616", "ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679"), timedelta(days=7))
 """How long ago a release wrote its data. Older releases' results are sure to be reused only if they are recent."""
 PAID_AGAIN = {"selection_of_deleted": 3}
 """The pages that only the deleted document had."""
@@ -78,6 +81,12 @@ class Upgraded:
         self.divisible = [name for name in self.documents if name not in INDIVISIBLE.get(commit, ())]
         self.job_ids = job_ids
         self.age = AGES.get(commit, timedelta())
+
+    def is_store_marked_at_start(self):
+        services = self.world.services
+        watch = StoreWatch(services.settings.model_copy(update={"results_url": services.store.url}), Role.WORKER)
+        watch.check()
+        return watch.guard.mark is not None
 
     def cost_of_all_pages(self):
         return {name: len(ALL) + PAID_AGAIN.get(name, 0) for name in self.divisible}
@@ -145,6 +154,7 @@ def upgraded(request, release, simulator, tmp_path):
 
 
 def test_released_jobs_finish_and_later_jobs_pay_only_for_new_pages(upgraded):
+    assert upgraded.is_store_marked_at_start()
     upgraded.finish_released_jobs()
     released_cost = {name: cost for name, (_, cost) in upgraded.documents.items()}
     assert upgraded.credits_billed() == released_cost

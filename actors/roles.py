@@ -1,0 +1,14 @@
+"""The kinds of process that start on an installation's data."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+
+class Role(Enum):
+    """`up` counts as a `WORKER`. `COMMAND` is the server that a command such as `parse` runs for itself."""
+
+    GATEWAY = auto()
+    WORKER = auto()
+    CLOCK = auto()
+    COMMAND = auto()

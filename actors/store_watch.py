@@ -1,0 +1,148 @@
+"""Checks a process's store when it starts, and for as long as it runs."""
+
+from __future__ import annotations
+
+import math
+import os
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from actors.roles import Role
+from domain.clock import boot_seconds
+from domain.errors import BadSetting, StoreUnavailable
+from domain.settings import Settings
+from models.db.database import close_connection
+from models.storage.file_sample import sample_files
+from models.storage.guard import MarkGuard
+from models.storage.mark import LOSS_ADVICE, STORE_ADVICE, describe_store, make_first_mark, needs_mark, renew_mark
+from models.storage.store import REQUEST_PATIENCE_S, UNGUARDED, WORKER_PATIENCE_S, StoreGuard
+
+INTERVAL_S: Final = 1.0
+REMOTE_INTERVAL_S: Final = 60.0
+"""For an object store that has the mark. It bills every request, and cannot be unmounted."""
+RETRY_INTERVAL_S: Final = 5.0
+"""After a failed check. Meanwhile, each use of the store checks too."""
+RENEWAL_INTERVAL_S: Final = 12 * 3600.0
+"""Half of the shortest expiry that a bucket's lifecycle rule can have."""
+RENEWAL_RETRY_S: Final = 600.0
+_MARKING_ROLES: Final = frozenset({Role.GATEWAY, Role.WORKER})
+"""The clock and commands are the processes that most often run without the installation's store."""
+
+
+@contextmanager
+def watching_store(settings: Settings, role: Role) -> Iterator[StoreGuard]:
+    """Yield the guard for this process's store. Its data must be open.
+
+    A gateway treats a wrong store as down. Any other process exits, also if it finds that out later.
+
+    Raises:
+        BadSetting: the store is the wrong one.
+    """
+    if not needs_mark(settings):
+        yield UNGUARDED
+        return
+    watch = StoreWatch(settings, role)
+    watch.check()
+    stop = threading.Event()
+    thread = threading.Thread(target=watch.run, args=(stop,), name="the store watcher", daemon=True)
+    thread.start()
+    try:
+        yield watch.guard
+    finally:
+        stop.set()
+        thread.join(INTERVAL_S)
+
+
+class StoreWatch:
+    """Makes the first mark, keeps the guard's knowledge current, and renews the mark."""
+
+    def __init__(self, settings: Settings, role: Role) -> None:
+        self.guard = MarkGuard(settings, REQUEST_PATIENCE_S if role is Role.GATEWAY else WORKER_PATIENCE_S)
+        self._settings = settings
+        self._role = role
+        self._has_sampled = False
+        self._has_problem = False
+        self._reported_refusal: str | None = None
+        self._renew_at_s = -math.inf
+
+    def check(self) -> None:
+        """Check the store once, and report a problem when it begins. Raises `BadSetting` if the process must exit."""
+        try:
+            self.guard.check()
+            if self.guard.mark is None and not self._has_sampled:
+                self._mark_if_held()
+        except StoreUnavailable as error:
+            self._report(error)
+            return
+        if self._has_problem:
+            _print(f"The store {describe_store(self.guard.store)} has passed its check.")
+        self._has_problem = False
+        self._reported_refusal = None
+
+    def renew_if_due(self, now_s: float) -> None:
+        """Renew the mark. The first time is at the start, because a process may never run for a day."""
+        if self.guard.mark is None or self._has_problem or now_s < self._renew_at_s:
+            return
+        try:
+            renew_mark(self.guard.store)
+        except StoreUnavailable:
+            # The write check reports a store that refuses files.
+            self._renew_at_s = now_s + RENEWAL_RETRY_S
+        else:
+            self._renew_at_s = now_s + RENEWAL_INTERVAL_S
+
+    def run(self, stop: threading.Event) -> None:
+        """Repeat the check until `stop` is set, or the installation turns out to be a trial."""
+        try:
+            while needs_mark(self._settings):
+                self.renew_if_due(boot_seconds())
+                if self.guard.mark is not None:
+                    close_connection()  # Further checks need no query.
+                if stop.wait(self._pause_s()):
+                    break
+                self.check()
+        except BadSetting as error:
+            _print(f"parsegate: {error}")
+            os._exit(1)  # Like a crash, this loses nothing, and RabbitMQ gives the messages to the other workers.
+        finally:
+            close_connection()
+
+    def _pause_s(self) -> float:
+        if self._has_problem:
+            return RETRY_INTERVAL_S
+        if self.guard.store.remote and self.guard.mark is not None:
+            return REMOTE_INTERVAL_S
+        return INTERVAL_S
+
+    def _mark_if_held(self) -> None:
+        """This is decided only once: a wrong store would fill with this process's own results, and then pass."""
+        store = self.guard.store
+        sample = sample_files(store)
+        if not sample.is_held:
+            _print(f"warning: {sample.describe_doubt(store)} {STORE_ADVICE} {LOSS_ADVICE}")
+        elif self._role in _MARKING_ROLES:
+            make_first_mark(store)
+        self._has_sampled = True
+        self.guard.check()  # Another process may have marked another store first.
+
+    def _report(self, error: StoreUnavailable) -> None:
+        refusal = self.guard.refusal
+        if refusal is None:
+            if not self._has_problem:
+                _print(f"warning: The store {describe_store(self.guard.store)} cannot be checked now. {error}")
+        elif self._role is Role.COMMAND:
+            raise BadSetting(f"{refusal} To use a running server instead, set PARSEGATE_URL and PARSEGATE_TOKEN.")
+        elif self._role is not Role.GATEWAY:
+            raise BadSetting(refusal)
+        elif refusal != self._reported_refusal:
+            _print(f"warning: {refusal} Meanwhile, this gateway treats its store as down.")
+        self._has_problem = True
+        self._reported_refusal = refusal
+
+
+def _print(message: str) -> None:
+    """A command's own server has no log, so this writes to standard error."""
+    print(message, file=sys.stderr, flush=True)

@@ -1,0 +1,99 @@
+"""The mark that ties a store to its database: a small file in the store, whose random name the database records.
+
+The database says which pages are paid for, and the store holds them. A process with another store would take a missing
+file for the truth: it would pay again, and finish deletions that removed nothing.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from typing import Final
+from uuid import uuid4
+
+from domain.config.sources import redact_url
+from domain.errors import StoreUnavailable
+from domain.settings import Settings
+from models.admin.runtime_settings import find_setting, put_setting
+from models.db.database import is_postgres, reading, server_now, transaction
+from models.storage.store import FILES, Store
+from models.trial.open_data import is_trial
+
+STORE_ADVICE: Final = "Mount the installation's store, or set PARSEGATE_RESULTS_URL to it."
+LOSS_ADVICE: Final = "Only if its files are lost for good, run 'parsegate db accept-store'."
+_SETTING: Final = "store_mark"
+_CONTENT: Final = b"Parsegate recognizes its store by this file. Keep it, and copy it with the other files.\n"
+
+
+@dataclass(frozen=True)
+class StoreMark:
+    """A mark as the database records it. `location` is only for messages, because one store can have many paths."""
+
+    mark_id: str
+    location: str
+
+    @property
+    def path(self) -> str:
+        """It is under `files/` and not hidden, so that a move or a backup carries it."""
+        return f"{FILES}/{self.mark_id}.mark"
+
+    def describe_absence(self, store: Store) -> str:
+        """The error for a store that lacks this mark."""
+        return (
+            f"The store {describe_store(store)} does not belong to this database: it lacks the file {self.path}, "
+            f"which was last seen in {self.location}. {STORE_ADVICE} {LOSS_ADVICE}"
+        )
+
+
+def describe_store(store: Store) -> str:
+    """A store's location, without credentials and whatever the working directory."""
+    return redact_url(store.url) if store.folder is None else str(store.folder.resolve())
+
+
+def needs_mark(settings: Settings) -> bool:
+    """False for a trial, which pays nothing, and for SQLite with its default store. It makes no query."""
+    if is_trial():
+        return False
+    return is_postgres() or settings.results_url is not None
+
+
+def read_mark() -> StoreMark | None:
+    """Return the open database's mark, if it has recorded one."""
+    with reading():
+        row = find_setting(_SETTING)
+    return None if row is None else StoreMark(**row.value)
+
+
+def write_new_mark(store: Store) -> StoreMark:
+    """Write a mark with a new id. It means nothing until it is recorded."""
+    mark = StoreMark(uuid4().hex, describe_store(store))
+    store.write_bytes(mark.path, _CONTENT)
+    return mark
+
+
+def record_mark(mark: StoreMark) -> None:
+    """Replace the recorded mark. The earlier one's file stays, because a backup of the database may need it."""
+    put_setting(_SETTING, asdict(mark), "parsegate", server_now())
+
+
+def make_first_mark(store: Store) -> None:
+    """Mark a store, unless another process records its mark first."""
+    mark = write_new_mark(store)
+    put_setting(_SETTING, asdict(mark), "parsegate", server_now(), replace=False)
+    recorded = read_mark()
+    if recorded is not None and recorded.mark_id != mark.mark_id:
+        with suppress(StoreUnavailable):
+            store.delete(mark.path)
+
+
+def renew_mark(store: Store) -> None:
+    """Write the recorded mark again if the store has it, so that a bucket's lifecycle rule does not expire it."""
+    mark = read_mark()
+    if mark is None or not store.exists(mark.path):
+        return
+    store.write_bytes(mark.path, _CONTENT)
+    seen_here = replace(mark, location=describe_store(store))
+    if seen_here != mark:
+        with transaction():
+            if read_mark() == mark:
+                record_mark(seen_here)

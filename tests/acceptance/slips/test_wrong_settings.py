@@ -1,0 +1,62 @@
+"""A worker without the API key, and processes whose other settings differ."""
+
+import sys
+
+from tests.support.system.processes import Program
+
+KEYLESS = {"LLAMA_CLOUD_API_KEY": None, "PARSEGATE_DAILY_BUDGET_USD": "99"}
+
+
+def keyless_dramatiq(site):
+    arguments = ["-m", "dramatiq", "actors", "--processes", "2"]
+    return Program(*arguments, folder=site.folder, environment=site.environment(**KEYLESS), executable=sys.executable)
+
+
+def test_a_worker_without_the_key_is_refused_beside_others(site):
+    site.start()
+    before = site.mode_and_budget()
+    with keyless_dramatiq(site) as dramatiq:
+        worker = site.launch("worker", **KEYLESS)
+        site.submit(*"abc")
+        for program in (worker, dramatiq):
+            assert program.wait() != 0
+            assert program.output.index("LLAMA_CLOUD_API_KEY") < program.output.index("PARSEGATE_MODE=local")
+    assert site.mode_and_budget() == before
+
+    site.start("worker")
+    site.submit(*"def")
+    site.assert_promise_kept(paid=6)
+
+
+def test_a_lone_worker_without_the_key_warns_and_is_audited(site):
+    _, worker = site.start("gateway", "worker")
+    worker.stop()
+    with keyless_dramatiq(site) as dramatiq:
+        dramatiq.wait_for(r"(?s)worker ready.*worker ready")
+    assert "warning: LLAMA_CLOUD_API_KEY" in dramatiq.output
+    [change] = site.http.get("/v1/audit", params={"what": "mode"}).json()["items"]
+    assert (change["before"], change["after"]) == ("real", "mock")
+
+
+def test_a_start_and_doctor_name_the_settings_that_differ(site):
+    site.start("gateway", "worker")
+    others = {
+        "PARSEGATE_BUDGET_TIMEZONE": "Pacific/Auckland",
+        "LLAMA_CLOUD_API_KEY": "llx-another",
+        "PARSEGATE_SECRET_KEY": "fedcba9876543210" * 4,
+    }
+    doctor = site.command("doctor", **others)
+    [worker] = site.start("worker", **others)
+    for name, value in others.items():
+        assert f"WARNING, {name}" in doctor
+        assert worker.output.count(f"warning: {name}") == 1
+        assert value not in worker.output + str(site.query("SELECT value FROM setting"))
+
+
+def test_a_rotation_without_a_restart_between_its_steps_gets_no_warning(site):
+    site.start("clock")
+    site.stop()
+    both = site.command("secrets", "rotate").splitlines()[0]
+    new = site.command("secrets", "rotate", "--finish", "--yes", PARSEGATE_SECRET_KEY=both).splitlines()[0]
+    [clock] = site.start("clock", PARSEGATE_SECRET_KEY=new)
+    assert "warning:" not in clock.output
