@@ -53,6 +53,29 @@ def test_files_of_an_upload_service_are_not_to_be_removed(move):
     assert to_remove(output, move) == {"parsegate.db", "store/staging"}
 
 
+def test_a_folder_that_contains_a_source_root_is_not_to_be_removed(move):
+    root = move.old / "store/files/uploads/inbox"
+    root.mkdir(parents=True)
+
+    output = move.run(PARSEGATE_SOURCE_ROOTS=str(root))
+
+    assert to_remove(output, move) == {"parsegate.db", "store/staging"}
+
+
+@pytest.mark.parametrize("damage", [lambda content: content[:-1], bytes.swapcase], ids=["truncated", "same size"])
+def test_a_damaged_copy_in_the_new_store_is_replaced_and_an_equal_one_is_kept(move, damage):
+    shutil.copytree(move.old / "store", move.new / "store")
+    result = next(move.new.glob("store/files/**/*.md"))
+    result.write_bytes(damage(result.read_bytes()))
+    document = next(move.new.glob("store/files/**/*.txt"))
+    inode = document.stat().st_ino
+
+    move.run()
+
+    assert files_in(move.new / "store") == files_in(move.old / "store")
+    assert document.stat().st_ino == inode
+
+
 def test_the_remains_of_an_earlier_store_do_not_overwrite_the_current_one(move):
     shutil.copytree(move.old / "store", move.new / "store")
     before = files_in(move.new / "store")
