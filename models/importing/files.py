@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-import filecmp
 import os
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
+from hashlib import sha256
 from pathlib import Path
-from typing import Final, NoReturn
+from threading import Event
+from typing import BinaryIO, Final, NoReturn
 from uuid import uuid4
 
 from peewee import chunked
 
+from domain.errors import NotFound, StoreUnavailable
 from domain.job.states import JobState
 from models.importing.errors import CannotImport
+from models.importing.retries import with_retries
 from models.storage.partial_results import files_of
 from models.storage.store import CHUNK_BYTES, FILES, STAGING, Store
 from models.tables import Document, Job, UploadFile
@@ -70,7 +73,7 @@ def plan_files(folder: Path, target: Store) -> FilePlan:
         else:
             absent += 1
             sample.append(path)
-    if any(map(target.exists, sample)):
+    if any(_exists(target, path) for path in sample):
         # The source already used the target's store. What it left in the folder may be outdated, or deleted since.
         return FilePlan(folder, list(_left_behind(folder, target)))
     if absent and not present:
@@ -84,11 +87,20 @@ def plan_files(folder: Path, target: Store) -> FilePlan:
 
 
 def copy_files(plan: FilePlan, target: Store, advance: Callable[[int], None]) -> None:
-    """Copy the files durably, and report each one. It can be repeated."""
+    """Copy the files durably, and report each one. A repeat skips those that the target has with the same content."""
+    cancelled = Event()
+
+    def copy(path: str) -> None:
+        with_retries(target, partial(_copy_file, plan.folder, target, path), cancelled)
+
     with ThreadPoolExecutor(THREADS) as pool:
-        for batch in chunked(plan.paths(), BATCH_FILES):
-            for _ in pool.map(partial(_copy_file, plan.folder, target), batch):
-                advance(1)
+        try:
+            for batch in chunked(plan.paths(), BATCH_FILES):
+                for _ in pool.map(copy, batch):
+                    advance(1)
+        finally:
+            # After an error or Ctrl-C, the pool would wait for the other threads' retries.
+            cancelled.set()
 
 
 def is_same_path(one: Path, other: Path) -> bool:
@@ -101,13 +113,36 @@ def is_same_path(one: Path, other: Path) -> bool:
 
 def _copy_file(folder: Path, target: Store, path: str) -> None:
     original = folder / path
-    if target.folder is not None and target.exists(path) and filecmp.cmp(original, target.folder / path, shallow=False):
+    if _has_equal_copy(target, path, original):
         return
     staged = f"{STAGING}/{uuid4().hex}.part"
     with original.open("rb") as file, target.writing(staged, allow_empty=True) as writer:
         while chunk := file.read(CHUNK_BYTES):
             writer.write(chunk)
     target.move(staged, path)
+
+
+def _has_equal_copy(target: Store, path: str, original: Path) -> bool:
+    """Whether the target's file can be read, and has the original's content.
+
+    An object is downloaded, because its ETag is not a hash of the content in every store, or with every encryption.
+    """
+    try:
+        with target.open(path) as copy, original.open("rb") as file:
+            return _digest(copy) == _digest(file)
+    except (NotFound, StoreUnavailable):
+        return False
+
+
+def _digest(file: BinaryIO) -> bytes:
+    digest = sha256()
+    while chunk := file.read(CHUNK_BYTES):
+        digest.update(chunk)
+    return digest.digest()
+
+
+def _exists(target: Store, path: str) -> bool:
+    return with_retries(target, partial(target.exists, path))
 
 
 def _recorded_files() -> Iterator[Sequence[str]]:
@@ -125,7 +160,7 @@ def _recorded_files() -> Iterator[Sequence[str]]:
 def _left_behind(folder: Path, target: Store) -> Iterator[str]:
     for paths in _recorded_files():
         for path in paths:
-            if os.path.exists(f"{folder}/{path}") and not target.exists(path):
+            if os.path.exists(f"{folder}/{path}") and not _exists(target, path):
                 yield path
 
 

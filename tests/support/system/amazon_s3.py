@@ -26,6 +26,7 @@ class AmazonS3(ThreadingHTTPServer):
         archived: the keys of the objects in Glacier.
         empty_range_status: Amazon answers 200, MinIO 206, and Ceph 416.
         checksums: the names of each upload's checksum headers.
+        errors: for a method and a key, the status and code of its next answers.
     """
 
     def __init__(self) -> None:
@@ -35,6 +36,7 @@ class AmazonS3(ThreadingHTTPServer):
         self.has_object_lock = False
         self.empty_range_status = 200
         self.checksums: list[list[str]] = []
+        self.errors: dict[tuple[str, str], list[tuple[int, str]]] = {}
         self.url = f"s3://{BUCKET}"
         endpoint = f"http://127.0.0.1:{self.server_port}"
         self.environment = {
@@ -59,7 +61,9 @@ class _Handler(BaseHTTPRequestHandler):
         return unquote(urlsplit(self.path).path)[1:].partition("/")[2]
 
     def do_GET(self) -> None:
-        if not self.key:
+        if errors := self.server.errors.get(("GET", self.key)):
+            self._fail(*errors.pop(0))
+        elif not self.key:
             self._list()
         elif self.key not in self.server.objects:
             self._fail(404, "NoSuchKey")
@@ -76,7 +80,9 @@ class _Handler(BaseHTTPRequestHandler):
         checksums = [name for name in names if name.startswith(("content-md5", "x-amz-checksum-"))]
         self.server.checksums.append(checksums)
         digest = b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-        if self.server.has_object_lock and not checksums:
+        if errors := self.server.errors.get(("PUT", self.key)):
+            self._fail(*errors.pop(0))
+        elif self.server.has_object_lock and not checksums:
             self._fail(400, "InvalidRequest")
         elif self.headers.get("Content-MD5", digest) != digest:
             self._fail(400, "BadDigest")
