@@ -13,6 +13,7 @@ from typing import Final
 
 from domain.clock import format_utc
 from models.db.database import database
+from models.db.moved_advice import MOVED_ADVICE
 
 MOVED_NUMBER: Final = 9999
 
@@ -33,7 +34,7 @@ class MovedMark:
         """The error for a process that opens the marked database."""
         return (
             f"The data of this SQLite database has moved to PostgreSQL at {self.address}. "
-            "Set PARSEGATE_DATABASE_URL to use it. If 'parsegate db import' was interrupted, run it again."
+            f"{MOVED_ADVICE} If 'parsegate db import' was interrupted, run it again."
         )
 
 

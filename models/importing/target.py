@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from hashlib import sha256
 from typing import Any, Final
 
 from psycopg import Connection, Error, sql
@@ -15,7 +16,7 @@ from models.admin.audit_log import OPERATOR
 from models.admin.runtime_settings import find_setting, put_setting
 from models.db.database import advisory_lock, database, reading, server_now, transaction
 from models.importing.errors import CannotImport
-from models.service_tables import Setting
+from models.service_tables import Setting, Token
 from models.tables import Job, UploadFile
 
 LISTEN_S: Final = 2.0
@@ -92,6 +93,12 @@ def importing() -> Iterator[Connection[Any]]:
 def has_documents() -> bool:
     """Whether the target has jobs or uploaded files, which an import would destroy."""
     return bool(Job.select().exists() or UploadFile.select().exists())
+
+
+def knows_token(token: str) -> bool:
+    """Whether the target has this token, even if it is revoked or expired. This does not count as a use of it."""
+    digest = sha256(token.encode()).hexdigest()
+    return bool(Token.select().where(Token.token_sha256 == digest).exists())
 
 
 def is_in_use() -> bool:

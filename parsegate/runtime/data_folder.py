@@ -17,6 +17,7 @@ from domain.config.sources import DATABASE_FILE, LOCK_FILE, PRIVATE_FILES, SECRE
 from domain.config.trial_locations import SIMULATED_SINCE_FILE, sqlite_path, trial_file
 from domain.errors import BadSetting, StoreUnavailable
 from domain.settings import Settings
+from models.db.moved_advice import MOVED_ADVICE
 
 USERS_LOCK_FILE: Final = "parse-lock"
 """Every ``parsegate parse`` that uses the directory's server holds a shared lock on this file."""
@@ -91,8 +92,8 @@ def check_not_moved(url: str) -> None:
     note = moved_note(sqlite_path(url))
     if address := read_line(note):
         raise BadSetting(
-            f"This folder's data has moved to PostgreSQL at {address}. Set PARSEGATE_DATABASE_URL or PARSEGATE_URL "
-            f"to use it. To start a separate, empty installation here, delete {note}."
+            f"This folder's data has moved to PostgreSQL at {address}. {MOVED_ADVICE} "
+            f"To start a separate, empty installation here, delete {note}."
         )
 
 

@@ -12,7 +12,7 @@ from typing import Final
 
 import click
 
-from domain.config.sources import SECRET_KEY_FILE, redact_url
+from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, redact_url
 from domain.config.storage_quotas import format_size
 from domain.money.amounts import format_credits_with_unit
 from domain.settings import read_settings
@@ -92,6 +92,10 @@ def _print_summary(plan: Plan, moved: Moved) -> None:
         _warn(f"In {pluralize(count, 'value')} of {column}, U+FFFD replaces a NUL or another unstorable character.")
     click.echo(f"\nMoved {pluralize(moved.rows, 'row')} to PostgreSQL at {plan.address}.")
     click.echo("Row counts and ledger totals match. Start Parsegate with the new settings.")
+    if moved.added_token is not None:
+        path = plan.settings.data_dir / TOKEN_FILE
+        click.echo(f"\nThe imported data did not know the token in {TOKEN_FILE}. No token was revoked.")
+        click.echo(f"{path} now has an additional admin token, named {moved.added_token!r}.")
 
 
 def _print_leftovers(plan: Plan) -> None:

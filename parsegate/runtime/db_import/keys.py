@@ -1,18 +1,17 @@
-"""Makes sure that the new installation has the old one's secret key and admin token."""
+"""Makes sure that the new installation has the old one's secret key."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
-from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE
-from domain.errors import BadSetting, StoreUnavailable
+from domain.config.sources import SECRET_KEY_FILE
+from domain.errors import BadSetting
 from domain.settings import Settings
 from domain.wire.sealing import unseal
 from models.importing.errors import CannotImport
 from models.tables import Job, JobWebhook
-from parsegate.runtime.data_folder import read_line, read_secret_keys, write_private
+from parsegate.runtime.data_folder import read_secret_keys, write_private
 
 
 def check_secret_key(folder: Path, settings: Settings) -> None:
@@ -33,15 +32,10 @@ def needs_key_file(settings: Settings) -> bool:
     return not _active_keys(settings)
 
 
-def copy_secrets(folder: Path, settings: Settings) -> None:
-    """Give the new data directory the key if it needs one, and the admin token, which `up` would otherwise revoke."""
+def copy_secret_key(folder: Path, settings: Settings) -> None:
+    """Give the new data directory the key if it needs one."""
     if needs_key_file(settings):
         write_private(settings.data_dir / SECRET_KEY_FILE, ",".join(key.hex() for key in _stored_keys(folder)))
-    token = read_line(folder / TOKEN_FILE)
-    if token and token != read_line(settings.data_dir / TOKEN_FILE):
-        # Separate processes with an object store need no writable data directory.
-        with suppress(StoreUnavailable):
-            write_private(settings.data_dir / TOKEN_FILE, token)
 
 
 def _check_configured_key(folder: Path, keys: Sequence[bytes]) -> None:

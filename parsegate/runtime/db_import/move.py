@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from uuid import uuid4
 
+from domain.config.sources import URL_FILE
 from domain.errors import ParsegateError
 from models.db.moved import MovedMark, read_moved_mark, write_moved_mark
 from models.importing import target
@@ -21,7 +22,8 @@ from models.importing.target import Claim
 from models.migrations import migrate
 from models.storage.mark import describe_store, record_mark, write_new_mark
 from parsegate.runtime.data_folder import moved_note, write_private
-from parsegate.runtime.db_import.keys import copy_secrets
+from parsegate.runtime.db_import.admin_token import carry_over_admin_token
+from parsegate.runtime.db_import.keys import copy_secret_key
 from parsegate.runtime.db_import.plan import Plan, check_target, check_target_is_stopped
 
 ShowProgress = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
@@ -30,10 +32,11 @@ ShowProgress = Callable[[str, int], AbstractContextManager[Callable[[int], None]
 
 @dataclass(frozen=True)
 class Moved:
-    """The outcome of an import. For `repaired`, see `RowCopy`."""
+    """The outcome of an import. For `repaired`, see `RowCopy`. `added_token` is the name of a new admin token."""
 
     rows: int
     repaired: Mapping[str, int]
+    added_token: str | None
 
 
 def move(plan: Plan, show_progress: ShowProgress) -> Moved:
@@ -75,11 +78,21 @@ def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
             rows.copy(advance)
         rows.compare()
         record_mark(store_mark)
-        copy_secrets(plan.source.folder, plan.settings)
+        copy_secret_key(plan.source.folder, plan.settings)
+        added_token = carry_over_admin_token(plan.source.folder, plan.settings.data_dir)
+        _remove_stale_urls(plan)
         target.write_claim(replace(claim, is_complete=True, store=describe_store(plan.store)))
         _mark_source(old, MovedMark(claim.import_id, plan.address))
         write_private(moved_note(plan.source.file), plan.address)
-    return Moved(count, rows.repaired)
+    return Moved(count, rows.repaired, added_token)
+
+
+def _remove_stale_urls(plan: Plan) -> None:
+    """Keep the commands from calling the port of an `up` that has stopped."""
+    for folder in (plan.source.folder, plan.settings.data_dir):
+        # The file may be missing, or the new data directory read-only.
+        with suppress(OSError):
+            (folder / URL_FILE).unlink()
 
 
 def _mark_source(connection: sqlite3.Connection, mark: MovedMark) -> None:

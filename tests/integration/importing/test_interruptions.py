@@ -29,7 +29,7 @@ PAYERS_AFTER = {
     f"{MOVE}:copy_files": ["source"],
     "models.importing.rows:RowCopy._copy_table": ["source"],
     "models.importing.rows:RowCopy.compare": ["source"],
-    f"{MOVE}:copy_secrets": ["source"],
+    f"{MOVE}:carry_over_admin_token": ["source"],
     f"{MOVE}:write_moved_mark": ["source"],
     MARKED: [],
     f"{MOVE}:_move_rows": ["target"],
