@@ -25,6 +25,7 @@ from peewee import (
 from domain.clock import boot_seconds, format_utc, parse_utc
 from domain.config.servers import classify_database_error
 from domain.errors import StoreRefused, StoreUnavailable
+from models.db.encoding import WrongEncoding
 from models.db.engines import EmbeddedDatabase, ServerDatabase
 
 database: Final = DatabaseProxy()
@@ -101,6 +102,11 @@ def open_database(url: str) -> Database:
 def is_postgres() -> bool:
     """True if the models are bound to PostgreSQL."""
     return isinstance(database.obj, ServerDatabase)
+
+
+def wrong_encoding() -> WrongEncoding | None:
+    """What is wrong with the database's encoding, if anything. It is known after the first query."""
+    return database.obj.wrong_encoding if is_postgres() else None
 
 
 def advisory_lock(key: int, *, shared: bool = False) -> None:

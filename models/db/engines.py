@@ -13,6 +13,7 @@ from typing import Any, Final
 from peewee import PostgresqlDatabase, SqliteDatabase
 from psycopg import RawCursor
 
+from models.db.encoding import WrongEncoding, check_encoding
 from models.db.pooler import PooledSession, Pooler, configure
 from models.db.session_settings import parse_server_url
 
@@ -73,11 +74,13 @@ class ServerDatabase(PostgresqlDatabase):
     Attributes:
         settings: what every statement runs with. They are not sent as start-up options, which poolers reject or drop.
         pooler: set once a connection has turned out to lead through a pooler.
+        wrong_encoding: set once a connection has shown that the database's encoding is not UTF8.
     """
 
     def __init__(self, url: str) -> None:
         self._cached = _CachedCursors()
         self.pooler: Pooler | None = None
+        self.wrong_encoding: WrongEncoding | None = None
         url, self.settings, options = parse_server_url(url)
         defaults = {name: value for name, value in _CONNECTION_DEFAULTS.items() if not re.search(f"[?&]{name}=", url)}
         super().__init__(url, prefer_psycopg3=True, options=options, **defaults)
@@ -87,6 +90,7 @@ class ServerDatabase(PostgresqlDatabase):
             connect = super()._connect  # type: ignore[misc]
             connection = connect()
             self.server_version = connection.info.server_version
+            self.wrong_encoding = check_encoding(connection)
             if configure(connection, self.settings):
                 return connection
             self.pooler = Pooler(connect, self.settings, connection)

@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from domain.errors import BadSetting, ParsegateError
 from domain.settings import Settings
+from models.db.database import wrong_encoding
 from models.db.moved import read_moved_mark
 from models.db.startup import database_url
 from models.importing.source import Source
@@ -36,7 +37,9 @@ def describe_unimported_data(settings: Settings) -> tuple[str, str] | None:
 
 
 def warn_of_unimported_data(settings: Settings) -> None:
-    """Print `describe_unimported_data` on standard error."""
+    """Print the open database's `wrong_encoding` and `describe_unimported_data` on standard error."""
+    if (encoding := wrong_encoding()) is not None:
+        print(f"warning: {encoding.describe()}", file=sys.stderr, flush=True)
     if (found := describe_unimported_data(settings)) is not None:
         problem, fix = found
         print(f"warning: {problem}. To fix it, {fix}.", file=sys.stderr, flush=True)

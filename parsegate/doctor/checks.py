@@ -32,6 +32,7 @@ from models.db.database import (
     server_now,
     server_settings,
     server_version,
+    wrong_encoding,
 )
 from models.db.startup import check_startup_settings, database_url, store_url
 from models.importing.startup import check_import_finished, describe_unimported_data
@@ -297,9 +298,11 @@ def _check_database(settings: Settings) -> str:
 
 
 def _check_connection() -> Iterator[Finding]:
-    """Report how PostgreSQL is reached, and the timeouts that it applies."""
+    """Report a wrong encoding, how PostgreSQL is reached, and the timeouts that it applies."""
     if not is_postgres():
         return
+    if (encoding := wrong_encoding()) is not None:
+        yield Finding("encoding", True, encoding.problem, encoding.fix, is_warning=True)
     timeouts = server_settings("lock_timeout", "statement_timeout", "idle_in_transaction_session_timeout")
     route = "direct" if database.obj.pooler is None else "through a pooler or proxy; settings apply per transaction"
     yield Finding("connection", True, f"{route}; search_path {server_settings('search_path')['search_path']}")

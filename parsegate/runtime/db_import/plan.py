@@ -12,7 +12,7 @@ from domain.config.servers import display_address
 from domain.errors import StoreUnavailable
 from domain.settings import Settings
 from models.admin.runtime_settings import instance_id
-from models.db.database import close_connection, database, open_database, server_now
+from models.db.database import close_connection, database, open_database, server_now, wrong_encoding
 from models.db.moved import MovedMark, read_moved_mark
 from models.db.schemas import check_search_path
 from models.db.startup import configured_store_url, database_url, wait_for
@@ -95,11 +95,19 @@ def _plan(source: Source, settings: Settings) -> Plan:
             files = plan_files(source.store, store)
     wait_for(f"the database at {address}", server_now, settings.start_wait_seconds)
     claim = check_target(instance, mark)
+    # A marked source can move only into this database, which has already accepted its rows once.
+    if mark is None:
+        _check_encoding()
     if claim is not None and claim.is_complete:
         _check_same_store(claim, store)
         return Plan(source, settings, store, address, contents, files, mark, is_complete=True)
     check_target_is_stopped(source, settings)
     return Plan(source, settings, store, address, contents, files, mark, is_complete=False)
+
+
+def _check_encoding() -> None:
+    if (encoding := wrong_encoding()) is not None:
+        raise CannotImport(encoding.describe())
 
 
 def _check_same_store(claim: Claim, store: Store) -> None:
