@@ -56,7 +56,7 @@ from parsegate.doctor.broker_checks import check_broker, check_policies, check_w
 from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
-from parsegate.runtime.data_folder import check_database_file, read_secret_keys, with_secret_key
+from parsegate.runtime.data_folder import check_database_file, read_line, read_secret_keys, with_secret_key
 from parsegate.runtime.local_work import describe_leaving_work
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 from parsegate_local.pool import ParserPool
@@ -219,7 +219,10 @@ def _check_gateway(settings: Settings) -> tuple[Finding, Mapping[str, Any] | Non
             mode_response = call(client, "GET", "/v1/mode")
     except parsegate_client.ParsegateError as error:
         if settings.client_url is None and type(error) is parsegate_client.ConnectionFailed:
-            return Finding("gateway", True, "not running locally; start it with 'parsegate up'"), None
+            # It is no failure, because `doctor` often runs before `up`, and `parse` can start its own server.
+            message = f"not running at {read_line(settings.data_dir / URL_FILE)}, this data folder's last address"
+            fix = "if you need one, start it with 'parsegate up', or set PARSEGATE_URL to one that runs elsewhere"
+            return Finding("gateway", True, message, fix, is_warning=True), None
         return Finding("gateway", False, describe_error(error)), None
     except ParsegateError as error:
         return Finding("gateway", False, str(error)), None

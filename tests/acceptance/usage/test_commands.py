@@ -311,7 +311,7 @@ def test_doctor_checks_gateway_with_the_client_url_and_token(start_program: Star
     refused = start_program("doctor", "--json", environment={"PARSEGATE_TOKEN": "x"})
     assert "PARSEGATE_TOKEN" in failures(refused)["gateway"]
     up.stop()
-    assert "'parsegate up'" in check_line(start_program("doctor"), "gateway")
+    assert re.search("^gateway: WARNING, .*'parsegate up'", output_of(start_program("doctor")), re.MULTILINE)
     away = failures(start_program("doctor", "--json", environment={"PARSEGATE_URL": url}))
     assert re.search(f"{re.escape(url)}.*PARSEGATE_URL", away["gateway"])
 

@@ -122,3 +122,17 @@ def test_broker_without_a_database_is_reported_without_advising_up() -> None:
     assert not finding.ok
     assert "PARSEGATE_DATABASE_URL" in finding.message
     assert "parsegate up" not in finding.message
+
+
+def test_a_stopped_local_gateway_is_a_warning_and_not_a_failure(start_program, tmp_path: Path) -> None:
+    folder = {"PARSEGATE_DATA_DIR": str(tmp_path / "data")}
+    url = f"sqlite:///{tmp_path}/data/parsegate.db"
+    with start_program("up", "--port", "0", environment=folder) as server:
+        address = server.ready_url()
+        running = run_check("gateway", url, **folder)
+
+    stopped = run_check("gateway", url, **folder)
+
+    assert (running.ok, running.is_warning) == (True, False)
+    assert (stopped.ok, stopped.is_warning) == (True, True)
+    assert address in stopped.message
