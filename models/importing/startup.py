@@ -1,4 +1,4 @@
-"""What a process on PostgreSQL must know about imports before it starts."""
+"""What a process on PostgreSQL must know about its database and about imports before it starts."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def describe_unimported_data(settings: Settings) -> tuple[str, str] | None:
     )
 
 
-def warn_of_unimported_data(settings: Settings) -> None:
+def warn_about_database(settings: Settings) -> None:
     """Print the open database's `wrong_encoding` and `describe_unimported_data` on standard error."""
     if (encoding := wrong_encoding()) is not None:
         print(f"warning: {encoding.describe()}", file=sys.stderr, flush=True)

@@ -33,7 +33,7 @@ from gateway.server.threaded import bind
 from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
 from models.db.database import DatabaseClock, close_connection, open_database
 from models.db.startup import check_startup_settings, database_url, open_shared_database, wait_for
-from models.importing.startup import check_import_finished, warn_of_unimported_data
+from models.importing.startup import check_import_finished, warn_about_database
 from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
 from models.storage.store import StoreGuard
@@ -100,7 +100,7 @@ def running_up(
         if lock is None:
             open_shared_database(settings)
         check_import_finished()
-        warn_of_unimported_data(settings)
+        warn_about_database(settings)
         databases = open_data_for(
             settings, identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
         )

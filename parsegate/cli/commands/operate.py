@@ -22,7 +22,7 @@ from models.admin.audit_log import OPERATOR
 from models.admin.tokens import TokenScope, create_token, list_tokens, revoke_token
 from models.db.database import close_connection, open_database, server_now, transaction
 from models.db.startup import database_url
-from models.importing.startup import warn_of_unimported_data
+from models.importing.startup import warn_about_database
 from models.migrations import migrate
 from models.money.budgets import find_balances, set_budget
 from models.recovery.checkpoint import mark_restored, unmark_restored
@@ -253,7 +253,7 @@ def migrate_schema(new_installation: bool) -> None:
     applied = migrate(new_installation=new_installation)
     close_connection()
     click.echo("\n".join(f"Applied {name}" for name in applied) if applied else "The schema is up to date.")
-    warn_of_unimported_data(settings)
+    warn_about_database(settings)
 
 
 @db.command("import")

@@ -17,6 +17,7 @@ from domain.errors import ParsegateError
 from models.db.moved import MovedMark, read_moved_mark, write_moved_mark
 from models.importing import target
 from models.importing.files import copy_files
+from models.importing.retries import with_retries
 from models.importing.rows import RowCopy
 from models.importing.target import Claim
 from models.migrations import migrate
@@ -68,7 +69,7 @@ def _claim_target(plan: Plan, instance: str) -> Claim:
 
 def _move_rows(plan: Plan, claim: Claim, show_progress: ShowProgress) -> Moved:
     # The old store has every result too, so only a new mark tells the two apart.
-    store_mark = write_new_mark(plan.store)
+    store_mark = with_retries(plan.store, lambda: write_new_mark(plan.store))
     with plan.source.frozen() as old, target.importing() as new:
         # A copy of the same folder may have been imported meanwhile.
         check_target(claim.instance, mark=None)

@@ -5,6 +5,8 @@ import pytest
 from domain.errors import Misconfigured
 from models.admin.tokens import TokenScope, find_bearer, revoke_token
 from models.db.database import server_now
+from models.storage.mark import make_first_mark
+from models.storage.store import Store
 from parsegate.runtime.stack import ADMIN_NAME
 from tests.integration.importing.installations import bound_to
 from tests.integration.importing.test_interruptions import MARKED, kill_after
@@ -124,3 +126,13 @@ def test_the_old_folder_first_advises_the_new_server(move, is_removed):
     in_order = "PARSEGATE_URL.*PARSEGATE_TOKEN.*PARSEGATE_DATABASE_URL.*PARSEGATE_RESULTS_URL"
     with pytest.raises(Misconfigured, match=in_order):
         move.command("token", "list", PARSEGATE_DATA_DIR=str(move.old), PARSEGATE_DATABASE_URL=None)
+
+
+def test_the_old_store_is_refused_although_it_has_every_result_and_the_old_mark(move):
+    with bound_to(move.old_url):
+        make_first_mark(Store(str(move.old / "store")))
+
+    move.run()
+
+    assert "store: ok" in move.command("doctor").output
+    assert "store: FAILED" in move.command("doctor", PARSEGATE_DATA_DIR=str(move.old)).output
