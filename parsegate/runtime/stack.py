@@ -26,7 +26,7 @@ from actors.roles import Role
 from actors.startup import build_context, check_parsers, close_context, store_configured_mode
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
-from domain.errors import RequestRejected
+from domain.errors import NotFound, RequestRejected
 from domain.settings import Settings
 from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
@@ -233,5 +233,6 @@ def _ensure_admin_token(data_dir: Path, now: datetime) -> None:
     except RequestRejected:
         # The token file was lost, so revoke the token that the database still has.
         token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", TokenScope.ADMIN, now=now)
-        revoke_token(ADMIN_NAME, now)
+        with contextlib.suppress(NotFound):  # It was revoked already.
+            revoke_token(ADMIN_NAME, now)
     write_private(path, token)

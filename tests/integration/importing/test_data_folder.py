@@ -136,3 +136,15 @@ def test_the_old_store_is_refused_although_it_has_every_result_and_the_old_mark(
 
     assert "store: ok" in move.command("doctor").output
     assert "store: FAILED" in move.command("doctor", PARSEGATE_DATA_DIR=str(move.old)).output
+
+
+def test_up_starts_after_the_import_of_a_revoked_admin_token(move, start_program):
+    move.in_source("UPDATE token SET name = ?", ADMIN_NAME)
+    with bound_to(move.old_url):
+        revoke_token(ADMIN_NAME, server_now())
+    move.run()
+
+    start_program("up", "--port", "0", environment=move.environment).ready_url()
+
+    assert is_admin(move, token_in(move.new))
+    assert not is_admin(move, token_in(move.old))

@@ -177,11 +177,10 @@ class S3:
         }
 
     def files(self) -> list[str]:
-        """The paths of all objects below the prefix."""
+        """The paths of the objects below the prefix, without the store's marks."""
         pages = self.admin.get_paginator("list_objects_v2").paginate(Bucket=BUCKET, Prefix=f"{self.prefix}/")
-        return sorted(
-            item["Key"].removeprefix(f"{self.prefix}/") for page in pages for item in page.get("Contents", [])
-        )
+        keys = [item["Key"] for page in pages for item in page.get("Contents", [])]
+        return sorted(key.removeprefix(f"{self.prefix}/") for key in keys if not key.endswith(".mark"))
 
     def unfinished_uploads(self) -> list[str]:
         """The keys of the multipart uploads below the prefix."""
