@@ -9,7 +9,7 @@ from domain.job.states import Provenance
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 7
+LOCAL_VERSION: Final = 8
 """Raise it when a change to the local parser or the page classifier corrects results that users have stored."""
 
 
