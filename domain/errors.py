@@ -37,6 +37,8 @@ from uuid import UUID
 MAX_EVIDENCE_CHARS = 200
 NO_CREDITS = "The provider account has no credits left"
 """Part of a deferred job's message. Commands tell by it that a higher budget would not help."""
+ADD_CREDITS = "buy credits or raise the credit limit in LlamaCloud"
+"""The advice for a 402. The limit that an organization sets for itself probably gives the same response."""
 
 
 class ParsegateError(Exception):

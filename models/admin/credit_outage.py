@@ -11,7 +11,7 @@ from typing import Final
 
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.settings import Mode
-from models.admin.runtime_settings import CREDIT_OUTAGE, clear_exhausted, read_flags
+from models.admin.runtime_settings import CREDIT_OUTAGE, Flags, clear_exhausted, read_flags
 from models.db.database import reading, transaction
 from models.jobs import queue
 from models.service_tables import Setting
@@ -84,6 +84,22 @@ def is_out_of_credits(mode: Mode, now: datetime) -> bool:
         return True
     if flags.credit_outage_since is None:
         return False
-    if pause is not None and now < pause.until + flags.credit_pause_length:
+    if _has_recent_refusal(flags, now):
         return True
     return queue.has_waiting_for_budget([ACCOUNT]) or _latest_probe() is not None
+
+
+def stale_refusal_age(now: datetime) -> timedelta | None:
+    """The age of an outage's last known refusal, if nothing has probed it for a while, as when no server runs."""
+    flags = read_flags()
+    if flags.credit_outage_since is None or _has_recent_refusal(flags, now) or must_await_probe(now):
+        return None
+    return now - (flags.credits_refused_at or flags.credit_outage_since)
+
+
+def _has_recent_refusal(flags: Flags, now: datetime) -> bool:
+    """True for two pauses after a refusal. Within that time, a running server probes with a waiting job."""
+    if flags.exhausted is None or flags.credits_refused_at is None:
+        return False
+    pause_length = flags.exhausted.until - flags.credits_refused_at
+    return now < flags.exhausted.until + pause_length

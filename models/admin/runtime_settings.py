@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any, Final, Generic, TypeVar
 from uuid import uuid4
 
@@ -66,10 +66,10 @@ class Flags:
         return None if row is None else Exhausted(parse_utc(row.value["until"]), str(row.value["said"]))
 
     @property
-    def credit_pause_length(self) -> timedelta:
-        """How long the last out-of-credits record paused sending."""
-        pause = self.exhausted
-        return timedelta() if pause is None else pause.until - self.rows["account"].changed_at
+    def credits_refused_at(self) -> datetime | None:
+        """When the last out-of-credits record was made."""
+        row = self.rows.get("account")
+        return None if row is None else row.changed_at
 
     @property
     def credit_outage_since(self) -> datetime | None:

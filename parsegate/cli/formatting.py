@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from datetime import timedelta
 from decimal import Decimal
 from typing import Final
 
@@ -30,6 +31,14 @@ def short_name(name: str) -> str:
 def pluralize(number: float, noun: str) -> str:
     """Format a count with its noun: ``1 job``, ``1,200 jobs``."""
     return f"{number:,.15g} {noun}{'' if number == 1 else 's'}"
+
+
+def format_age(age: timedelta) -> str:
+    """Format a duration in its largest whole unit: ``11 minutes``, ``3 days``."""
+    for unit, unit_s in (("day", 86_400), ("hour", 3_600), ("minute", 60)):
+        if age.total_seconds() >= unit_s:
+            return pluralize(age.total_seconds() // unit_s, unit)
+    return pluralize(int(age.total_seconds()), "second")
 
 
 def mode_name(value: str) -> str:

@@ -16,12 +16,12 @@ import psycopg
 import parsegate_client
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
-from domain.errors import BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
+from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
 from domain.reach import EVERYTHING
 from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin import shared_settings
-from models.admin.credit_outage import is_out_of_credits
+from models.admin.credit_outage import is_out_of_credits, stale_refusal_age
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
 from models.db.database import (
@@ -50,7 +50,7 @@ from models.trial.open_data import is_trial
 from models.trial.selection import open_data_to_read
 from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
-from parsegate.cli.formatting import mode_name
+from parsegate.cli.formatting import format_age, mode_name
 from parsegate.cli.quote_notes import read_rate
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
@@ -364,9 +364,17 @@ def _check_overdue_jobs() -> str:
 
 def _check_credits(mode: Mode) -> Iterator[Finding]:
     """Report the workers' refusals. Without one the balance is unknown, because only a billable call shows it."""
-    if is_out_of_credits(mode, server_now()):
-        fix = f"buy credits in LlamaCloud; jobs resume by themselves, or at once with 'parsegate mode set {mode.value}'"
-        yield Finding("credits", False, "The provider account has no credits left.", fix)
+    now = server_now()
+    if not is_out_of_credits(mode, now):
+        return
+    age = stale_refusal_age(now)
+    if age is None:
+        fix = f"{ADD_CREDITS}; a running server resumes by itself, or at once with 'parsegate mode set {mode.value}'"
+        yield Finding("credits", False, f"{NO_CREDITS}.", fix)
+    else:
+        message = f"the provider account had no credits {format_age(age)} ago, and no job has tried again lately"
+        fix = f"{ADD_CREDITS} if you have not yet; then repeat your 'parsegate parse' command, or run 'parsegate up'"
+        yield Finding("credits", True, message, fix, is_warning=True)
 
 
 def _check_receivers(settings: Settings) -> Iterator[Finding]:

@@ -14,7 +14,14 @@ from http import HTTPStatus
 from typing import Final
 from uuid import uuid4
 
-from domain.errors import CredentialRefused, CreditsExhausted, ParsegateError, ProviderBusy, ProviderRejected
+from domain.errors import (
+    ADD_CREDITS,
+    CredentialRefused,
+    CreditsExhausted,
+    ParsegateError,
+    ProviderBusy,
+    ProviderRejected,
+)
 from domain.money.amounts import format_credits, format_credits_with_unit
 from domain.money.prices import Prices
 from domain.money.pricing import pricing_terms
@@ -263,5 +270,5 @@ def _suggest_fix(error: ParsegateError) -> str:
     if isinstance(error, CredentialRefused):
         return "check LLAMA_CLOUD_API_KEY, and that LLAMA_CLOUD_BASE_URL is the key's region"
     if isinstance(error, CreditsExhausted):
-        return "add credits to the provider's account, or wait until its plan renews"
+        return f"{ADD_CREDITS}, or wait until the plan renews"
     return f"check LLAMA_CLOUD_BASE_URL and the network, and try again; if it persists, {REPORT_ADVICE}"

@@ -43,10 +43,10 @@ def add_attempt(job: Job, estimate: int, now: datetime, *, billed: int | None = 
     return attempt
 
 
-def defer(job: Job, due_at: datetime, queue_rank: int = 1) -> None:
+def defer(job: Job, due_at: datetime, queue_rank: int = 1, waits_for: str | None = None) -> None:
     """Defer a job until a budget has room."""
     with transaction():
-        Job.update(state=JobState.DEFERRED, due_at=due_at, queue_rank=queue_rank).where(
+        Job.update(state=JobState.DEFERRED, due_at=due_at, queue_rank=queue_rank, waits_for=waits_for).where(
             Job.job_id == job.job_id
         ).execute()
 

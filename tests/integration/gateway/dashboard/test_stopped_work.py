@@ -81,6 +81,21 @@ def test_missing_credits_are_reported_everywhere_also_after_a_pause(site, doctor
     assert reports() == (False, True, 0)
 
 
+@pytest.mark.parametrize(("minutes", "outcome"), [(1, False), (9, False), (11, "warning"), (59, "warning")])
+def test_doctor_only_warns_of_a_refusal_that_nothing_has_probed(doctor, minutes, outcome):
+    refused_at = NOON - timedelta(minutes=minutes)
+    until = refused_at + timedelta(minutes=5)
+    configure_mode(Mode.REAL, now=refused_at)
+    begin_outage(NOON - timedelta(days=3))
+    mark_exhausted(until, "402", now=refused_at)
+    defer(create_job(refused_at), until, waits_for="account")
+
+    assert doctor()["credits"] == outcome
+    [finding] = checks._check_credits(Mode.REAL)
+    assert (f"{minutes} minutes ago" in finding.message) == finding.is_warning
+    assert ("mode set" in finding.fix) != finding.is_warning
+
+
 def test_jobs_that_wait_for_credits_are_not_blamed_on_a_budget(site):
     admin = site.log_in()
     configure_mode(Mode.REAL, now=NOON)
