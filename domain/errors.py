@@ -36,7 +36,7 @@ from uuid import UUID
 
 MAX_EVIDENCE_CHARS = 200
 NO_CREDITS = "The provider account has no credits left"
-"""Part of a deferred job's message. Commands tell by it that a higher budget would not help."""
+"""Part of a deferred job's message. Keep the wording, because the commands of 0.7.0 search for it."""
 ADD_CREDITS = "buy credits or raise the credit limit in LlamaCloud"
 """The advice for a 402. The limit that an organization sets for itself probably gives the same response."""
 

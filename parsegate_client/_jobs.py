@@ -147,8 +147,20 @@ def wait(connection: Connection, job_id: JobId, timeout: float | None) -> Operat
 def _still_waiting(job: Job) -> WaitTimeout:
     if job.state != "deferred":
         return WaitTimeout(f"Job {job.job_id} has not finished (state: {job.state}). It continues on the server.", job)
-    start = f"at about {job.expected_start_at:%Y-%m-%d %H:%M %Z}" if job.expected_start_at else "when budget is free"
-    return JobDeferred(
-        f"Job {job.job_id} is waiting for budget and starts {start}. Raise the budget, wait longer, or cancel the job.",
-        job,
-    )
+    return JobDeferred(_describe_deferral(job), job)
+
+
+def _describe_deferral(job: Job) -> str:
+    start = f"at about {job.expected_start_at:%Y-%m-%d %H:%M %Z}" if job.expected_start_at else "by itself"
+    if job.waits_for == "budget":
+        return (
+            f"Job {job.job_id} is waiting for budget and starts {start}. "
+            "Raise the budget, wait longer, or cancel the job."
+        )
+    if job.waits_for == "credits":
+        return (
+            f"Job {job.job_id} is waiting for credits in the provider account, and tries again {start}. "
+            "Buy credits or raise the credit limit in LlamaCloud, or cancel the job."
+        )
+    cause = f" {job.message}" if job.message else ""
+    return f"Job {job.job_id} is deferred and starts {start}.{cause} Wait longer, or cancel the job."

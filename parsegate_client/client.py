@@ -82,7 +82,7 @@ class Client:
 
         Raises:
             JobFailed: the job failed, was rejected or was cancelled.
-            WaitTimeout: the job did not finish in time, or is waiting for budget (`JobDeferred`).
+            WaitTimeout: the job did not finish in time, or is deferred (`JobDeferred`).
         """
         return self._run(_results.parse(self._connection, source, timeout, include, fields))
 
@@ -154,7 +154,7 @@ class Client:
 
         Raises:
             WaitTimeout: `timeout` seconds have passed.
-            JobDeferred: the job is waiting for budget. Without a `timeout`, this is raised after ten seconds of that;
+            JobDeferred: the job is deferred. Without a `timeout`, this is raised after ten seconds of that;
                 pass `math.inf` to wait however long it takes.
         """
         return self._run(_jobs.wait(self._connection, job_id, timeout))

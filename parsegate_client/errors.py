@@ -118,7 +118,7 @@ class WaitTimeout(ParsegateError):
 
 
 class JobDeferred(WaitTimeout):
-    """The job is waiting for budget. It starts by itself, probably at `job.expected_start_at`."""
+    """The job is deferred, and `job.waits_for` says why. It starts by itself, probably at `job.expected_start_at`."""
 
 
 class InvalidSignature(ParsegateError):

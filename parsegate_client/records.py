@@ -32,7 +32,10 @@ _TIME: Final = "datetime | None"
 
 @dataclass(frozen=True, kw_only=True)
 class Job(Record):
-    """A job at the time it was fetched. `reason` and `message` say why it waits or has no result."""
+    """A job at the time it was fetched. `reason` and `message` say why it waits or has no result.
+
+    `waits_for` is what a deferred job lacks: `budget`, `credits` or `duplicate`. An older server leaves it None.
+    """
 
     job_id: str
     document_id: str
@@ -40,6 +43,7 @@ class Job(Record):
     filename: str | None = None
     reason: str | None = None
     message: str | None = field(default=None, repr=False)
+    waits_for: str | None = field(default=None, repr=False)
     user_id: str | None = field(default=None, repr=False)
     tenant: str | None = field(default=None, repr=False)
     tier: str | None = field(default=None, repr=False)
@@ -160,6 +164,7 @@ class FileQuote(_Priced):
     fits: bool
     reason: str | None = None
     routing_note: str | None = field(default=None, repr=False)
+    waits_for: str | None = field(default=None, repr=False)
     price_note: str | None = field(default=None, repr=False)
     error: str | None = None
 

@@ -8,9 +8,9 @@ from typing import Final
 from uuid import UUID
 
 from domain.errors import NO_CREDITS
+from domain.job.waiting import ACCOUNT
 from domain.money.amounts import Millicredits, allowance_credits, format_credits, format_credits_with_unit
 from domain.money.budgets import BudgetKey
-from models.admin.credit_outage import ACCOUNT
 from models.admin.runtime_settings import Exhausted
 from models.jobs.queue import Blocked
 from models.money.budgets import budget_keys

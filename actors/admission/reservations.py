@@ -17,10 +17,10 @@ from domain.job.events import Reservation
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.plan import KnownPages, Plan, plan
 from domain.job.states import AttemptState
+from domain.job.waiting import ACCOUNT
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_range, replan_pages
 from domain.settings import Mode
-from models.admin.credit_outage import ACCOUNT
 from models.jobs import duplicates, queue, records
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome

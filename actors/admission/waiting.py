@@ -15,6 +15,7 @@ from domain.job import events
 from domain.job.engines import Engine
 from domain.job.local_only import own_mode
 from domain.job.states import WAITING, Provenance
+from domain.job.waiting import ACCOUNT
 from domain.settings import Mode
 from models.jobs import queue, records
 from models.jobs.snapshot import Snapshot, get_snapshot, locked
@@ -106,5 +107,7 @@ def _review_later(context: Context, job: Job, admission_pass: AdmissionPass) -> 
     if admission_pass.awaits_probe:
         records.postpone(job, context.clock() + max(PROBE_WAIT, delay), counts=False)
     else:
+        if job.waits_for == ACCOUNT and context.flags().credit_outage_since is None:
+            queue.clear_waits_for(job)
         message = f"Queued for admission. Jobs ahead: {position:,}."
         records.postpone(job, context.clock() + max(LEASE, delay), message=message, counts=False)

@@ -54,7 +54,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "The provider account has no credits"
-          description: "Buy credits in LlamaCloud. Waiting jobs then resume by themselves."
+          description: "Buy credits or raise the credit limit in LlamaCloud. Waiting jobs then resume by themselves."
       - alert: ParsegateStoreNotWritable
         # Each gateway tests its own disk.
         expr: min by (instance) (parsegate_store_writable) == 0

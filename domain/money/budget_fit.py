@@ -55,11 +55,13 @@ class Fit:
         fits: whether it could start now.
         starts_at: the earliest start if nothing else is submitted first; None means never.
         reason: why it cannot start now; empty if it fits.
+        lacks_only_credits: the budgets have room, but the provider account has no credits.
     """
 
     fits: bool
     starts_at: datetime | None
     reason: str = ""
+    lacks_only_credits: bool = False
 
 
 @dataclass

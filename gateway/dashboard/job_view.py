@@ -11,6 +11,7 @@ from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.fallback import is_fallback
 from domain.job.states import JobState, Provenance
+from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.savings import Saving
 from domain.reach import Reach
 from domain.result.completeness import Completeness
@@ -39,6 +40,7 @@ class JobView:
     filename: str
     tenant: str
     state: JobState
+    waits_for: WaitCause | None
     is_fallback: bool
     source: str | None
     tier: str
@@ -65,6 +67,7 @@ class JobView:
             filename=job.replaced_filename or job.document.filename,
             tenant=job.tenant,
             state=job.state,
+            waits_for=wait_cause_of(job),
             is_fallback=is_fallback(job),
             source=_describe_source(job),
             tier=job.tier,

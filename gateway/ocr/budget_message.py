@@ -16,7 +16,10 @@ from models.tables import Job
 OVER_THE_LIMIT: Final = "over_a_whole_window"
 NO_CREDITS: Final = "credits_exhausted"
 
-_NO_CREDITS: Final = "The budget for reading documents is used up until your administrator buys more credits."
+_NO_CREDITS: Final = (
+    "The credits for reading documents are used up until your administrator buys more credits "
+    "or raises the credit limit."
+)
 _NO_BUDGET: Final = "There is no budget for reading documents, so waiting will not help; please ask your administrator."
 _TOO_EXPENSIVE: Final = (
     "This document costs more than the whole budget for reading documents, so waiting will not help; "

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from domain.job.states import AttemptState, JobState, Provenance
+from domain.job.waiting import ACCOUNT
 from domain.settings import Mode
 from models.admin.runtime_settings import CREDIT_OUTAGE, Flags, clear_exhausted, read_flags
 from models.db.database import reading, transaction
@@ -17,8 +18,6 @@ from models.jobs import queue
 from models.service_tables import Setting
 from models.tables import Attempt, History, Job
 
-ACCOUNT: Final = "account"
-"""The `waits_for` of a job that waits for credits in the provider account."""
 PROBE_PATIENCE: Final = timedelta(seconds=30)
 """After this long, the next job probes too. The first one's upload may hang, or its worker may have died."""
 

@@ -366,7 +366,7 @@ _UNSENT_OF_TENANT: Final[Prepared[Any]] = Prepared(_unsent_of_tenant, Job.tenant
 
 
 def clear_waits_for(job: Job) -> None:
-    """Record that a job now waits only for sending capacity. Call it under the admission lock."""
+    """Record that a job now waits only for sending capacity. Call it under the admission lock or the job's."""
     if job.waits_for is not None:
         Job.update(waits_for=None).where(Job.job_id == job.job_id, Job.queue_rank.is_null(False)).execute()
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 from peewee import SQL, fn
 
 from domain.job.states import JobState
+from domain.job.waiting import ACCOUNT
 from domain.reach import Reach
 from models.db.database import reading, without_plan_cache
 from models.tables import Document, Job
@@ -21,6 +22,13 @@ UNSUCCESSFUL: Final = (JobState.FAILED, JobState.REJECTED)
 def count_deferred(reach: Reach, limit: int) -> int:
     """Count the deferred jobs, up to `limit`."""
     return _count([Job.state == JobState.DEFERRED], reach, limit)
+
+
+def count_waiting_for_credits(reach: Reach, limit: int) -> int:
+    """Count the deferred jobs that wait for credits in the provider account, up to `limit`."""
+    return _count(
+        [Job.state == JobState.DEFERRED, Job.queue_rank.is_null(False), Job.waits_for == ACCOUNT], reach, limit
+    )
 
 
 def count_unresolved(since: datetime, reach: Reach, limit: int) -> int:

@@ -8,9 +8,10 @@ from typing import Any, Final
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from domain.errors import RequestRejected
+from domain.errors import NO_CREDITS, RequestRejected
 from domain.job.events import Failed
 from domain.job.states import JobState
+from domain.job.waiting import WaitCause, wait_cause_of
 from models.db.database import reading
 from models.jobs.snapshot import locked
 from models.lifecycle import Environment, apply
@@ -33,7 +34,7 @@ def ended_or_deferred(job_ids: Collection[UUID]) -> list[UUID]:
 
 def waits_for_budget(job: Job) -> bool:
     """False for a job that is `deferred` only because it waits for a duplicate's pages."""
-    return job.state == JobState.DEFERRED and job.queue_rank is not None and job.waits_for is not None
+    return wait_cause_of(job) in {WaitCause.BUDGET, WaitCause.CREDITS}
 
 
 def give_up_if_deferred(job_id: UUID, *, initiator: str, environment: Environment, zone: ZoneInfo) -> None:
@@ -43,11 +44,17 @@ def give_up_if_deferred(job_id: UUID, *, initiator: str, environment: Environmen
     """
     with locked(job_id) as snapshot:
         if waits_for_budget(snapshot.job) and not _fits_without_headroom(snapshot.job, environment.now, zone):
-            message = (
-                f"There is not enough budget left for this document ({snapshot.job.waits_for}). It will not be parsed "
-                "later on its own. Send it again once there is budget."
-            )
+            message = _describe_giving_up(snapshot.job)
             apply(job_id, Failed(error=RequestRejected(message, reason=NO_BUDGET), initiator=initiator), environment)
+
+
+def _describe_giving_up(job: Job) -> str:
+    if wait_cause_of(job) is WaitCause.CREDITS:
+        return f"{NO_CREDITS}. The document will not be parsed later on its own. Send it again once there are credits."
+    return (
+        f"There is not enough budget left for this document ({job.waits_for}). It will not be parsed "
+        "later on its own. Send it again once there is budget."
+    )
 
 
 def _fits_without_headroom(job: Job, now: datetime, zone: ZoneInfo) -> bool:

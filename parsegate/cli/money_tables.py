@@ -16,6 +16,7 @@ from domain.ids import NO_USER
 from domain.money.amounts import format_usd_estimate
 from domain.money.budgets import GLOBAL_DAY
 from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize, short_name
+from parsegate.cli.quote_notes import credit_notes, files_over_budget
 from parsegate.cli.tables import printable
 
 
@@ -105,7 +106,8 @@ def quote_notes(quote: Mapping[str, Any]) -> Iterator[str]:
     if not is_paid:
         yield "In local mode, documents are parsed locally at no cost. The prices shown are for LlamaParse."
         return
-    if not quote["fits"] and quote["pages"]:
+    yield from credit_notes(quote)
+    if any("error" not in file for file in files_over_budget(quote)):
         yield from _over_budget_notes(quote)
     if quote["waiting"]:
         waiting = quote["waiting"]
@@ -124,7 +126,7 @@ def _over_budget_notes(quote: Mapping[str, Any]) -> Iterator[str]:
         case "mock":
             yield "Documents that exceed the budget are parsed locally (PARSEGATE_ON_BUDGET_EXHAUSTED=mock)."
         case _:
-            starts = {file["starts_at"] for file in quote["files"] if not file["fits"]}
+            starts = {file["starts_at"] for file in files_over_budget(quote)}
             if starts != {"never"}:
                 yield "Documents that exceed the remaining budget wait until they fit."
             if "never" in starts:

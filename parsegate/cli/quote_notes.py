@@ -8,6 +8,8 @@ from datetime import date
 from decimal import Decimal
 from typing import Any
 
+from domain.errors import ADD_CREDITS, NO_CREDITS
+from domain.job.waiting import WaitCause
 from domain.money.prices import CreditRate, Plan
 from domain.money.upper_bounds import MayCostMore
 from parsegate.cli.formatting import pluralize
@@ -29,3 +31,15 @@ def price_notes(files: Iterable[Mapping[str, Any]]) -> Iterator[str]:
     for note, count in Counter(file["price_note"] for file in files if "price_note" in file).items():
         advice = " --max-pages prevents that." if note == MayCostMore.CONTINUES else ""
         yield f"{pluralize(count, 'document')} may cost more: {note}{advice}"
+
+
+def files_over_budget(quote: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the quoted files that do not fit, apart from those that lack only the provider's credits."""
+    return [file for file in quote["files"] if not file["fits"] and file.get("waits_for") != WaitCause.CREDITS]
+
+
+def credit_notes(quote: Mapping[str, Any]) -> Iterator[str]:
+    """Say what happens to the quoted files that lack only the provider's credits, if there are any."""
+    if number := sum(file.get("waits_for") == WaitCause.CREDITS for file in quote["files"]):
+        outcome = {"mock": "be parsed locally", "reject": "be rejected"}.get(quote["on_budget_exhausted"], "wait")
+        yield f"{NO_CREDITS}, so {number:,} of them may {outcome}. To resume, {ADD_CREDITS}."

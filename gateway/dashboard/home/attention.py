@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
+from domain.errors import ADD_CREDITS
 from domain.money.budgets import Period
 from domain.ratelimit.breaker import BreakerState
 from domain.settings import Mode
@@ -22,7 +23,7 @@ from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import list_expiring
-from models.jobs.unresolved import count_deferred, count_unresolved
+from models.jobs.unresolved import count_deferred, count_unresolved, count_waiting_for_credits
 from models.money.usage import recent_days
 from models.outbox.endpoints import count_disabled, list_endpoints
 
@@ -59,7 +60,7 @@ def attention_items(
         *_store_items(viewer, store_problem),
         *_provider_items(mode, formatter),
         *_budget_items(today, mode.mode),
-        *_job_items(viewer, formatter, mode.mode),
+        *_job_items(viewer, formatter),
         *_billing_items(today),
         *_receiver_items(viewer),
         *_token_items(viewer, formatter),
@@ -88,7 +89,7 @@ def _provider_items(mode: ModeResponse, formatter: Formatter) -> Iterator[Item]:
     if is_out_of_credits(mode.mode, formatter.now):
         until = mode.out_of_credits_until
         when = "with the next job" if until is None else f"at {formatter.time(until)}"
-        detail = f"Add credits in LlamaCloud. Parsegate tries again {when}."
+        detail = f"To resume, {ADD_CREDITS}. Parsegate tries again {when}."
         title = "The LlamaParse account is out of credits"
         yield Item("credits", title, detail, "View status", url(SERVICE_PATH), is_urgent=True)
     stopped = [words(each.endpoint, "endpoint") for each in mode.endpoints if each.state is not BreakerState.CLOSED]
@@ -130,10 +131,11 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
             yield Item(name, title, "They have the default limit.", "View users", f"{url(BUDGETS_PATH)}#{name}")
 
 
-def _job_items(viewer: Viewer, formatter: Formatter, mode: Mode) -> Iterator[Item]:
+def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
     if deferred := count_deferred(viewer.reach, MAX_COUNT + 1):
-        if is_out_of_credits(mode, formatter.now):
-            title = f"{_jobs(deferred)} waiting for credits"
+        if without_credits := count_waiting_for_credits(viewer.reach, MAX_COUNT + 1):
+            lacking = "credits" if without_credits == deferred else "credits or budget"
+            title = f"{_jobs(deferred)} waiting for {lacking}"
             detail = "They start once the LlamaParse account has credits, if their budget has room."
         else:
             title = f"{_jobs(deferred)} waiting for budget"

@@ -18,9 +18,14 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "ingesting": "Saving result",
         "completed": "Completed",
         "failed": "Failed",
-        "deferred": "Waiting for budget",
+        "deferred": "Waiting",
         "rejected": "Rejected",
         "cancelled": "Cancelled",
+    },
+    "wait_cause": {
+        "budget": "Waiting for budget",
+        "credits": "Waiting for credits",
+        "duplicate": "Waiting for a duplicate",
     },
     "attempt": {
         "open": "Not sent yet",
@@ -110,7 +115,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
     "event": {
         "document.parsed": "Document parsed",
         "document.failed": "Document failed",
-        "document.deferred": "Document waiting for budget",
+        "document.deferred": "Document waiting",
         "budget.threshold": "Budget threshold reached",
         "budget.exhausted": "Budget used up",
         "billing.drift": "Billing discrepancy",

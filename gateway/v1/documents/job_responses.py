@@ -17,6 +17,7 @@ from domain.job.earlier_releases import sources_of
 from domain.job.fallback import is_fallback
 from domain.job.local_version import local_version_of
 from domain.job.states import FINAL, STATUS_003, JobState, Provenance
+from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.amounts import to_credits, to_usd
 from domain.money.page_limits import plan_missing_pages
 from domain.money.prices import Prices
@@ -120,6 +121,10 @@ class JobResponse(ResponseModel):
     warnings: Warnings
     reason: str | None = Field(description="A stable code that says why the job ended without a result.")
     message: str | None = Field(description="Why the job failed or is waiting, for people. The wording may change.")
+    waits_for: WaitCause | None = Field(
+        description="What a `deferred` job waits for: `budget`, `credits` in the provider account, or the pages of "
+        "a `duplicate`. Null in other states, and if the job only waits for its turn."
+    )
     tags: list[str] = Field(description="The labels given with the submission.")
     metadata: dict[str, str] = Field(description="The string pairs given with the submission.")
     priority: int = Field(description="Jobs with a higher priority start first.")
@@ -198,6 +203,7 @@ class JobResponse(ResponseModel):
             **completeness,
             reason=job.reason,
             message=job.message,
+            waits_for=wait_cause_of(job),
             tags=job.tags,
             metadata=job.document.metadata or {},
             priority=job.priority,

@@ -12,9 +12,10 @@ from typing import Final, Literal, NamedTuple, Self
 import falcon.asgi
 from pydantic import Field
 
-from domain.errors import RequestRejected
+from domain.errors import NO_CREDITS, RequestRejected
 from domain.job.local_only import own_mode
 from domain.job.submission import Submission
+from domain.job.waiting import WaitCause
 from domain.money.amounts import Millicredits, to_credits, to_usd
 from domain.money.budget_fit import BudgetCapacity, Fit, fit_all
 from domain.money.budgets import BudgetKey, applicable_budgets
@@ -150,6 +151,10 @@ class FileQuote(RoutedPages):
     fits: bool = Field(description="True if the budgets have room now.")
     starts_at: Start = Field(description="Null if parsing could start now; otherwise the expected time, or `never`.")
     reason: str | None = Field(description="Why the document does not fit or cannot be priced, for people.")
+    waits_for: Omittable[WaitCause] = Field(
+        default=None,
+        description="What a priced document lacks if it does not fit: `budget`, or else the provider's `credits`.",
+    )
     estimated_pages: Omittable[int] = Field(
         default=None, description="The estimated number of pages, without headroom."
     )
@@ -402,7 +407,7 @@ def _fits_in_ranges(
 
 def _delay_until_refill(account: Exhausted, fit: Fit) -> Fit:
     starts = None if fit.starts_at is None else max(fit.starts_at, account.until)
-    return Fit(False, starts, fit.reason or f"The provider account has no credits left ({account.message})")
+    return Fit(False, starts, fit.reason or f"{NO_CREDITS} ({account.message})", lacks_only_credits=fit.fits)
 
 
 def starts_at(fits: Sequence[Fit]) -> Start:
@@ -471,6 +476,8 @@ def _file_view(line: _Line, submission: Submission, prices: Prices) -> FileQuote
         reason=line.fit.reason or None,
     )
     view.set_free_pages([line], submission, prices)
+    if not line.fit.fits:
+        view.waits_for = WaitCause.CREDITS if line.fit.lacks_only_credits else WaitCause.BUDGET
     if line.may_cost_more is not None:
         view.price_note = line.may_cost_more.value
     if plan.is_estimate:

@@ -12,9 +12,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from domain.errors import NO_CREDITS
+from domain.errors import ADD_CREDITS, NO_CREDITS
 from domain.job.documents import ParsedPage
 from domain.job.states import JobState
+from domain.job.waiting import WaitCause
 from domain.result.margins import with_margins
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
@@ -27,14 +28,14 @@ from parsegate.cli.parse.outputs import Writer
 from parsegate.cli.parse.plan import Plan, Task
 from parsegate.cli.parse.planned_run import PlannedRun
 from parsegate.cli.parse.records import Job
-from parsegate.cli.parse.report import Report, waits_for_credits
+from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
 from parsegate_client import APIError
 
 FORMATS: Final = ("json",)
 FALLBACK: Final = "The server fell back to the local parser, so there is no provider result to compare with."
 NO_BUDGET: Final = "The budget does not cover this page. Raise the budget, or run the command again later."
-BUY_CREDITS: Final = f"{NO_CREDITS}. Buy some in LlamaCloud, and run the command again."
+BUY_CREDITS: Final = f"{NO_CREDITS}. To compare this page, {ADD_CREDITS}, and run the command again."
 
 
 @dataclass(frozen=True)
@@ -152,5 +153,10 @@ class _Outcomes(Report):
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
         self.failed(name, f"The provider's result is incomplete. {why}".rstrip())
 
-    def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
-        self.failed(name, BUY_CREDITS if waits_for_credits(message) else NO_BUDGET)
+    def deferred(self, name: str, job: Job) -> None:
+        if job.waits_for == WaitCause.CREDITS:
+            self.failed(name, BUY_CREDITS)
+        elif job.waits_for == WaitCause.BUDGET:
+            self.failed(name, NO_BUDGET)
+        else:
+            self.failed(name, f"{sentence(job.message or 'Its job could not start')} Run the command again later.")

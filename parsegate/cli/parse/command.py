@@ -81,7 +81,7 @@ def parse(
 
     PATH is a file, a folder, a quoted pattern such as 'scans/**/*.pdf', a URL, or - for standard input. Run the same
     command again to resume, or to parse only what has changed. If no server is configured or running, one runs until
-    the command ends. The exit status is 1 if a document failed or is waiting for budget.
+    the command ends. The exit status is 1 if a document failed or is waiting for budget or credits.
 
     With --tag local-only, the files are parsed locally from then on, also by later runs into the same folder.
 

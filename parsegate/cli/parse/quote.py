@@ -32,7 +32,7 @@ from parsegate.cli.parse.price import (
 from parsegate.cli.parse.records import Job, JobPrice
 from parsegate.cli.parse.report import Report, count, format_time
 from parsegate.cli.parse.server import Server
-from parsegate.cli.quote_notes import rate_note, read_rate
+from parsegate.cli.quote_notes import credit_notes, files_over_budget, rate_note, read_rate
 from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
 
@@ -210,7 +210,9 @@ def _budget_forecast(
     may_keep_pages = _is_routed(sample) and provider_option(fields.get("options", {})) is None
     if not may_keep_pages or price.local_pages_by_file is not None:
         yield from budget_lines(quote)
-    elif over := sum(not file["fits"] for file in quote["files"]):
+        return
+    yield from credit_notes(quote)
+    if over := len(files_over_budget(quote)):
         yield f"Without routing, {over:,} of them would exceed the remaining budget. With it, they may fit."
 
 
@@ -227,8 +229,9 @@ def price_counts(client: Client, counts: Sequence[Mapping[str, Any]], fields: Ma
 
 
 def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
-    """Yield what happens to the quoted documents that exceed the budget."""
-    over = [file for file in quote["files"] if not file["fits"]]
+    """Yield what happens to the quoted documents that lack budget or the provider's credits."""
+    yield from credit_notes(quote)
+    over = files_over_budget(quote)
     if not over:
         return
     starts = [file["starts_at"] for file in over if file["starts_at"] != "never"]

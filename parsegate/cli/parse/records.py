@@ -53,6 +53,8 @@ class Job:
     is_local_only: bool = False
     reason: str | None = None
     message: str | None = None
+    waits_for: str | None = None
+    """A `WaitCause`, or a value that only a newer server knows."""
     estimate_credits: float | None = None
     credits: float = 0
     settled: bool = True

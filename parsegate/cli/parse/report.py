@@ -15,8 +15,9 @@ import click
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from domain.errors import NO_CREDITS
+from domain.errors import ADD_CREDITS
 from domain.job.states import JobState
+from domain.job.waiting import WaitCause
 from domain.money.amounts import format_usd, to_usd
 from parsegate.cli.formatting import sentence
 from parsegate.cli.parse.manifest import Entry, Origin
@@ -46,15 +47,11 @@ def format_time(text: str) -> str:
     return f"{text[:16].replace('T', ' ')} UTC"
 
 
-def waits_for_credits(message: str | None) -> bool:
-    """Whether a deferred job's message says that the provider account has no credits."""
-    return message is not None and NO_CREDITS in message
-
-
-def describe_wait(starts_at: str | None, message: str | None) -> str:
+def describe_wait(job: Job) -> str:
     """Say when a deferred job starts, and why it waits."""
-    start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Starts when there is budget."
-    return f"{start} {message or ''}".rstrip()
+    starts_at = job.expected_start_at or job.due_at
+    start = f"Expected to start at {format_time(starts_at)}." if starts_at else "Its start is not known yet."
+    return f"{start} {job.message or ''}".rstrip()
 
 
 class Report:
@@ -71,6 +68,7 @@ class Report:
         self._counts: Counter[str] = Counter()
         self._stand_ins: Counter[str] = Counter()
         self._wait_messages: set[str] = set()
+        self._wait_causes: set[str | None] = set()
         self._local_only: set[str] = set()
         self._bar: Progress | None = None
 
@@ -145,11 +143,11 @@ class Report:
         self.unprotected_names.add(name)
         self._counts["unprotected"] += is_failure
 
-    def deferred(self, name: str, starts_at: str | None, message: str | None) -> None:
+    def deferred(self, name: str, job: Job) -> None:
         """Report a job that waits for budget or credits."""
-        self.note(f"deferred  {name}: {describe_wait(starts_at, message)}")
+        self.note(f"deferred  {name}: {describe_wait(job)}")
         self._count("deferred")
-        self._counts["without credits" if waits_for_credits(message) else "without budget"] += 1
+        self._wait_causes.add(job.waits_for)
 
     def waiting(self, name: str, message: str | None) -> None:
         """Show why a job is held up, once for all jobs with the same reason."""
@@ -176,11 +174,15 @@ class Report:
             )
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
-        if self._counts["without credits"]:
-            self.note("To get the deferred results, buy credits in LlamaCloud and run this again after their start.")
-        if self._counts["without budget"]:
+        if WaitCause.CREDITS in self._wait_causes:
+            self.note(f"To get the deferred results, {ADD_CREDITS}, and run this again after their start.")
+        if WaitCause.BUDGET in self._wait_causes:
             self.note(
                 f"To get the deferred results, run this again after their start, or with more budget ({raise_it})."
+            )
+        if self._wait_causes and self._wait_causes.isdisjoint({WaitCause.CREDITS, WaitCause.BUDGET}):
+            self.note(
+                "To get the deferred results, see above what they wait for, and run this again after their start."
             )
 
     def _has_result(self, outcome: str, name: str, entry: Entry) -> None:

@@ -95,11 +95,10 @@ class Runner:
                 self._steps.put(None)
         for task in self._deferred:
             job = self._counted[str(task.job_id)]
-            starts_at = job.expected_start_at or job.due_at
             if task.entry.rest_job_id is None:
-                self._report.deferred(task.input.shown, starts_at, job.message)
+                self._report.deferred(task.input.shown, job)
             else:
-                self._report.unchanged(task.input.shown, task.entry, why=describe_wait(starts_at, job.message))
+                self._report.unchanged(task.input.shown, task.entry, why=describe_wait(job))
         return self._counted.values()
 
     def _complete(self, step: Step, tasks: Iterable[Task]) -> None:

@@ -43,6 +43,14 @@ def test_deferred_job_ends_a_wait_without_a_timeout(client, server, monkeypatch)
     assert client.wait("j1", timeout=float("inf")).state == "completed"
 
 
+@pytest.mark.parametrize("fields", [{}, {"waits_for": "duplicate"}, {"waits_for": "something_new"}])
+def test_a_wait_for_neither_budget_nor_credits_passes_on_the_servers_message(client, server, fields):
+    server.answers = [answer({**JOB, "state": "deferred", "message": "The true cause.", **fields})]
+    with pytest.raises(JobDeferred, match="The true cause") as caught:
+        client.wait("j1", timeout=0)
+    assert "budget" not in str(caught.value)
+
+
 def test_timeout_leaves_the_job_running(client, server, finished):
     with pytest.raises(WaitTimeout) as caught:
         client.parse(b"doc-slow", timeout=0.01)

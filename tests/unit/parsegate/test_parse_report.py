@@ -1,12 +1,11 @@
 """The summary at the end of `parsegate parse`."""
 
-from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
 
-from actors.admission.admission_pass import Shortage
-from models.admin.runtime_settings import Exhausted
+from domain.job.states import JobState
 from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.report import Report
 
 
@@ -28,12 +27,13 @@ def test_a_result_that_routing_kept_local_is_not_called_simulated(capsys):
 
 
 def test_the_advice_for_a_deferred_job_names_what_it_lacks(capsys):
-    def advice_for(message):
+    def advice_for(waits_for):
         report = Report(Path("parsed"), ["markdown"])
-        report.deferred("a.pdf", None, message)
+        report.deferred("a.pdf", Job("job", "document", JobState.DEFERRED, waits_for=waits_for))
         report.summary(Decimal(1), is_server_temporary=True)
         notes = capsys.readouterr().err
         return "buy credits" in notes, "more budget" in notes
 
-    assert advice_for(Shortage.from_account(Exhausted(datetime.now(UTC), "402")).message) == (True, False)
-    assert advice_for("The daily budget has 0 of 60 credits left.") == (False, True)
+    assert advice_for("credits") == (True, False)
+    assert advice_for("budget") == (False, True)
+    assert advice_for("duplicate") == advice_for(None) == (False, False)

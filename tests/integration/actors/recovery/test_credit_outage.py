@@ -5,11 +5,13 @@ from itertools import pairwise
 
 import pytest
 
+from actors.admission import admit, waiting
 from actors.scheduler.loop import sweep
 from actors.steps.send import UPLOAD_LEASE_S
 from domain.job.states import JobState
+from domain.job.waiting import wait_cause_of
 from domain.settings import Mode
-from models.admin.credit_outage import is_out_of_credits
+from models.admin.credit_outage import end_outage, is_out_of_credits
 from models.admin.runtime_settings import clear_exhausted, mark_exhausted
 from models.jobs import queue, records
 from models.money.ledger_check import find_ledger_inconsistencies
@@ -190,3 +192,16 @@ def test_a_probe_in_doubt_does_not_hold_up_the_others(world, fault):
     world.faults(payment_required=0, **{fault: 1})
     probe(world)
     assert JobState.DEFERRED not in states()
+
+
+def test_a_backlog_no_longer_waits_for_credits_once_the_outage_has_ended(world, monkeypatch):
+    submit_all(world, "ada", "bob", "eve", "joe")
+    assert {wait_cause_of(job) for job in Job.select()} == {"credits"}
+
+    monkeypatch.setattr(admit, "MAX_UNSENT", 0)
+    end_outage(sent_at=world.now())
+    world.services.flags.invalidate()
+    for job in Job.select():
+        waiting.review(world.services, job)
+
+    assert {(job.state, wait_cause_of(job)) for job in Job.select()} == {(JobState.DEFERRED, None)}

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import re
 import shutil
 import threading
 from datetime import timedelta
@@ -96,13 +97,24 @@ def test_doctor_only_warns_of_a_refusal_that_nothing_has_probed(doctor, minutes,
     assert ("mode set" in finding.fix) != finding.is_warning
 
 
-def test_jobs_that_wait_for_credits_are_not_blamed_on_a_budget(site):
+@pytest.mark.parametrize(
+    ("stored", "title", "labels"),
+    [
+        (["account"], "1 job waiting for credits", {"credits"}),
+        (["global/day"], "1 job waiting for budget", {"budget"}),
+        (["account", "global/day"], "2 jobs waiting for credits or budget", {"credits", "budget"}),
+    ],
+)
+def test_each_deferred_job_is_shown_with_its_own_cause(site, stored, title, labels):
     admin = site.log_in()
     configure_mode(Mode.REAL, now=NOON)
-    defer(create_job(NOON), NOON + timedelta(minutes=5))
-    assert items(admin)["deferred"][0] == "1 job waiting for budget"
     mark_exhausted(NOON + timedelta(minutes=5), "402", now=NOON)
-    assert items(admin)["deferred"][0] == "1 job waiting for credits"
+    for waits_for in stored:
+        defer(create_job(NOON), NOON + timedelta(minutes=5), waits_for=waits_for)
+
+    assert items(admin)["deferred"][0] == title
+    for page in (home(admin), admin.get("/jobs").text):
+        assert set(re.findall(r"Waiting for (\w+)", page)) == labels
 
 
 @pytest.mark.parametrize("room", [0, 50_000])
