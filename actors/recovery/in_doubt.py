@@ -44,14 +44,13 @@ from models.jobs.schedule import wake_all
 from models.jobs.snapshot import Snapshot, find_snapshot, get_snapshot
 from models.leases import LEASE, SHARED_SEARCH, UNSHARED_SEARCH, delete_local_parse_leases
 from models.lifecycle import Outcome
+from models.money.assumed_bills import LISTED_FOR
 from models.ratelimit.permits import end_all_calls
 from models.storage.erasures import reopen_erasure
 from models.tables import Attempt
 
 UNSHARED_RETRY_S: Final = 60.0
 """Attempts that cannot share a listing cost a message each, so they ask for the search lease rarely."""
-LISTED_FOR: Final = timedelta(hours=48)
-"""The provider keeps a job's data for this long. It does not promise to list an older job."""
 
 
 def bind_provider_job(

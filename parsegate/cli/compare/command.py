@@ -32,7 +32,7 @@ from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
 from parsegate.cli.parse.plan import Plan, read_input
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
-from parsegate.cli.parse.quote import budget_lines, check_fields, price_counts, server_prices
+from parsegate.cli.parse.quote import assumed_bill_lines, budget_lines, check_fields, price_counts, server_prices
 from parsegate.cli.parse.records import JobPrice
 from parsegate.cli.parse.report import Report, count
 from parsegate.cli.parse.server import Server
@@ -251,6 +251,8 @@ class _Steps:
         )
         if earlier:
             say(f"That includes {format_usd(earlier_usd)} for {count(len(earlier), 'unfinished job')} of earlier runs.")
+        for line in assumed_bill_lines(earlier, prices.usd_per_credit):
+            say(line)
         if unpriced := continued.count(None):
             say(f"No quote for {count(unpriced, 'unfinished job')} whose pages could not be counted.")
         say(f"Dollars assume {prices.rate}.")

@@ -11,11 +11,14 @@ import os
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from datetime import timedelta
 from typing import Final
 
 from domain.job.callers import Caller
 from domain.job.states import UNSENT, JobState
 from domain.settings import Mode
+from models.db.database import server_now
+from models.money.assumed_bills import find_assumable_bills
 from parsegate.cli.parse import cancelling
 from parsegate.cli.parse.cancelling import Withdrawal
 from parsegate.cli.parse.decision import Action, Decision
@@ -30,6 +33,8 @@ from parsegate_client import APIError, NotFound
 
 SAMPLE_JOBS: Final = 100
 """A shared server may have very many jobs. A run that can withdraw none only needs to know whether there are any."""
+SEARCH_MARGIN: Final = timedelta(minutes=15)
+"""A job in doubt gets older between the price and the search for it, for example while the provider is down."""
 
 
 class EarlierJobs:
@@ -101,9 +106,16 @@ class EarlierJobs:
     def prices(self) -> Sequence[JobPrice | None]:
         """Price the continued jobs that go to the provider, apart from those whose file is in the quote."""
         billable = [job for job in self.continued if not self._is_free(job) and not self._is_in_quote(job)]
-        if self._server.own is not None:
-            billable = self._server.own.with_estimates(billable)
-        return [job.price for job in billable]
+        if self._server.own is None:
+            return [job.price for job in billable]
+        prices = {job.job_id: job.price for job in self._server.own.with_estimates(billable)}
+        assumable = find_assumable_bills(server_now() + SEARCH_MARGIN)
+        for job in self.continued:
+            if assumed := assumable.get(job.job_id):
+                # The pages may be priced with a file or a duplicate, but the first bill is this job's own.
+                price = prices.get(job.job_id) or JobPrice(0, is_upper_bound=True)
+                prices[job.job_id] = JobPrice(price.amount + assumed, price.is_upper_bound, assumed)
+        return list(prices.values())
 
     def _forget_finished_requests(self, manifest: Manifest) -> None:
         unfinished = {job.request_id for job in self._jobs}

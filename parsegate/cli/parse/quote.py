@@ -95,6 +95,7 @@ def quote_lines(
     elif earlier:
         bound = "at most" if all(price.is_upper_bound for price in earlier) else "about"
         yield f"Quote: {_count_earlier(earlier)}, {bound} {_describe_earlier_usd(earlier, sample)}."
+    yield from assumed_bill_lines(earlier, read_rate(sample).usd_per_credit)
     if unpriced:
         yield (
             f"No quote for {count(unpriced, 'document')}: URLs and files whose pages could not be counted "
@@ -117,6 +118,16 @@ def _reason_lines(decisions: Mapping[Task, Decision]) -> Iterator[str]:
         yield (
             f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
             "Only those pages are billed, and the budget applies."
+        )
+
+
+def assumed_bill_lines(earlier: Sequence[JobPrice], usd_per_credit: Decimal) -> Iterator[str]:
+    """Say why the price counts some earlier jobs twice, if it does."""
+    if amounts := [price.assumed for price in earlier if price.assumed]:
+        usd = format_usd(to_usd(sum(amounts), usd_per_credit))
+        yield (
+            f"The price includes {usd} for the first attempt of {count(len(amounts), 'job')} in doubt. After 48 hours, "
+            "LlamaParse may no longer list an attempt. It is then assumed to be billed, and the document is sent again."
         )
 
 

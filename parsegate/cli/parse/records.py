@@ -30,6 +30,8 @@ class JobPrice(NamedTuple):
 
     amount: int
     is_upper_bound: bool
+    assumed: int = 0
+    """The part of `amount` that is for a first attempt which may have been billed."""
 
 
 @dataclass(frozen=True, slots=True)

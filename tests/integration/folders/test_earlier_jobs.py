@@ -4,6 +4,7 @@ import itertools
 import re
 import shlex
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 from uuid import uuid4
 
@@ -12,6 +13,7 @@ import pytest
 from domain.errors import RequestRejected
 from domain.job.states import FINAL, JobState
 from llamaparse.simulator.provider.job import Job as ProviderJob
+from models.db.database import server_now
 from models.tables import Attempt
 from parsegate.cli.parse import records, runner
 from parsegate_client import Client, NotFound
@@ -141,6 +143,24 @@ def test_a_replaced_job_in_doubt_is_kept_and_counted(history, site):
     outcome = site.run("parse", *PLAIN.arguments)
 
     assert outcome.price == outcome.cost == site.billed() - before == AGENTIC_CREDITS + PLAIN_CREDITS
+
+
+@pytest.mark.parametrize("output", ["out", "another"])
+@pytest.mark.parametrize(("hours", "bills"), [(24, 1), (49, 2)])
+def test_the_price_includes_the_assumed_bill_of_a_job_that_is_long_in_doubt(history, site, output, hours, bills):
+    history.remove("in/b.pdf")
+    defer(history)
+    site.world.faults(create_500_before=1)
+    site.world.drain()
+    assert is_in(site, "in_doubt")()
+    site.world.faults(create_500_before=0)
+    Attempt.update(submitted_at=server_now() - timedelta(hours=hours)).where(Attempt.state == "in_doubt").execute()
+
+    dry_run = site.run("parse", "in", "-o", output, "--dry-run")
+    outcome = site.run("parse", "in", "-o", output)
+
+    assert dry_run.price == outcome.price == outcome.cost == bills * PLAIN_CREDITS
+    assert ("assumed" in outcome.output) == (bills == 2)
 
 
 def test_a_dry_run_cancels_nothing_and_shows_the_price_of_the_run(history, site):
