@@ -113,7 +113,7 @@ def test_each_deferred_job_is_shown_with_its_own_cause(site, stored, title, labe
         defer(create_job(NOON), NOON + timedelta(minutes=5), waits_for=waits_for)
 
     assert items(admin)["deferred"][0] == title
-    for page in (home(admin), admin.get("/jobs").text):
+    for page in (home(admin), admin.http.get("/dashboard/jobs").text):
         assert set(re.findall(r"Waiting for (\w+)", page)) == labels
 
 
