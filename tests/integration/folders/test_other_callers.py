@@ -1,6 +1,7 @@
 """A run's own server withdraws only what the commands of its tenant asked for, and says what a withdrawal keeps."""
 
 import re
+import shutil
 from datetime import timedelta
 from pathlib import Path
 from uuid import UUID, uuid4
@@ -127,6 +128,23 @@ def test_a_redo_goes_on(site, client):
     client.request("POST", "/v1/redo", json={"provenance": "mock"})
 
     assert bill_of(site, *SECOND) == 2 * PLAIN_CREDITS
+
+
+@pytest.mark.parametrize(
+    ("deleted", "credits"), [(["a"], PLAIN_CREDITS), (["copy"], PLAIN_CREDITS), (["a", "copy"], 0)]
+)
+def test_a_redo_that_two_copies_share_goes_on_until_both_are_deleted(site, client, deleted, credits):
+    site.set_key(False)
+    site.run(*FIRST)
+    shutil.copy("in/a.pdf", "in/copy.pdf")
+    site.run(*FIRST)
+    site.set_key(True)
+    client.request("POST", "/v1/redo", json={"provenance": "mock"})
+    assert leave_waiting(site, *FIRST)["redoes"]
+    for name in deleted:
+        Path(f"in/{name}.pdf").unlink()
+
+    assert bill_of(site, "parse", "in2", "-o", "out") == credits + PLAIN_CREDITS
 
 
 @pytest.mark.parametrize(("tenant", "credits"), [("other", PLAIN_CREDITS), ("default", 0)])
