@@ -17,7 +17,7 @@ from parsegate.cli.parse.cancelling import advising_on_interrupt
 from parsegate.cli.parse.decision import Action
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.inputs import Finder, Input
-from parsegate.cli.parse.jobs import Jobs
+from parsegate.cli.parse.jobs import RENEWAL_WARNINGS, Jobs
 from parsegate.cli.parse.local_only import LocalOnly
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
@@ -180,8 +180,13 @@ class _Steps:
         )
         for line in lines:
             self.report.say(line)
-        if self.dry_run and not lines:
+        if not self.dry_run:
+            return
+        if not lines:
             self.report.say("There is nothing new to submit.")
+        for task, decision in run.plan.decisions.items():
+            if decision.reason in RENEWAL_WARNINGS:
+                self.report.note(f"warning   {task.input.shown}: {RENEWAL_WARNINGS[decision.reason]}")
 
     def carry_out(self, run: PlannedRun) -> None:
         """Get and write the results, and show the cost. A paid result stays until its successor is written."""

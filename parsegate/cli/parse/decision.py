@@ -64,6 +64,8 @@ class Facts:
     """The entry's job went to another server, which may still exist."""
     is_renewal_free: bool = False
     """Routing still keeps every page that it kept for the outdated result."""
+    is_edited: bool = False
+    """A file of the written result was changed by hand. This is only looked up for a result that may be renewed."""
 
     @property
     def result(self) -> Job | None:
@@ -126,6 +128,8 @@ class Reason(Enum):
     """Its paid result lacks a format or pages, and only the local parser or the simulator could replace it."""
     RENEWAL_NOT_FREE = auto()
     """Its result is outdated, but renewing it may be billed, so that waits for ``--retry-failed``."""
+    RENEWAL_WOULD_LOSE_EDIT = auto()
+    """Its result is outdated, but was corrected by hand, and nothing else calls for a new one."""
     OTHER_SERVER = auto()
     """Another server has, or may still get, a paid result."""
 
@@ -256,6 +260,24 @@ def _replace_lost_job(entry: Entry, run: Run, facts: Facts) -> Decision:
 
 def _renew(entry: Entry, run: Run, facts: Facts) -> Decision | None:
     """Decide for a result that may have pages from an earlier local parser. None leaves it to the other rules."""
+    renewal = _choose_renewal(entry, run, facts)
+    if renewal is not None and facts.is_edited and facts.is_written and _is_only_renewal(renewal, entry, facts):
+        return Decision(Action.KEEP, Reason.RENEWAL_WOULD_LOSE_EDIT)
+    return renewal
+
+
+def _is_only_renewal(renewal: Decision, entry: Entry, facts: Facts) -> bool:
+    """Whether a newer local parser is the only reason to replace the written result."""
+    if renewal.reason in {Reason.BETTER_LOCAL_RESULT, Reason.OUTDATED, Reason.RENEWAL_NOT_FREE}:
+        return True
+    # The document may have a retry already, which also adds any missing pages.
+    written = next((job for job in facts.jobs if job.job_id == entry.job_id), None)
+    if written is None or written.truncated or written.has_failed_pages:
+        return False
+    return written.is_outdated
+
+
+def _choose_renewal(entry: Entry, run: Run, facts: Facts) -> Decision | None:
     result = facts.result
     is_local = run.origin == entry.origin == Origin.LOCAL_PARSER
     if is_local and (result is None or (result.is_outdated and result.is_all_local)):

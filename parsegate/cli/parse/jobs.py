@@ -42,6 +42,11 @@ OUTDATED_WARNING: Final = (
     "An earlier version of the local parser made some of its pages, and they may be wrong. "
     "--retry-failed parses them again, and pays only for those that now need the provider."
 )
+EDITED_WARNING: Final = (
+    "A newer result is available, because the local parser has improved. This one was edited, so it stays. "
+    "To get the newer one, move or delete the edited file, and run the command again."
+)
+RENEWAL_WARNINGS: Final = {Reason.RENEWAL_NOT_FREE: OUTDATED_WARNING, Reason.RENEWAL_WOULD_LOSE_EDIT: EDITED_WARNING}
 PAID_RESULT_STAYS: Final = (
     "Its paid result has other options, pages or formats than this run asks for. It stays, because this run would "
     "only replace it with a local or simulated one. Parse it with LlamaParse, or use another output folder."
@@ -88,8 +93,14 @@ class Jobs:
         )
 
     def preview(self, task: Task) -> Decision:
-        """Return what `start` would do, apart from a free renewal. This changes nothing."""
-        return decide(task.entry, self._run_for(task), self._facts(task))
+        """Return what `start` would do. This changes nothing on the server or in the output folder."""
+        run = self._run_for(task)
+        facts = self._facts(task)
+        decision = decide(task.entry, run, facts)
+        if_free = decide(task.entry, run, replace(facts, is_renewal_free=True))
+        if if_free.reason is Reason.OUTDATED and facts.result is not None:
+            task.is_renewal_free = is_renewal_free(self._server.client, facts.result, task.input)
+        return if_free if task.is_renewal_free else decision
 
     def resume(self, task: Task, job: Job, request: Entry) -> bool:
         """Give the task a job that its entry lacks, if that is for the same request. Return whether it is."""
@@ -108,8 +119,6 @@ class Jobs:
         """Find or create the task's job, and write its result if it has completed."""
         entry = task.entry
         facts = self._facts(task)
-        if entry.may_be_outdated and facts.result is not None and facts.result.is_outdated:
-            facts = replace(facts, is_renewal_free=is_renewal_free(self._server.client, facts.result, task.input))
         decision = decide(entry, self._run_for(task), facts)
         if task.is_local_only and decision.action in {Action.SUBMIT, Action.RETRY} and self._would_ignore_tag:
             raise FileFailed(
@@ -148,9 +157,13 @@ class Jobs:
         facts = Facts(has_copy=self._find_copy(task) is not None, has_paid_files=self._has_paid_files(task))
         if entry.job_id is None:
             return facts
+        jobs = self._server.jobs_of(entry.document_id)
+        has_local_pages = entry.origin == Origin.LOCAL_PARSER or any(job.is_outdated for job in jobs)
         return replace(
             facts,
-            jobs=self._server.jobs_of(entry.document_id),
+            jobs=jobs,
+            is_renewal_free=task.is_renewal_free,
+            is_edited=entry.may_be_outdated and has_local_pages and self.writer.has_edits(entry),
             is_written=self.writer.is_complete(entry),
             is_on_other_server=self._server.is_other(entry.server),
         )
@@ -170,8 +183,8 @@ class Jobs:
                 self._copy(task)
                 raise Copied
             case Action.KEEP:
-                if decision.reason is Reason.RENEWAL_NOT_FREE:
-                    task.entry.warnings.append(OUTDATED_WARNING)
+                if decision.reason in RENEWAL_WARNINGS:
+                    task.entry.warnings.append(RENEWAL_WARNINGS[decision.reason])  # Shown, but not recorded.
                 raise Unchanged
             case Action.REFUSE:
                 raise FileFailed(_REFUSALS.get(decision.reason) or self._describe_other_server(task.entry))

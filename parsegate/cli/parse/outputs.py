@@ -74,6 +74,10 @@ class Writer:
         """Whether every output of the entry's job was written and is still there."""
         return all(self._has(entry, kind) for kind in (*self._formats, ARTIFACTS))
 
+    def has_edits(self, entry: Entry) -> bool:
+        """Whether a file of the entry's result was changed since it was written."""
+        return any(self._is_edited(path) for paths in entry.outputs.values() for path in paths)
+
     def check(self, entry: Entry) -> None:
         """Raise `FileFailed` if a new result could not be saved, so that it is not paid for."""
         path = self._manifest.folder / entry.name

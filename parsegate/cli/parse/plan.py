@@ -41,6 +41,7 @@ class Task:
         is_local_only: the input must not be uploaded.
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
+        is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
     """
 
     input: Input
@@ -50,6 +51,7 @@ class Task:
     is_local_only: bool = False
     correlation_id: str = field(default_factory=new_command_id)
     is_new: bool = False
+    is_renewal_free: bool = False
 
     @property
     def job_id(self) -> str | None:

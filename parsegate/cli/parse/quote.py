@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -18,7 +17,7 @@ from domain.money.amounts import format_usd, from_credits, to_usd
 from domain.money.prices import Prices
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Routing, Settings, read_settings
-from parsegate.cli.parse.decision import Decision, Reason
+from parsegate.cli.parse.decision import Action, Decision, Reason
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.price import (
@@ -76,7 +75,7 @@ def quote_lines(
         continued: the price of each earlier job that goes on.
         sample: from `check_fields`.
     """
-    parsed = [task for task, decision in decisions.items() if decision.is_new_parse]
+    parsed = [task for task, decision in decisions.items() if _needs_quote(task, decision)]
     billable = [task for task in parsed if not task.is_local_only]
     local_only = count(len(parsed) - len(billable), "local-only document")
     yield from _reason_lines(decisions)
@@ -108,16 +107,38 @@ def quote_lines(
         yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
     if len(billable) < len(parsed):
         yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
+    if free := sum(_is_free_renewal(task, decision) for task, decision in decisions.items()):
+        yield f"Quote: {count(free, 'result')} of an earlier local parser to renew, at no cost."
+
+
+def _needs_quote(task: Task, decision: Decision) -> bool:
+    if decision.reason is Reason.OUTDATED:
+        return not task.is_renewal_free
+    return decision.is_new_parse
+
+
+def _is_free_renewal(task: Task, decision: Decision) -> bool:
+    """Whether an outdated result is replaced by a free retry, or by one that has completed already."""
+    if decision.reason is Reason.OUTDATED:
+        return task.is_renewal_free
+    if decision.action is not Action.COLLECT or decision.job is None or not task.entry.may_be_outdated:
+        return False
+    return decision.job.is_completed and decision.job.job_id != task.entry.job_id
 
 
 def _reason_lines(decisions: Mapping[Task, Decision]) -> Iterator[str]:
-    reasons = Counter(decision.reason for decision in decisions.values())
-    if lost := reasons[Reason.LOST]:
+    if lost := sum(decision.reason is Reason.LOST for decision in decisions.values()):
         yield f"The server no longer has {count(lost, 'document')}, which must be parsed again."
-    if incomplete := reasons[Reason.MISSING_PAGES]:
+    renewed = [task for task, decision in decisions.items() if decision.reason is Reason.OUTDATED]
+    if outdated := sum(not task.is_renewal_free for task in renewed):
+        yield f"Renewing {count(outdated, 'result')} of an earlier local parser may need LlamaParse."
+    if incomplete := [decision.result for decision in decisions.values() if decision.reason is Reason.MISSING_PAGES]:
+        billed = "Only those pages are billed"
+        if any(result is not None and result.is_outdated for result in incomplete):
+            billed = "Those pages are billed, with any of an earlier local parser that routing no longer keeps"
         yield (
-            f"No quote for the missing pages of {count(incomplete, 'incomplete result')}. "
-            "Only those pages are billed, and the budget applies."
+            f"No quote for the missing pages of {count(len(incomplete), 'incomplete result')}. "
+            f"{billed}, and the budget applies."
         )
 
 
@@ -257,18 +278,26 @@ def is_renewal_free(client: Client, job: Job, item: Input) -> bool:
     """Whether routing still keeps every page that it kept for a job, so that a retry pays for nothing."""
     if item.is_url or not job.local_pages or job.remaining_pages or job.has_failed_pages:
         return False
+    try:
+        quote = _quote_local_pages(client, job, item)
+    except (OSError, APIError, ConnectionFailed):
+        return False  # One file must not end the run. If the server is lost, the next request shows that.
+    # The quote is for the default tier and options, so the retry may have to pay for the pages that it reuses.
+    needs_provider = quote.get("paid_pages") or quote.get("reused_pages")
+    return bool(quote.get("local_pages")) and not needs_provider
+
+
+def _quote_local_pages(client: Client, job: Job, item: Input) -> Any:
+    """Quote the pages that routing kept for a job, with today's routing."""
     pages = client.request("GET", f"/v1/documents/{job.job_id}/result", params={"format": "json"}).json()["pages"]
     kept = PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.LOCAL)
     # A file without fixed pages was kept whole, and a page selection would send it to the provider.
     options = {} if job.pages_guessed else {"page_ranges": {"target_pages": str(kept)}}
     fields = {"routing": "auto", "options": options}
-    try:
-        with open(item.location, "rb") as file:
-            files = {"file": (item.filename, file)}
-            quote = client.request("POST", "/v1/quote", files=files, data=form_fields(fields), timeout=UPLOAD_TIMEOUT_S)
-    except OSError:
-        return False
-    return bool(quote.json().get("local_pages") and not quote.json()["paid_pages"])
+    with open(item.location, "rb") as file:
+        files = {"file": (item.filename, file)}
+        response = client.request("POST", "/v1/quote", files=files, data=form_fields(fields), timeout=UPLOAD_TIMEOUT_S)
+    return response.json()
 
 
 def _quote_without_routing(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> dict[Task, FileQuote]:

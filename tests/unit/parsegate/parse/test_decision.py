@@ -260,6 +260,12 @@ CASES = {
         written(OLD_ROUTED),
         Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
     ),
+    "outdated, but edited": (
+        recorded(OLD_ROUTED),
+        RETRY_ALL,
+        replace(written(OLD_ROUTED), is_edited=True),
+        Decision(Action.KEEP, Reason.RENEWAL_WOULD_LOSE_EDIT),
+    ),
     "outdated, on request": (
         recorded(OLD_ROUTED),
         RETRY_ALL,
