@@ -14,6 +14,8 @@ from domain.settings import Mode
 LOCAL_ONLY_TAG: Final = "local-only"
 _SPELLINGS: Final = re.compile("local.?only", re.IGNORECASE)
 """`Local_Only` and `localOnly` count too, because nothing would warn its sender before the upload."""
+_LIST_SEPARATOR: Final = re.compile(r"[,;|\r\n]")
+"""A space is none, because of tags such as `not local-only`."""
 _LIST_NOTATION: Final = " \t\r\n[]\"'"
 
 
@@ -43,8 +45,8 @@ def with_local_only_tag(tags: Sequence[str]) -> list[str]:
 
 
 def with_intended_local_only_tag(tags: tuple[str, ...]) -> tuple[str, ...]:
-    """The tags, with `local-only` added if one of them is a list that has it, such as `a, local-only` or JSON text."""
-    items = (item.strip(_LIST_NOTATION) for tag in tags for item in tag.split(","))
+    """The tags, with `local-only` added if one of them is a list that has it, such as `a; local-only` or JSON text."""
+    items = (item.strip(_LIST_NOTATION) for tag in tags for item in _LIST_SEPARATOR.split(tag))
     return tuple(with_local_only_tag(tags)) if has_local_only_tag(items) else tags
 
 

@@ -31,6 +31,17 @@ def test_the_tag_counts_in_a_list_that_was_sent_as_one_tag(text):
     assert has_local_only_tag(with_intended_local_only_tag(("first", text)))
 
 
+@pytest.mark.parametrize("separator", [";", " ; ", "|", "\n", "\r\n", "\r"])
+def test_the_tag_counts_in_a_list_with_another_separator(separator):
+    text = separator.join(["hr", "Local only", "legal"])
+    assert with_intended_local_only_tag((text,)) == (text, TAG)
+
+
+@pytest.mark.parametrize("text", ["not local-only", "hr;not local-only", "hr|local-only later", "hr;legal"])
+def test_a_list_without_the_tag_stays_as_it_is(text):
+    assert with_intended_local_only_tag((text,)) == (text,)
+
+
 @pytest.mark.parametrize(
     ("columns", "expected"),
     [
