@@ -106,6 +106,7 @@ class Submission(BaseModel):
     _default_routing: Routing = PrivateAttr(default=Routing.PROVIDER)
     _is_private: bool = PrivateAttr(default=False)
     _has_private_id: bool = PrivateAttr(default=False)
+    _earlier_tags: tuple[str, ...] = PrivateAttr(default=())
 
     @field_validator("tags")
     @classmethod
@@ -116,6 +117,12 @@ class Submission(BaseModel):
         """A copy that falls back on `routing`. Its fingerprint is the same, so a repeat survives a changed setting."""
         copy = self.model_copy()
         copy._default_routing = routing
+        return copy
+
+    def with_earlier_tags(self, tags: tuple[str, ...]) -> Submission:
+        """A copy that also repeats the request from which an earlier release read these tags."""
+        copy = self.model_copy()
+        copy._earlier_tags = with_intended_local_only_tag(tags)
         return copy
 
     def as_private(self, *, has_private_id: bool) -> Submission:
@@ -174,9 +181,12 @@ class Submission(BaseModel):
         """Whether this is the same request as the one with a stored fingerprint."""
         if fingerprint == self.fingerprint(content_sha256):
             return True
+        earlier = self.model_copy(update={"tags": self._earlier_tags or self.tags})
+        if fingerprint == earlier.fingerprint(content_sha256):
+            return True
         # Release 0.1 removed special spaces and joiners from an upload's name before it took the fingerprint.
         name = self.filename and safe_filename("".join(filter(str.isprintable, self.filename)))
-        return fingerprint == self.model_copy(update={"filename": name}).fingerprint(content_sha256)
+        return fingerprint == earlier.model_copy(update={"filename": name}).fingerprint(content_sha256)
 
     @property
     def display_name(self) -> str:

@@ -75,8 +75,21 @@ def decode_json_field(part: BodyPart, text: str) -> list[str]:
         return [text]
     if isinstance(value, str):
         return [value]
+    if part.name == "tags" and isinstance(value, list):
+        return decode_tag_array(text)
+    return [text]
+
+
+def decode_tag_array(text: str) -> list[str]:
+    """Return the tags of a JSON array of strings, or else the text itself."""
+    if isinstance(text, WholeTag):
+        return [text]
+    try:
+        value = parse_json(text)
+    except ValueError:
+        return [text]
     is_string_array = isinstance(value, list) and all(isinstance(item, str) for item in value)
-    if part.name != "tags" or not is_string_array:
+    if not is_string_array:
         return [text]
     if not value:
         return [""]  # An empty field counts as omitted.

@@ -51,6 +51,7 @@ from gateway.v1.documents.submission import (
     SubmissionValidator,
     form_values,
     json_submission_fields,
+    split_tags,
     text_size,
 )
 from models.admin.tokens import Bearer, TokenScope
@@ -143,7 +144,7 @@ class Documents(Resource):
             case "multipart/form-data":
                 async with self._uploads.receive(req) as upload:
                     submission = await self._dependencies.read(
-                        req, text_size(upload.fields), lambda: self._validator.validate(req, uploaded_fields(upload))
+                        req, text_size(upload.fields), lambda: self._form_submission(req, upload)
                     )
                     accepted, response = await run_in(self._pool, self._store_submission, req, submission, upload)
             case "application/json":
@@ -159,6 +160,12 @@ class Documents(Resource):
         if accepted.created:
             await self._dependencies.enqueue_job(first_step(accepted.job), accepted.job)
         return response
+
+    def _form_submission(self, req: falcon.asgi.Request, upload: Upload) -> Submission:
+        submission = self._validator.validate(req, uploaded_fields(upload))
+        # Up to release 0.7, an array without a JSON type was split at its commas, like any other text.
+        earlier_tags = split_tags(upload.fields.get("tags", ()))
+        return submission.with_earlier_tags(tuple(earlier_tags))
 
     def _store_submission(
         self, req: falcon.asgi.Request, submission: Submission, upload: Upload | None

@@ -21,7 +21,7 @@ from domain.settings import Settings
 from domain.wire.messages import describe_validation_error, normalize_fields, read_submission
 from gateway.http.auth import bearer_of
 from gateway.http.bodies import check_text, parse_json, parse_json_body
-from gateway.http.form_parts import WholeTag
+from gateway.http.form_parts import WholeTag, decode_tag_array
 from gateway.http.idempotency import derived_id
 from gateway.http.loose_fields import query_fields
 from gateway.http.middleware import correlation_id
@@ -46,7 +46,7 @@ CallbackUrl = Annotated[HttpUrl, Field(max_length=MAX_CALLBACK_BYTES)]
 FILE = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/octet-stream"})]
 _JsonText = Annotated[str, Field(json_schema_extra={"contentMediaType": "application/json"})]
 _IdText = Annotated[str, WithJsonSchema(ID_SCHEMA)]
-_Tags = Annotated[str, Field(description="Comma-separated, or repeated.")]
+_Tags = Annotated[str, Field(description="Comma-separated, repeated, or a JSON array of strings.")]
 
 
 def json_fields() -> dict[str, Any]:
@@ -208,12 +208,15 @@ def _form_value(name: str, texts: Sequence[str]) -> Any:
     except ValueError as error:
         raise RequestRejected(f"Invalid field {name!r}: {error}") from None
     if name == "tags":
-        return [tag for text in texts for tag in _split_tags(text)]
+        return split_tags([item for text in texts for item in decode_tag_array(text)])
     return texts[0]
 
 
-def _split_tags(text: str) -> list[str]:
-    tags = [str(text)] if isinstance(text, WholeTag) else text.split(",")
+def split_tags(texts: Sequence[str]) -> list[str]:
+    """Split a form's tags at commas, except those from a JSON array."""
+    tags: list[str] = []
+    for text in texts:
+        tags += [str(text)] if isinstance(text, WholeTag) else text.split(",")
     return [tag.strip() for tag in tags if tag.strip()]
 
 

@@ -312,6 +312,36 @@ def test_only_strings_and_tags_are_decoded_in_a_field_labelled_json(gateway, nam
     assert stored_files(gateway) == [b'"A quotation."']
 
 
+def post_tags(gateway, text, content_type="text/plain"):
+    document_id = field("document_id", "report-1", "text/plain")
+    return post(gateway, form(document_id, field("tags", text, content_type), (named(b"a.pdf"), PDF)))
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ('["fleet", "Lee, Ann"]', ["fleet", "Lee, Ann"]),
+        ('["hr","local-only"]', ["hr", "local-only"]),
+        ("[]", []),
+        ("[draft], [2026]", ["[draft]", "[2026]"]),
+        ("[2026]", ["[2026]"]),
+        ('"fleet"', ['"fleet"']),
+        ("hr;local-only", ["hr;local-only", "local-only"]),
+    ],
+)
+def test_only_an_array_of_strings_is_decoded_in_tags_without_a_json_type(gateway, text, expected):
+    assert job_of(gateway, post_tags(gateway, text))["tags"] == expected
+
+
+@pytest.mark.parametrize("text", ['["fleet", "legal"]', '[\n "a\\/b",\n "\\u00fc"\n]', '["hr","local-only"]', "[]"])
+def test_a_request_whose_array_an_earlier_release_split_at_commas_can_be_repeated(gateway, text):
+    first = post_tags(gateway, json.dumps(text.split(",")), SPRING_JSON)
+    assert job_of(gateway, first)["tags"][0].startswith("[")
+
+    assert post_tags(gateway, text).json()["job_id"] == first.json()["job_id"]
+    assert post_tags(gateway, '["other"]').status_code == 409
+
+
 def test_a_retry_takes_its_tier_from_a_field_labelled_json(gateway):
     answer = post(gateway, form(field("tier", '"agentic"', SPRING_JSON)), f"/v1/documents/{failed_job()}/retry")
     assert job_of(gateway, answer)["tier"] == "agentic"
