@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import inspect
 import pkgutil
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 from uuid import UUID
 
@@ -18,7 +18,7 @@ from actors.aging import AgingActor
 from actors.context import Context, log
 from actors.transitions import current_handoff
 from domain.errors import ParsegateError
-from domain.wire.messages import ACTORS, ActorName, ActorSpec
+from domain.wire.messages import ACTORS, ActorSpec
 from models.jobs.correlation import remember_labels
 from models.jobs.snapshot import Snapshot, find_snapshot
 
@@ -38,15 +38,11 @@ def declare_actors(broker: Broker, context: Callable[[], Context]) -> None:
             throws=ParsegateError,
             **options,
         )
-        declare(_handler(spec, context))
+        declare(build_handler(spec, context))
 
 
-def run_actor(context: Context, name: ActorName, kwargs: Mapping[str, Any]) -> None:
-    """Validate a message's kwargs and call its actor's function, without a broker or middleware."""
-    _handler(ACTORS[name], lambda: context)(**kwargs)
-
-
-def _handler(spec: ActorSpec, context: Callable[[], Context]) -> Callable[..., None]:
+def build_handler(spec: ActorSpec, context: Callable[[], Context]) -> Callable[..., None]:
+    """Return a function that validates a message's kwargs and calls its actor's function."""
     function = pkgutil.resolve_name(spec.function)
     fields = list(spec.payload.model_fields)
     takes_snapshot = "snapshot" in inspect.signature(function).parameters

@@ -18,7 +18,7 @@ import httpx
 
 from actors.backlog import Backlog
 from actors.context import Context
-from actors.registry import run_actor
+from actors.registry import build_handler
 from actors.scheduler.loop import sweep
 from actors.startup import close_context, upgrade_old_work_keys
 from actors.steps.submit import submit_document
@@ -28,6 +28,8 @@ from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, read_settings
 from domain.wire.events import EVENT_DATA_TYPES, EventType
 from domain.wire.messages import (
+    ACTORS,
+    ActorName,
     EventMessage,
     Message,
     validate_message,
@@ -71,10 +73,14 @@ class World:
         """The test's current time."""
         return datetime.now(UTC) + self.ahead
 
+    def run_actor(self, name: ActorName, kwargs: dict[str, Any]) -> None:
+        """Call an actor's function, without a broker or middleware."""
+        build_handler(ACTORS[name], lambda: self.services)(**kwargs)
+
     def handle(self, message: Message) -> None:
         """Give a message to its actor's function, the way the broker would."""
         validated = validate_message(message.encode(), message.queue_name)
-        run_actor(self.services, validated.actor_name, validated.kwargs)
+        self.run_actor(validated.actor_name, validated.kwargs)
 
     def drain(self) -> None:
         """Handle the queued messages, and those that they enqueue, until the queue is empty."""
@@ -94,7 +100,7 @@ class World:
 
     def handle_event(self, event: EventMessage) -> None:
         """Give the provider's event to its actor's function."""
-        run_actor(self.services, "ingest_result", event.model_dump())
+        self.run_actor("ingest_result", event.model_dump())
 
     def submit(self, submission: Submission) -> Job:
         """Submit a document as a message would, without handling the follow-up messages."""

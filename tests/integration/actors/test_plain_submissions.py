@@ -6,7 +6,6 @@ from threading import Event
 import pytest
 
 from actors.recovery.dead_letters import DeadLetterMonitor
-from actors.registry import run_actor
 from domain.job.states import JobState
 from domain.wire.dead_letters import DEAD_SUBMISSION, MALFORMED_SUBMISSION
 from domain.wire.messages import SUBMIT_EXCHANGE
@@ -49,7 +48,7 @@ def submission(world, **fields):
 
 def handle_next(world, consumer):
     message = until(lambda: next(consumer), what="a message arrives")
-    run_actor(world.services, message.actor_name, message.kwargs)
+    world.run_actor(message.actor_name, message.kwargs)
     return message
 
 
