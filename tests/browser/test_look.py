@@ -49,8 +49,9 @@ def test_every_page_can_be_seen(visit, dead_queues, capture):
     capture(page, "dashboard")
     page.goto(f"{dashboard}/drifts/2")
     capture(page, "drift")
-    for name in PAGES:
-        page.goto(f"{dashboard}/{name}")
+    for name, heading in PAGES.items():
+        response = page.goto(f"{dashboard}/{name}")
+        assert (response.status, page.get_by_role("heading", level=1).inner_text()) == (200, heading)
         capture(page, name, whole=name != "jobs")
     page.get_by_role("link", name="payroll.pdf").click()
     page.locator("#timeline summary").click()
