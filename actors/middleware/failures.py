@@ -27,7 +27,7 @@ RabbitMQ's own limit would not record a failure on the job, and the scheduler wo
 """
 MAX_SUBMISSION_DELIVERIES: Final = DELIVERY_LIMIT - 3
 """Submissions are dead-lettered just before RabbitMQ would do it: in 3.10, one malformed `x-death` header permanently
-stops a quorum queue's own dead-lettering (`docs/deploy.md`).
+stops a quorum queue's own dead-lettering (`docs/contributors/failure-modes.md`).
 """
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger(__name__)
