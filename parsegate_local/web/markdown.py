@@ -25,6 +25,8 @@ from parsegate_local.writing.inline_marks import Marks
 _START: Final = "\ufdeb"
 _END: Final = "\ufdec"
 _BETWEEN_PARAGRAPHS: Final = re.compile(f"({_START}[^{_START}{_END}]*+{_END}|\n\n)")
+_BETWEEN_TEXT_AND_BLOCK: Final = re.compile(rf"(?<=\S)[^\S\n]*+(?={_START})")
+"""A list's item starts no new line itself, because that would leave blank lines between items that are wrapped."""
 _UNWRAPPED: Final = frozenset({"_inline", "a", "b", "strong", "i", "em", "code", "kbd", "samp"})
 """Within these, a line end in the source becomes a space."""
 _LATER_LINE: Final = re.compile(r"\n(?=.)")
@@ -188,6 +190,7 @@ def _decorated(text: str, decorate: Callable[[str], str], parent_tags: set[str])
 
 def _written(text: str) -> str:
     """Return the Markdown of an element's whole content."""
+    text = _BETWEEN_TEXT_AND_BLOCK.sub("\n", text)
     return markdown_writer.keep_list_numbers(_unmarked(_on_paragraphs(text, _paragraph)))
 
 

@@ -122,6 +122,21 @@ def test_text_that_a_style_surely_hides_is_left_out(css):
     assert one_page(epub(FEES, css), "a.epub").text == "Open"
 
 
+@pytest.mark.parametrize(
+    ("markup", "expected"),
+    [
+        ("<ol>\nHall 2\n<!-- items -->\n<li>Open<li>Load</ol>", "Hall 2\n1. Open\n2. Load"),
+        ("<ol start=3>Hall 2<li>Open</ol>", "Hall 2\n\n3. Open"),
+        ("<ul><li>Open</li><b>Hall 2</b><li>Load</ul>", "- Open\n**Hall 2**\n- Load"),
+        ("<ul><li>Depot<ol>Hall 2 <span><li>Open</li></span></ol></ul>", "- Depot\n  Hall 2\n  1. Open"),
+        ("<div>Hall 2<li>Open</div>", "Hall 2\n- Open"),
+        ("<ul><li>Open<li></li><span><li>Load</li> </span> <span><li>Go</li></span></ul>", "- Open\n- Load\n- Go"),
+    ],
+)
+def test_each_item_of_a_list_starts_a_line(markup, expected):
+    assert one_page(markup.encode(), "a.html").markdown == expected
+
+
 @pytest.mark.parametrize("condition", ["(display: grid)", "(display:flex)"])
 def test_a_layout_that_every_browser_supports_keeps_words_apart(condition):
     style = "<style>@supports " + condition + " { p { display: flex } }</style>"
