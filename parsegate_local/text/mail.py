@@ -120,7 +120,7 @@ def _best_alternative(children: list[Message], attachments: list[str]) -> list[P
 def _body(part: Message) -> ParsedPage:
     text = _text(part)
     if part.get_content_type() == "text/html":
-        return html_page(text)
+        return html_page(text, is_mail=True)
     text = clean(text)
     if str(part.get_param("format")).lower() == "flowed":  # RFC 3676: a line that ends in a space continues
         space = "" if str(part.get_param("delsp")).lower() == "yes" else " "

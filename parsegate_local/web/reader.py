@@ -36,12 +36,15 @@ _SPACES: Final = re.compile(" {2,}")
 _UNSAFE_URL: Final = re.compile(r"\s*(?:javascript|vbscript|data):", re.I)
 
 
-def html_page(markup: str, files: LinkedFiles | None = None, *, is_frame: bool = False) -> ParsedPage:
+def html_page(
+    markup: str, files: LinkedFiles | None = None, *, is_frame: bool = False, is_mail: bool = False
+) -> ParsedPage:
     """Return what a browser shows of a page, without running its scripts.
 
     Args:
         files: those that were saved with the page.
         is_frame: it is shown within another page.
+        is_mail: it is the body of an e-mail.
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
@@ -62,7 +65,7 @@ def html_page(markup: str, files: LinkedFiles | None = None, *, is_frame: bool =
     if bases := soup.find_all("base"):
         files = files.follow(str(bases[0].get("href", "")))
     expand_inner_pages(soup)
-    apply_styles(soup, files)
+    apply_styles(soup, files, is_mail=is_mail)
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
     number_lists(soup)

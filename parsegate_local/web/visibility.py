@@ -17,6 +17,7 @@ from PIL import ImageColor
 
 from parsegate_local.web.css.cascade import Stylesheet
 from parsegate_local.web.css.declarations import UNKNOWN, length_em
+from parsegate_local.web.fading import FadingText
 from parsegate_local.web.fields import write_field
 from parsegate_local.web.gaps import Gaps
 from parsegate_local.web.linked_files import LinkedFiles
@@ -61,12 +62,15 @@ class _Inherited:
         return self.is_visible and self.has_size and (self.colour is None or self.colour != self.background)
 
 
-def apply_styles(soup: BeautifulSoup, files: LinkedFiles) -> bool:
+def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool = False) -> bool:
     """Change a page in place. Return whether anything changed."""
     is_changed = False
     gaps = Gaps()
+    stylesheet = Stylesheet(soup, files)
+    fading = FadingText(soup, stylesheet)
     # Selectors look at an element's neighbours, so all are matched before the first change.
-    for tag, properties, outer, inherited in list(_styled_tags(soup, files)):
+    for tag, properties, outer, inherited in list(_styled_tags(soup, stylesheet)):
+        _count_text(fading, tag, properties, inherited)
         if inherited is None:
             _hide(tag)
             is_changed = True
@@ -75,12 +79,25 @@ def apply_styles(soup: BeautifulSoup, files: LinkedFiles) -> bool:
         gaps.add(tag, properties, is_flex_item=outer.is_flex)
         is_changed |= write_field(tag)
         is_changed |= _rewrite_text(tag, inherited)
+    if not is_mail:  # a mail program runs no scripts
+        fading.warn()
     return gaps.insert_spaces(soup) or is_changed
 
 
-def _styled_tags(page: Tag, files: LinkedFiles) -> Iterator[tuple[Tag, dict[str, str], _Inherited, _Inherited | None]]:
+def _count_text(fading: FadingText, tag: Tag, properties: Mapping[str, str], inherited: _Inherited | None) -> None:
+    if inherited is not None:
+        own_text = "".join(str(child) for child in tag.contents if _is_text(child))
+        fading.add(tag, properties, own_text, is_visible=inherited.is_visible, has_room=inherited.has_size)
+    elif tag.name not in READING_TAGS | DROPPED_TAGS:
+        is_only_transparent = not _is_hidden(tag, {**properties, "opacity": "1"})
+        fading.add(tag, properties, tag.get_text(), is_visible=False, has_room=is_only_transparent)
+
+
+def _styled_tags(
+    page: Tag, stylesheet: Stylesheet
+) -> Iterator[tuple[Tag, dict[str, str], _Inherited, _Inherited | None]]:
     """Yield each element, its properties, what it inherits, and what it passes on, which is None if it is hidden."""
-    stack = [(page, Stylesheet(page, files), _Inherited(Marks(), None, _WHITE))]
+    stack = [(page, stylesheet, _Inherited(Marks(), None, _WHITE))]
     while stack:
         tag, stylesheet, outer = stack.pop()
         if tag.name == INNER_PAGE_TAG:

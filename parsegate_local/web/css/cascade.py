@@ -44,12 +44,14 @@ class Stylesheet:
 
     Attributes:
         knows_colours: no style that is out of reach may give an element another colour.
+        may_change: an animation or a missing sheet may show what these rules hide.
     """
 
     def __init__(self, page: Tag, files: LinkedFiles | None = None) -> None:
         tags = list(_own_tags(page))
         sheets = Sheets(tags, files or LinkedFiles())
         self.knows_colours = not sheets.has_links and not any(map(_makes_page_dark, tags))
+        self.may_change = sheets.is_incomplete or sheets.has_animations
         self._is_incomplete = sheets.is_incomplete
         self._matches_left = MAX_MATCHES
         self._untested_values: dict[tuple[str, ...], dict[str, str]] = {}

@@ -52,12 +52,14 @@ class Sheets:
         blocks: the scope and the declarations of each rule.
         has_links: the page links to a sheet, or imports one.
         is_incomplete: such a sheet is missing.
+        has_animations: a sheet has key frames or a transition.
     """
 
     def __init__(self, tags: Iterable[Tag], files: LinkedFiles) -> None:
         self.blocks: list[tuple[Scope, str]] = []
         self.has_links = False
         self.is_incomplete = False
+        self.has_animations = False
         self._seen_addresses: set[str] = set()
         self._repeated_characters = 0
         self._importing: list[str] = []
@@ -96,6 +98,7 @@ class Sheets:
         self._importing.pop()
 
     def _read(self, css: str, outermost: Scope, files: LinkedFiles) -> None:
+        self.has_animations |= "keyframes" in css or "transition" in css
         scopes = [outermost]
         declarations: list[str] = []
         may_import = True
