@@ -10,7 +10,7 @@ from typing import Final
 
 from models.storage.remote.watchdog import in_thread
 from models.storage.store import Store
-from models.storage.write_check import find_write_problem
+from models.storage.write_check import find_write_problem, refuses_uploads
 
 REMEMBER_S: Final = 2.0
 REMEMBER_WORKING_REMOTE_S: Final = 60.0
@@ -33,7 +33,7 @@ class StoreStatus:
         self._problem: str | None = None
 
     def problem(self) -> str | None:
-        """Return why the store refuses uploads, or None. While a slow check runs, this is the previous answer."""
+        """Return why uploads or deletions fail, or None. While a slow check runs, this is the previous answer."""
         with self._lock:
             if self._check is None or (self._check.done() and self._is_outdated()):
                 self._started_at_s = self._monotonic()
@@ -46,7 +46,7 @@ class StoreStatus:
         return self._problem
 
     def _is_outdated(self) -> bool:
-        is_working_remote = self._store.remote is not None and self._problem is None
+        is_working_remote = self._store.remote is not None and not refuses_uploads(self._problem)
         remember_s = REMEMBER_WORKING_REMOTE_S if is_working_remote else REMEMBER_S
         return self._monotonic() - self._started_at_s >= remember_s
 

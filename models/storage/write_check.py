@@ -1,4 +1,4 @@
-"""Finds out whether uploads can be stored. The dashboard, `doctor` and the metrics report this."""
+"""Finds out whether uploads can be stored and deleted. The dashboard, `doctor` and the metrics report this."""
 
 from __future__ import annotations
 
@@ -18,29 +18,53 @@ MIN_FREE_BYTES: Final = 1024 * 1024
 """A refused upload is deleted, so a full disk often has a little room left. Less than this counts as full."""
 PROBE_BYTES: Final = 4096
 """One block. Some file systems keep a smaller file in its metadata, even when they are full."""
+_PROBE_ID: Final = uuid4().hex
+"""A process always writes the same file, so that it leaves only one in a store that refuses deletions."""
+
+
+class DeletionProblem(str):
+    """Why files cannot be deleted from a store that accepts uploads."""
+
+    __slots__ = ()
+
+
+def refuses_uploads(problem: str | None) -> bool:
+    """Whether a result of `find_write_problem` means that uploads cannot be stored."""
+    return problem is not None and not isinstance(problem, DeletionProblem)
 
 
 def find_write_problem(store: Store, database_url: str) -> str | None:
-    """Return why uploads cannot be stored, or None. SQLite's file may be on another disk than the store."""
+    """Return why uploads cannot be stored or deleted, or None. SQLite's file may be on another disk than the store."""
     try:
-        _check_store(store)
+        deletion_problem = _check_store(store)
         if database_url.startswith("sqlite:"):
             _check_database_disk(sqlite_path(database_url))
     except ParsegateError as error:
         return str(error)
-    return None
+    return deletion_problem
 
 
-def _check_store(store: Store) -> None:
+def _check_store(store: Store) -> DeletionProblem | None:
+    """Write, read and delete a file. Raises `ParsegateError` if one of the first two fails."""
     # An upload to an object store passes through a local file too.
     with store_errors("written", is_local=True), store.temporary_file() as file:
         _check_room(file)
-    path = f"{STAGING}/{uuid4().hex}.probe"  # The scheduler removes it if the deletion fails.
+    path = f"{STAGING}/{_PROBE_ID}-{os.getpid()}.probe"  # Forked processes share the id.
     store.write_bytes(path, os.urandom(PROBE_BYTES))
     try:
         store.read(path)
     finally:
+        deletion_problem = _delete_probe(store, path)
+    return deletion_problem
+
+
+def _delete_probe(store: Store, path: str) -> DeletionProblem | None:
+    try:
         store.delete(path)
+    except StoreUnavailable as error:
+        cause = error.__cause__ or error
+        return DeletionProblem(f"Deletions from the file store fail (on S3, they need s3:DeleteObject): {cause}")
+    return None
 
 
 def _check_database_disk(path: Path) -> None:

@@ -26,6 +26,7 @@ from models.admin.tokens import list_expiring
 from models.jobs.unresolved import count_deferred, count_unresolved, count_waiting_for_credits
 from models.money.usage import recent_days
 from models.outbox.endpoints import count_disabled, list_endpoints
+from models.storage.write_check import refuses_uploads
 
 MAX_COUNT: Final = 1000
 MAX_BUDGETS: Final = 3
@@ -72,6 +73,10 @@ def attention_items(
 
 def _store_items(viewer: Viewer, problem: str | None) -> Iterator[Item]:
     if problem is None:
+        return
+    if not refuses_uploads(problem):
+        detail = problem if viewer.is_admin else "Deleted documents stay in the file store. Tell an admin."
+        yield Item("store", "Files cannot be deleted", detail)
         return
     if viewer.is_admin:
         detail = f"{problem.rstrip('.')}. Check the disk or the object store."

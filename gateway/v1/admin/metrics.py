@@ -24,6 +24,7 @@ from gateway.resource import Resource, operation
 from gateway.v1.admin.latest_saving import LatestSaving
 from models.admin.gauges import Gauges, read_gauges
 from models.money.usage import UsageRow
+from models.storage.write_check import refuses_uploads
 from models.trial.open_data import is_trial
 
 STORE_WRITABLE: Final = "1 if this gateway can store uploads, or 0, as on a full disk."
@@ -64,7 +65,7 @@ class Metrics(Resource, public=True):
         except StoreUnavailable:
             has_database.set(0)
         has_store = Gauge("parsegate_store_writable", STORE_WRITABLE, registry=registry)
-        has_store.set(self._dependencies.store_status.problem() is None)
+        has_store.set(not refuses_uploads(self._dependencies.store_status.problem()))
         return generate_latest(registry) + generate_latest(self._dependencies.times.registry)
 
 

@@ -50,6 +50,7 @@ class RemoteFiles:
         self._backend, self._spool = backend, spool
         self._watchdog = Watchdog(backend.probe, self._probe_writing, patience_s)
         self.staged: dict[str, StagedFile] = {}
+        self._probe_id = uuid4()
 
     def check(self) -> None:
         with store_errors("reached", is_local=False):
@@ -73,10 +74,14 @@ class RemoteFiles:
             self._watchdog.upload(partial(self._backend.put, path, content), size, progress)
 
     def _probe_writing(self) -> None:
-        path = f"staging/{uuid4().hex}.probe"  # The scheduler removes it if the deletion fails.
+        path = f"staging/{self._probe_id.hex}.probe"  # The scheduler removes it if the deletion fails.
         with suppress(PermissionError):
             self._backend.put(path, io.BytesIO())
-            in_thread(partial(self._backend.delete, path))
+            in_thread(partial(self._delete_probe, path))
+
+    def _delete_probe(self, path: str) -> None:
+        self._backend.delete(path)
+        self._probe_id = uuid4()  # Only now, so that files do not pile up in a store that refuses deletions.
 
     def move_all(self, targets: Mapping[str, str]) -> None:
         """Finish the moves of staged files, uploading those that `placement.placing` has not."""

@@ -133,6 +133,19 @@ def test_a_full_disk_is_reported_everywhere(site, doctor, monkeypatch, tmp_path,
     assert list((tmp_path / "store" / "staging").iterdir()) == []
 
 
+def test_failing_deletions_are_not_reported_as_refused_uploads(site, doctor, monkeypatch):
+    def refuse(store, path):
+        raise StoreUnavailable("Access to secret-bucket is denied")
+
+    monkeypatch.setattr(store_status, "REMEMBER_S", 0)
+    monkeypatch.setattr(Store, "delete", refuse)
+    assert "secret-bucket" in home(site.log_in())
+    page = home(site.log_in(TokenScope.READ))
+    assert ("cannot be deleted" in page, "being refused" in page, "secret-bucket" in page) == (True, False, False)
+    assert doctor()["store"] is False
+    assert numbers(site.gateway)["parsegate_store_writable",] == 1
+
+
 def test_a_disk_that_only_reports_no_free_space_is_writable(monkeypatch, tmp_path):
     fill_disk(monkeypatch, room=10**9)
     assert find_write_problem(Store(str(tmp_path)), POSTGRESQL_URL) is None
