@@ -17,6 +17,7 @@ from models.admin import shared_settings
 from models.admin.runtime_settings import workers_mode
 from models.db.database import is_postgres
 from models.db.startup import wait_for
+from models.importing.target import is_in_use
 from models.storage.store import StoreGuard
 from models.trial.queues import has_workers
 
@@ -39,6 +40,7 @@ def joining(settings: Settings, role: Role) -> Iterator[StoreGuard]:
     # This comes first, so that a refused worker does not mark its store.
     if sets_mode:
         check_has_workers_key(settings)
+        _check_is_alone_without_key(settings)
     with watching_store(settings, role) as guard:
         if sets_mode:
             guard.when_accepted(partial(_warn_if_turning_local, settings))
@@ -62,6 +64,16 @@ def check_has_workers_key(settings: Settings) -> None:
         raise BadSetting(
             "LLAMA_CLOUD_API_KEY is not set, but other workers are running and use the provider. Give this worker "
             "their key. PARSEGATE_MODE=local would start it too, but switches the whole installation to local mode."
+        )
+
+
+def _check_is_alone_without_key(settings: Settings) -> None:
+    """Like `check_has_workers_key`, for a server on PostgreSQL that has no RabbitMQ to ask, such as a command's."""
+    is_embedded_on_postgres = settings.amqp_url is None and is_postgres()
+    if is_embedded_on_postgres and _turns_local_for_lack_of_key(settings) and is_in_use():
+        raise BadSetting(
+            "LLAMA_CLOUD_API_KEY is not set, so this would switch the other processes on this database to local mode. "
+            "To use their gateway, set PARSEGATE_URL and PARSEGATE_TOKEN. Otherwise set the key."
         )
 
 

@@ -57,7 +57,8 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker, gua
         StoreUnavailable: the database is unavailable.
     """
     clock = DatabaseClock()
-    guard.when_accepted(lambda: configure_budget(settings, clock()))
+    started_at = clock()
+    guard.when_accepted(lambda: configure_budget(settings, clock(), started_at))
     instance = instance_id(clock())
     emit = broker.emit_event if isinstance(broker, RabbitBroker) else None
     provider, events = None, ServiceEvents(instance, exchange=emit is not None)
@@ -150,9 +151,10 @@ def warn_about_parsers(parsers: ParserPool) -> None:
 
 def store_configured_mode(context: Context) -> None:
     """Store the worker's configured mode in the database, where every process reads it."""
+    started_at = context.clock()
 
     def store_mode() -> None:
-        configure_mode(context.settings.effective_mode, now=context.clock())
+        configure_mode(context.settings.effective_mode, now=context.clock(), started_at=started_at)
         context.flags.invalidate()
 
     check_has_workers_key(context.settings)  # Again, because other workers may have started together with this one.

@@ -17,7 +17,15 @@ from domain.settings import Settings
 from models.db.database import close_connection
 from models.storage.file_sample import sample_files
 from models.storage.guard import MarkGuard
-from models.storage.mark import LOSS_ADVICE, STORE_ADVICE, describe_store, make_first_mark, needs_mark, renew_mark
+from models.storage.mark import (
+    LOSS_ADVICE,
+    STORE_ADVICE,
+    describe_forgotten_store,
+    describe_store,
+    make_first_mark,
+    needs_mark,
+    renew_mark,
+)
 from models.storage.store import REQUEST_PATIENCE_S, UNGUARDED, WORKER_PATIENCE_S, StoreGuard
 
 INTERVAL_S: Final = 1.0
@@ -42,6 +50,8 @@ def watching_store(settings: Settings, role: Role) -> Iterator[StoreGuard]:
         BadSetting: the store is the wrong one.
     """
     if not needs_mark(settings):
+        if (warning := describe_forgotten_store(settings)) is not None:
+            _print(f"warning: {warning}")
         yield UNGUARDED
         return
     watch = StoreWatch(settings, role)
@@ -132,7 +142,7 @@ class StoreWatch:
         refusal = self.guard.refusal
         if refusal is None:
             if not self._has_problem:
-                _print(f"warning: The store {describe_store(self.guard.store)} cannot be checked now. {error}")
+                self._warn_of_error(error)
         elif self._role is Role.COMMAND:
             raise BadSetting(f"{refusal} To use a running server instead, set PARSEGATE_URL and PARSEGATE_TOKEN.")
         elif self._role is not Role.GATEWAY:
@@ -141,6 +151,12 @@ class StoreWatch:
             _print(f"warning: {refusal} Meanwhile, this gateway treats its store as down.")
         self._has_problem = True
         self._reported_refusal = refusal
+
+    def _warn_of_error(self, error: StoreUnavailable) -> None:
+        warning = f"The store {describe_store(self.guard.store)} cannot be checked now."
+        if self.guard.mark is not None:
+            warning += " A changed mode or budget in the settings applies once it can."
+        _print(f"warning: {warning} {error}")
 
 
 def _print(message: str) -> None:

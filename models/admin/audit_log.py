@@ -59,3 +59,11 @@ def list_changes(limit: int, *, what: ChangeKind | None = None, before: int | No
         query = query.where(Change.change_id < before)
     with reading():
         return list(query.order_by(Change.change_id.desc()).limit(limit))
+
+
+def find_last_change(what: ChangeKind, subject: str, *, after: datetime, until: datetime) -> Change | None:
+    """Return the newest entry about a subject within a span of time."""
+    query = Change.select().where(Change.what == what, Change.subject == subject, Change.at > after, Change.at <= until)
+    with reading():
+        found: Change | None = query.order_by(Change.change_id.desc()).first()
+    return found

@@ -13,7 +13,7 @@ from peewee import fn
 
 from domain.clock import format_utc, parse_utc
 from domain.settings import Mode
-from models.admin.audit_log import ChangeKind, record_change
+from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import advisory_lock, reading, transaction
 from models.service_tables import Change, Setting
@@ -24,6 +24,7 @@ CACHE_S: Final = 0.5
 RESTORED: Final = "restored"
 CREDIT_OUTAGE: Final = "credit_outage"
 _LEFT_LOCAL_MODE: Final = "left_local_mode"
+_CHANGED_BY_START: Final = "a worker's start"
 _WORKERS_MODE_LOCK: Final = 0x6D6F6465
 
 
@@ -119,43 +120,44 @@ def check_writable(now: datetime) -> None:
     put_setting("last_probe", {}, "worker", now)
 
 
-def configure_mode(configured: Mode, *, now: datetime) -> None:
-    """Record the configured mode when a worker starts. A changed configuration cancels any run-time switch."""
+def configure_mode(configured: Mode, *, now: datetime, started_at: datetime | None = None) -> None:
+    """Record the configured mode when a worker starts. A changed configuration cancels any run-time switch.
+
+    Args:
+        started_at: when the worker started, if it had to wait for its store. A mode that was set since is kept.
+    """
     with transaction():
         advisory_lock(_WORKERS_MODE_LOCK)  # Workers start together, and one change gets one entry in the audit log.
         known = workers_mode()
         if known is configured:
             return
+        later = find_last_change(ChangeKind.MODE, "mode", after=started_at or now, until=now)
+        if later is not None and later.initiator == _CHANGED_BY_START:
+            return
         before = effective_mode(configured).mode
-        _record_leaving_local_mode(before, configured, now)
         put_setting("workers_mode", configured.value, "worker", now)
         switch = find_setting("mode")
-        if known is None and switch is not None:
-            # A switch made before the first worker started applies to that worker too.
+        # A switch made before the first worker started applies to that worker too.
+        keeps_switch = known is None or later is not None
+        if switch is not None and keeps_switch:
             put_setting("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
-        elif switch is not None:
+            return
+        if switch is not None:
             switch.delete_instance()
-        if known is not None and before is not configured:
-            record_change(
-                ChangeKind.MODE,
-                "mode",
-                initiator="a worker's start",
-                now=now,
-                before=before.value,
-                after=configured.value,
-            )
+        if before is not configured:
+            _record_mode_change(before, configured, _CHANGED_BY_START, now)
 
 
 def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> None:
     """Switch the mode until the configured mode changes. `configured` counts only if no worker has ever started."""
     with transaction():
         before = effective_mode(configured).mode
-        _record_leaving_local_mode(before, mode, now)
         put_setting("mode", {"mode": mode.value, "over": (workers_mode() or configured).value}, initiator, now)
-        record_change(ChangeKind.MODE, "mode", initiator=initiator, now=now, before=before.value, after=mode.value)
+        _record_mode_change(before, mode, initiator, now)
 
 
-def _record_leaving_local_mode(before: Mode, after: Mode, now: datetime) -> None:
+def _record_mode_change(before: Mode, after: Mode, initiator: str, now: datetime) -> None:
+    record_change(ChangeKind.MODE, "mode", initiator=initiator, now=now, before=before.value, after=after.value)
     if before is Mode.MOCK and after is not Mode.MOCK:
         put_setting(_LEFT_LOCAL_MODE, {}, "parsegate", now)
 

@@ -13,7 +13,7 @@ from domain.settings import SIMULATOR_KEY, Settings, setting_names
 from models.admin.runtime_settings import find_setting, put_setting
 from models.db.database import is_postgres, reading, server_now
 
-ADVICE: Final = "Give every process the same value. If you have just changed it for all of them, ignore this."
+ADVICE: Final = "Either value may be the wrong one, so check every process. If you changed it for all, ignore this."
 FINGERPRINT_DIGITS: Final = 16
 _CONSEQUENCES: Final = {
     "budget_timezone": "With two time zones, a process can spend tomorrow's budget today.",

@@ -122,19 +122,20 @@ def open_shared_database(settings: Settings) -> None:
     open_checked_database(settings)
 
 
-def configure_budget(settings: Settings, now: datetime) -> None:
+def configure_budget(settings: Settings, now: datetime, started_at: datetime | None = None) -> None:
     """Apply the daily budget setting, unless the budget was changed at run time and the setting was not.
 
     A budget that was never set is zero, so nothing is spent. A process without the setting, such as a scheduler without
     an API key, leaves the budget unchanged. Budgets in dollars are converted at today's price.
+    For `started_at`, see `configure_daily_budget`.
     """
     record_plan(settings, now)
     usd, price, zone = settings.daily_budget_usd, settings.prices_at(now).usd_per_credit, settings.budget_timezone
     if not settings.budget_is_set:
         configure_daily_budget(ZERO, None, now=now, zone=zone)
     elif usd is None:
-        configure_daily_budget(None, "unlimited", now=now, zone=zone)
+        configure_daily_budget(None, "unlimited", now=now, zone=zone, started_at=started_at)
     else:
-        configure_daily_budget(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd)
+        configure_daily_budget(from_usd(usd, price), f"{usd:f}", now=now, zone=zone, usd=usd, started_at=started_at)
     if apply_current_rate(settings, now):
         wake_deferred(now)

@@ -20,6 +20,7 @@ from domain.errors import NotFound, StoreUnavailable
 from domain.job.states import JobState
 from models.importing.errors import CannotImport
 from models.importing.retries import with_retries
+from models.storage.mark import read_mark
 from models.storage.partial_results import files_of
 from models.storage.store import CHUNK_BYTES, FILES, STAGING, Store
 from models.tables import Document, Job, UploadFile
@@ -60,10 +61,10 @@ class FilePlan:
 def plan_files(folder: Path, target: Store) -> FilePlan:
     """Decide what to copy from the source's default store. The models must be bound to the source.
 
-    The database does not record its store, so this looks where its files are.
+    The database may have no mark, so this looks where its files are.
 
     Raises:
-        CannotImport: they are in neither store.
+        CannotImport: they are in neither store, or some are missing and the database has marked a third one.
     """
     present = absent = 0
     sample = deque[str](maxlen=SAMPLE_FILES)
@@ -73,6 +74,8 @@ def plan_files(folder: Path, target: Store) -> FilePlan:
         else:
             absent += 1
             sample.append(path)
+    if absent:
+        _check_mark(folder, target)
     if any(_exists(target, path) for path in sample):
         # The source already used the target's store. What it left in the folder may be outdated, or deleted since.
         return FilePlan(folder, list(_left_behind(folder, target)))
@@ -109,6 +112,18 @@ def is_same_path(one: Path, other: Path) -> bool:
         return one.samefile(other)
     except OSError:
         return False
+
+
+def _check_mark(folder: Path, target: Store) -> None:
+    """The import would otherwise make an outdated store the installation's, and the true one would be refused."""
+    mark = read_mark()
+    if mark is None or os.path.exists(folder / mark.path) or _exists(target, mark.path):
+        return
+    raise CannotImport(
+        f"The installation's store was last seen in {mark.location}, and is neither {folder} nor the new store. "
+        f"Set PARSEGATE_RESULTS_URL to it, or copy its {FILES}/ into the new one first. "
+        "Only if it is lost for good, first run 'parsegate db accept-store' on the old installation."
+    )
 
 
 def _copy_file(folder: Path, target: Store, path: str) -> None:

@@ -10,17 +10,20 @@ from hashlib import sha256
 from typing import Any, Final
 
 from psycopg import Connection, Error, sql
+from psycopg.errors import LockNotAvailable
 
 from domain.config.trial_locations import trial_schema
 from models.admin.audit_log import OPERATOR
 from models.admin.runtime_settings import find_setting, put_setting
-from models.db.database import advisory_lock, database, reading, server_now, transaction
+from models.db.database import advisory_lock, database, reading, savepoint, server_now, transaction
 from models.importing.errors import CannotImport
 from models.service_tables import Setting, Token
 from models.tables import Job, UploadFile
 
 LISTEN_S: Final = 2.0
 """Every running process reads the table `setting` at least once a second."""
+_LOCK_WAIT_S: Final = 2
+"""Running processes queue behind a lock that is waiting, so it must not wait for a whole backup."""
 _POLL_S: Final = 0.05
 _CLAIM: Final = "import"
 _IMPORT_LOCK: Final = 0x696D706F
@@ -109,8 +112,13 @@ def is_in_use() -> bool:
     with importing() as connection:
         [(schema,)] = connection.execute("SELECT current_schema()")
         query = "SELECT schemaname FROM pg_tables WHERE tablename = 'setting' AND schemaname IN (%s, %s)"
-        for (name,) in connection.execute(query, (schema, trial_schema(schema))):
-            connection.execute(sql.SQL("LOCK TABLE {}.setting").format(sql.Identifier(name)))
+        database.execute_sql(f"SET LOCAL lock_timeout = '{_LOCK_WAIT_S}s'")
+        try:
+            with savepoint():
+                for (name,) in connection.execute(query, (schema, trial_schema(schema))):
+                    connection.execute(sql.SQL("LOCK TABLE {}.setting").format(sql.Identifier(name)))
+        except LockNotAvailable:
+            return True
         deadline = time.monotonic() + LISTEN_S
         while time.monotonic() < deadline:
             time.sleep(_POLL_S)

@@ -25,7 +25,7 @@ from domain.money.budgets import (
     parse_budget_key,
     window_at,
 )
-from models.admin.audit_log import ChangeKind, record_change
+from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import reading, transaction
 from models.money import each_user
@@ -89,22 +89,34 @@ class Balance:
 
 
 def configure_daily_budget(
-    amount: Millicredits | None, configured: str | None, *, now: datetime, zone: ZoneInfo, usd: Decimal | None = None
+    amount: Millicredits | None,
+    configured: str | None,
+    *,
+    now: datetime,
+    zone: ZoneInfo,
+    usd: Decimal | None = None,
+    started_at: datetime | None = None,
 ) -> None:
     """Apply the global daily limit from the settings. A runtime change is kept until the setting itself changes.
 
     Args:
         configured: the raw setting. If it is None, `amount` applies only when no limit exists yet.
         usd: see `set_budget`.
+        started_at: when the process started, if it had to wait for its store. A limit that was set since is kept.
     """
     with transaction():
         row = Budget.get_or_none(Budget.budget == str(GLOBAL_DAY))
-        if row is None or configured not in {None, row.configured}:
+        if row is not None and configured in {None, row.configured}:
+            return
+        later = find_last_change(ChangeKind.BUDGET_LIMIT, str(GLOBAL_DAY), after=started_at or now, until=now)
+        if later is not None and later.initiator == CHANGED_BY_SETTING:
+            return
+        if later is None:
             if row is not None and row.changed_by != CHANGED_BY_SETTING:
                 message = "changed setting replaces the daily budget set at runtime"
                 log.warning(message, set_by=row.changed_by, at=str(row.changed_at), setting=configured)
             set_budget(GLOBAL_DAY, amount, initiator=CHANGED_BY_SETTING, now=now, zone=zone, usd=usd)
-            Budget.update(configured=configured).where(Budget.budget == str(GLOBAL_DAY)).execute()
+        Budget.update(configured=configured).where(Budget.budget == str(GLOBAL_DAY)).execute()
 
 
 def set_budget(

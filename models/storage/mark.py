@@ -6,6 +6,7 @@ file for the truth: it would pay again, and finish deletions that removed nothin
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from typing import Final
@@ -16,6 +17,8 @@ from domain.errors import StoreUnavailable
 from domain.settings import Settings
 from models.admin.runtime_settings import find_setting, put_setting
 from models.db.database import is_postgres, reading, server_now, transaction
+from models.db.startup import store_url
+from models.storage.errors import store_errors
 from models.storage.store import FILES, Store
 from models.trial.open_data import is_trial
 
@@ -47,7 +50,7 @@ class StoreMark:
 
 def describe_store(store: Store) -> str:
     """A store's location, without credentials and whatever the working directory."""
-    return redact_url(store.url) if store.folder is None else str(store.folder.resolve())
+    return redact_url(store.url) if store.folder is None else os.path.realpath(store.folder)
 
 
 def needs_mark(settings: Settings) -> bool:
@@ -64,9 +67,25 @@ def read_mark() -> StoreMark | None:
     return None if row is None else StoreMark(**row.value)
 
 
+def describe_forgotten_store(settings: Settings) -> str | None:
+    """The warning for SQLite's default store, which is never refused, if the database has marked another one."""
+    mark = None if is_trial() else read_mark()
+    if mark is None:
+        return None
+    store = Store(store_url(settings))
+    with suppress(StoreUnavailable):
+        if not store.exists(mark.path):
+            return mark.describe_absence(store)
+    return None
+
+
 def write_new_mark(store: Store) -> StoreMark:
     """Write a mark with a new id. It means nothing until it is recorded."""
     mark = StoreMark(uuid4().hex, describe_store(store))
+    if store.folder is not None:
+        # The writer would make this folder private, but an upload service of another user may share it.
+        with store_errors("written", is_local=True):
+            (store.folder / FILES).mkdir(parents=True, exist_ok=True)
     store.write_bytes(mark.path, _CONTENT)
     return mark
 
@@ -87,11 +106,16 @@ def make_first_mark(store: Store) -> None:
 
 
 def renew_mark(store: Store) -> None:
-    """Write the recorded mark again if the store has it, so that a bucket's lifecycle rule does not expire it."""
+    """Give the recorded mark a new time if the store has it, so that a lifecycle rule does not expire it."""
     mark = read_mark()
     if mark is None or not store.exists(mark.path):
         return
-    store.write_bytes(mark.path, _CONTENT)
+    if store.folder is None:
+        store.write_bytes(mark.path, _CONTENT)
+    else:
+        # A new file would belong to this process's user, who may be root.
+        with store_errors("written", is_local=True):
+            os.utime(store.folder / mark.path)
     seen_here = replace(mark, location=describe_store(store))
     if seen_here != mark:
         with transaction():

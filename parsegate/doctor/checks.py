@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any, Final
 
 import httpx
@@ -16,7 +14,7 @@ import psycopg
 import parsegate_client
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
-from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, CredentialRefused, ParsegateError, StoreUnavailable
+from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
 from domain.reach import EVERYTHING
 from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
@@ -34,17 +32,13 @@ from models.db.database import (
     server_version,
     wrong_encoding,
 )
-from models.db.startup import check_startup_settings, database_url, store_url
+from models.db.startup import check_startup_settings, database_url
 from models.importing.startup import check_import_finished, describe_unimported_data
 from models.migrations import check_schema
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.outbox.endpoints import count_disabled, find_failing
 from models.outbox.service_events import OPERATOR_TENANT
 from models.recovery.checkpoint import read_restored
-from models.storage.file_sample import sample_files
-from models.storage.mark import LOSS_ADVICE, STORE_ADVICE, needs_mark, read_mark
-from models.storage.store import Store
-from models.storage.write_check import find_write_problem
 from models.trial.marker import DataSet
 from models.trial.open_data import is_trial
 from models.trial.selection import open_data_to_read
@@ -53,6 +47,8 @@ from parsegate.cli.connection import call, connect, describe_error
 from parsegate.cli.formatting import format_age, mode_name
 from parsegate.cli.quote_notes import read_rate
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
+from parsegate.doctor.findings import Finding, run_check
+from parsegate.doctor.store_checks import check_store
 from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
@@ -72,17 +68,6 @@ NEW_KEY_COMMAND: Final = "python3 -c 'import secrets; print(secrets.token_hex(32
 MAX_LEDGER_FINDINGS: Final = 20
 
 
-@dataclass(frozen=True)
-class Finding:
-    """The outcome of one check. `fix` is the suggested action, if there is one. A warning is `ok` too."""
-
-    name: str
-    ok: bool
-    message: str
-    fix: str = ""
-    is_warning: bool = field(default=False, kw_only=True)
-
-
 def run_checks(settings: Settings, errors: list[str], management_url: str | None = None) -> Iterator[Finding]:
     """Run every check in turn.
 
@@ -94,7 +79,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     yield from _check_settings(settings, errors)
     yield _check_secret_key(settings)
     yield from _check_webhook_secret(settings)
-    reachable = _run_check(
+    reachable = run_check(
         "database", lambda: _check_database(settings), "start the database, or check PARSEGATE_DATABASE_URL"
     )
     yield reachable
@@ -111,7 +96,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield from _check_trial_budgets(settings)
         yield _check_clock_skew()
         yield from _check_restore(settings)
-        yield _run_check(
+        yield run_check(
             "documents", _check_overdue_jobs, "start 'parsegate clock' and 'parsegate worker', or 'parsegate up'"
         )
         yield from _check_credits(mode.mode)
@@ -128,27 +113,27 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield Finding("mode", True, f"{name} ({running['source']}), reported by the local 'parsegate up'")
     else:
         yield Finding("mode", True, f"{mode_name(mode.mode.value)} ({mode.source})")
-    yield from _check_own_store(settings, has_database=reachable.ok)
+    yield from check_store(settings, has_database=reachable.ok)
     yield Finding("prices", True, _describe_rate(settings, ask_gateway=mode_response is not None))
     yield _check_ocr(settings)
     yield _check_sandbox(settings)
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
-    yield _run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)
+    yield run_check("RabbitMQ", lambda: _check_rabbitmq(settings), fix)
     if settings.amqp_url is not None:
         url = settings.amqp_url_with_vhost()
-        yield _run_check("workers", lambda: check_workers(url), "start 'parsegate worker'")
+        yield run_check("workers", lambda: check_workers(url), "start 'parsegate worker'")
         yield _check_policies(url, management_url)
     yield from _check_proxy(settings)
     yield from check_alert_url(settings)
     if settings.public_url is not None:
         fix = "start the gateway and check that PARSEGATE_PUBLIC_URL reaches it, also from the internet"
-        yield _run_check("public URL", lambda: _check_public_url(str(settings.public_url), settings.proxies), fix)
+        yield run_check("public URL", lambda: _check_public_url(str(settings.public_url), settings.proxies), fix)
     if running is not None and running["provider"] not in {None, redact_url(settings.base_url)}:
         yield Finding("provider", True, f"the local 'parsegate up' uses {running['provider']}")
     else:
         current_mode = mode.mode if running is None else Mode(running["mode"])
         fix = "check LLAMA_CLOUD_BASE_URL and the network"
-        yield _run_check("provider", lambda: _check_provider(settings, current_mode), fix)
+        yield run_check("provider", lambda: _check_provider(settings, current_mode), fix)
 
 
 def _describe_rate(settings: Settings, *, ask_gateway: bool) -> str:
@@ -198,18 +183,7 @@ def _check_policies(amqp_url: str, management_url: str | None) -> Finding:
     if management_url is None:
         return Finding("policies", True, "not checked; pass RabbitMQ's management URL with --management")
     fix = "check the --management URL"
-    return _run_check("policies", lambda: check_policies(management_url, amqp_url), fix)
-
-
-def _run_check(name: str, check: Callable[[], str], fix: str) -> Finding:
-    try:
-        return Finding(name, True, check())
-    except CredentialRefused as error:
-        return Finding(name, False, str(error), "set LLAMA_CLOUD_API_KEY to a valid key")
-    except BadSetting as error:
-        return Finding(name, False, str(error))
-    except ParsegateError as error:
-        return Finding(name, False, str(error), fix)
+    return run_check("policies", lambda: check_policies(management_url, amqp_url), fix)
 
 
 def _check_gateway(settings: Settings) -> tuple[Finding, Mapping[str, Any] | None]:
@@ -234,7 +208,7 @@ def _check_settings(settings: Settings, errors: list[str]) -> Iterator[Finding]:
         yield Finding("settings", False, message)
     for message in find_unknown_settings():
         yield Finding("settings", False, message, "correct the name, or remove it")
-    start = _run_check("settings", lambda: _check_required_settings(settings), "")
+    start = run_check("settings", lambda: _check_required_settings(settings), "")
     if not start.ok or not errors:
         yield start
 
@@ -264,7 +238,7 @@ def _check_secret_key(settings: Settings) -> Finding:
         return Finding("secret key", True, f"from PARSEGATE_SECRET_KEY ({len(settings.secret_key)} active)")
     if path.exists():
         note = "" if settings.amqp_url is None else "; processes other than 'up' need it in PARSEGATE_SECRET_KEY"
-        return _run_check("secret key", lambda: f"from {path} ({len(read_secret_keys(path))} active){note}", "")
+        return run_check("secret key", lambda: f"from {path} ({len(read_secret_keys(path))} active){note}", "")
     if settings.amqp_url is None:
         return Finding("secret key", True, f"none yet; the first 'parsegate up' creates {path}")
     fix = f"generate one key for all processes with: {NEW_KEY_COMMAND}"
@@ -419,7 +393,7 @@ def check_alert_url(settings: Settings) -> Iterator[Finding]:
         check_url(url, settings.private_hosts)
         return f"sent to {httpx.URL(url).host}"
 
-    yield _run_check("budget alerts", check, "check PARSEGATE_BUDGET_ALERT_URL and PARSEGATE_PRIVATE_HOSTS")
+    yield run_check("budget alerts", check, "check PARSEGATE_BUDGET_ALERT_URL and PARSEGATE_PRIVATE_HOSTS")
 
 
 def _check_public_url(url: str, proxies: Proxies) -> str:
@@ -431,45 +405,6 @@ def _check_public_url(url: str, proxies: Proxies) -> str:
     if response.status_code != 200 or response.text != '{"status": "ok"}':
         raise StoreUnavailable(f"{redact_url(url)} is not a Parsegate gateway (HTTP {response.status_code}).")
     return f"{redact_url(url)} reaches a gateway from this host"
-
-
-def _check_own_store(settings: Settings, *, has_database: bool) -> Iterator[Finding]:
-    """Check that the store is the database's, and only then write to it."""
-    fix = "check PARSEGATE_RESULTS_URL or PARSEGATE_DATA_DIR, and the disk"
-    if has_database and needs_mark(settings):
-        try:
-            problem = _find_mark_problem(settings)
-        except ParsegateError as error:
-            problem = Finding("store", False, str(error), fix)
-        close_connection()
-        if problem is not None:
-            yield problem
-            if not problem.ok:
-                return
-    yield _run_check("store", lambda: _check_store(settings), fix)
-
-
-def _find_mark_problem(settings: Settings) -> Finding | None:
-    store = Store(store_url(settings), spool=settings.data_dir)
-    mark = read_mark()
-    if mark is not None:
-        return None if store.exists(mark.path) else Finding("store", False, mark.describe_absence(store))
-    sample = sample_files(store)
-    if sample.is_held:
-        return None
-    return Finding("stored files", True, sample.describe_doubt(store), f"{STORE_ADVICE} {LOSS_ADVICE}", is_warning=True)
-
-
-def _check_store(settings: Settings) -> str:
-    url = store_url(settings)
-    folder = Path(url.removeprefix("file://"))
-    display_url = redact_url(url)
-    if ("://" not in url or url.startswith("file://")) and not folder.exists():
-        return f"{display_url} will be created at the first start"
-    problem = find_write_problem(Store(url, spool=settings.data_dir), database_url(settings))
-    if problem is not None:
-        raise StoreUnavailable(problem)
-    return f"{display_url} is readable and writable"
 
 
 def _check_rabbitmq(settings: Settings) -> str:

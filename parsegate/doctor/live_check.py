@@ -30,7 +30,7 @@ from llamaparse.provider import JobStatus
 from llamaparse.schemas import Job
 from models.admin.rejected_webhooks import rejections_for_job
 from parsegate.doctor import live_probes, live_routing
-from parsegate.doctor.checks import Finding
+from parsegate.doctor.findings import Finding
 from parsegate.doctor.live_probes import REPORT_ADVICE
 from parsegate.doctor.live_session import TAG, TIER, LiveRun, Observation, Sample, UnexpectedBehaviour
 from parsegate.doctor.sample_pdf import build_pdf

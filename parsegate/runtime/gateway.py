@@ -42,7 +42,9 @@ def running_gateway(
         Misconfigured: RabbitMQ rejects the connection.
     """
     gc.set_threshold(GC_THRESHOLD)
-    guard.when_accepted(lambda: configure_budget(settings, DatabaseClock()()))
+    clock = DatabaseClock()
+    started_at = clock()
+    guard.when_accepted(lambda: configure_budget(settings, clock(), started_at))
     url = settings.amqp_url_with_vhost()
     publisher = AmqpPublisher(url)
     connector = Component("the gateway's connection to RabbitMQ", lambda: publisher.is_running)

@@ -17,6 +17,7 @@ from models.storage.file_sample import count_results, sample_files
 from models.storage.mark import StoreMark, describe_store, needs_mark, read_mark, record_mark, write_new_mark
 from models.storage.store import WORKER_PATIENCE_S, Store
 from models.trial.marker import DataSet
+from models.trial.open_data import is_trial
 from models.trial.queues import has_workers
 from parsegate.cli.commands.parameters import confirm
 from parsegate.cli.formatting import pluralize
@@ -29,11 +30,11 @@ def run_accept_store(*, is_confirmed: bool) -> None:
     settings = read_settings()
     with existing_database(settings, DataSet.LIVE):
         check_import_finished()
-        if not needs_mark(settings):
+        old = None if is_trial() else read_mark()
+        if old is None and not needs_mark(settings):
             click.echo("Nothing was changed. A trial's store and SQLite's default store are never refused.")
             return
         store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S)
-        old = read_mark()
         if old is not None and store.exists(old.path):
             click.echo(f"Nothing was changed. {describe_store(store)} is already this installation's store.")
             return

@@ -77,7 +77,10 @@ def _describe_files(plan: Plan) -> str:
 
 def _print_warnings(plan: Plan) -> None:
     if plan.files.lost:
-        _warn(f"Neither store has {pluralize(plan.files.lost, 'file')} that the database names.")
+        _warn(
+            f"Neither store has {pluralize(plan.files.lost, 'file')} that the database names. "
+            "If the old installation has a PARSEGATE_RESULTS_URL, set it for the import too."
+        )
     if tables := plan.contents.other_tables:
         _warn(f"These tables are not Parsegate's, and stay behind: {', '.join(tables)}.")
     if unreadable := [path for path, is_readable in plan.contents.unread_sources.items() if not is_readable]:

@@ -17,7 +17,7 @@ from parsegate.cli.formatting import sentence
 from parsegate.cli.output import json_option, print_json
 
 if TYPE_CHECKING:
-    from parsegate.doctor.checks import Finding
+    from parsegate.doctor.findings import Finding
 
 MASK = "********"
 

@@ -139,3 +139,21 @@ def test_local_workers_start_beside_others(site):
     [keyless] = site.start("worker", LLAMA_CLOUD_API_KEY=None)
     assert site.mode_and_budget()[0] == [("mock",)]
     assert "warning:" not in keyless.output
+
+
+def test_a_mode_and_a_budget_that_were_set_while_the_store_was_down_stay(site):
+    run_once(site, "first", paid=1)
+    link = site.folder / "link"
+    link.write_text("not a folder")
+    changed = {"PARSEGATE_RESULTS_URL": link, "PARSEGATE_MODE": "hybrid", "PARSEGATE_DAILY_BUDGET_USD": 50}
+    site.start("up", **EMBEDDED, **changed)
+    site.http.put("/v1/mode", json={"mode": "mock"}).raise_for_status()
+    site.http.put("/v1/budget", json={"budget": "global/day", "limit_usd": 1}).raise_for_status()
+    (site.folder / "repaired").symlink_to(site.store)
+    (site.folder / "repaired").replace(link)
+    site.http.get("/readyz").raise_for_status()
+    site.stop()
+
+    site.start("up", **EMBEDDED, **changed)
+    assert site.http.get("/v1/mode").json()["mode"] == "mock"
+    assert site.http.get("/v1/budget").json()["budgets"][0]["limit_usd"] == 1

@@ -28,6 +28,17 @@ def test_a_worker_without_the_key_is_refused_beside_others(site):
     site.assert_promise_kept(paid=6)
 
 
+def test_a_command_without_the_key_runs_only_if_it_switches_no_other_process(site):
+    site.start("worker")
+    parse = ["parse", str(site.pdf("nightly")), "-o", "out"]
+    keyless = {"LLAMA_CLOUD_API_KEY": None, "PARSEGATE_AMQP_URL": None}
+    assert "PARSEGATE_URL" in site.command(*parse, status=1, **keyless)
+    site.command(*parse, "--mode", "local", **keyless)
+    assert site.mode_and_budget()[0] == [("real",)]
+    site.stop()
+    assert "warning: LLAMA_CLOUD_API_KEY" in site.command(*parse, **keyless)
+
+
 def test_a_lone_worker_without_the_key_warns_and_is_audited(site):
     _, worker = site.start("gateway", "worker")
     worker.stop()

@@ -148,3 +148,9 @@ def test_a_refusal_names_the_place_that_the_store_moved_to(world):
     start(world, store="new-place").renew_if_due(0)
     with pytest.raises(BadSetting, match="new-place"):
         start(world)
+
+
+def test_the_mark_leaves_the_folder_of_files_open_to_an_upload_service(world):
+    start(world)
+    (world.folder / "ordinary").mkdir()
+    assert (world.folder / "store" / "files").stat().st_mode == (world.folder / "ordinary").stat().st_mode

@@ -1,10 +1,13 @@
 """What the commands find in the data folder after an import: its admin token, its URL and its refusal."""
 
+import psycopg
 import pytest
 
 from domain.errors import Misconfigured
 from models.admin.tokens import TokenScope, find_bearer, revoke_token
 from models.db.database import server_now
+from models.importing.errors import CannotImport
+from models.importing.target import is_in_use
 from models.storage.mark import make_first_mark
 from models.storage.store import Store
 from parsegate.runtime.stack import ADMIN_NAME
@@ -148,3 +151,27 @@ def test_up_starts_after_the_import_of_a_revoked_admin_token(move, start_program
 
     assert is_admin(move, token_in(move.new))
     assert not is_admin(move, token_in(move.old))
+
+
+def test_a_source_that_has_marked_another_store_is_imported_only_after_accepting_the_loss(move, tmp_path):
+    with bound_to(move.old_url):
+        make_first_mark(Store(str(tmp_path / "volume")))
+    next(move.old.glob("store/files/**/*.md")).unlink()
+    old = {"PARSEGATE_DATA_DIR": str(move.old), "PARSEGATE_DATABASE_URL": None}
+
+    with pytest.raises(CannotImport, match="/volume"):
+        move.run()
+
+    assert "stored files: WARNING" in move.command("doctor", **old).output
+    move.command("db", "accept-store", "--yes", **old)
+    assert "stored files" not in move.command("doctor", **old).output
+    move.run()
+
+
+def test_looking_for_running_processes_does_not_wait_for_a_backup(move):
+    move.run()
+    with psycopg.connect(move.url) as backup, bound_to(move.url):
+        backup.execute("SELECT * FROM setting")
+        assert is_in_use()
+        backup.commit()
+        assert not is_in_use()

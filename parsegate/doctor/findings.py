@@ -1,0 +1,31 @@
+"""The outcome of one check of `parsegate doctor`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from domain.errors import BadSetting, CredentialRefused, ParsegateError
+
+
+@dataclass(frozen=True)
+class Finding:
+    """The outcome of one check. `fix` is the suggested action, if there is one. A warning is `ok` too."""
+
+    name: str
+    ok: bool
+    message: str
+    fix: str = ""
+    is_warning: bool = field(default=False, kw_only=True)
+
+
+def run_check(name: str, check: Callable[[], str], fix: str) -> Finding:
+    """Run a check that returns its message, or raises an error to fail."""
+    try:
+        return Finding(name, True, check())
+    except CredentialRefused as error:
+        return Finding(name, False, str(error), "set LLAMA_CLOUD_API_KEY to a valid key")
+    except BadSetting as error:
+        return Finding(name, False, str(error))
+    except ParsegateError as error:
+        return Finding(name, False, str(error), fix)
