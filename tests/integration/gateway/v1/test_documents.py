@@ -587,6 +587,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "batch_id": None,
         "queue_position": None,
         "expected_start_at": None,
+        "waits_for": None,
     }
     assert parse_utc(timestamps["due_at"]) - parse_utc(timestamps["created_at"]) == FIRST_CHECK_DELAY
     assert answer.headers["Correlation-Id"] == correlation
