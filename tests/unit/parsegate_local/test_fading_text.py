@@ -46,6 +46,11 @@ def test_text_without_room_of_its_own_gets_the_warning_if_it_is_most_of_the_page
     assert parse((markup + FEES * 5).encode(), "a.html").warnings == ()
 
 
+def test_transparent_slides_that_are_a_third_of_the_page_get_the_warning():
+    markup = f"{SCRIPT}{FEES * 2}<div style='opacity: 0; position: absolute'>{FEES}</div>"
+    assert parse(markup.encode(), "a.html").warnings
+
+
 @pytest.mark.parametrize("head", ["", "<script type=application/ld+json>{}</script>"])
 def test_text_that_nothing_can_show_gets_no_warning(head):
     assert not warns(f"{head}<div style='opacity: 0'>{FEES}</div>")
