@@ -22,8 +22,8 @@ _WARNING: Final = (
 )
 _MIN_PAGE_LETTERS: Final = 100
 """About two sentences. A shorter pop-up is not the page's content, however little else there is."""
-_MAX_OVERLAY_RATIO: Final = 0.25
-"""Of the shown letters. The menus and captions that lie over real articles stay below it."""
+_MAX_POPUP_RATIO: Final = 0.25
+"""Of the shown letters. The hidden menus, forms and captions of most real articles stay below it."""
 _CONTROL_TAGS: Final = frozenset({"nav", "button", "select", "textarea", "dialog", "svg"})
 _CONTROL_ROLES: Final = frozenset({"navigation", "menu", "menubar", "tooltip", "dialog"})
 _POPUP_NAME: Final = re.compile(r"preheader|preview.?text|tooltip|dropdown|sub.?menu", re.I)
@@ -34,10 +34,8 @@ class _Kind(Enum):
     SHOWN = auto()
     FADING = auto()
     """Hidden, although the page leaves room for it."""
-    OVERLAY = auto()
-    """Hidden, and placed over the page. A little of it is a menu or a tooltip, and much of it is content."""
     POPUP = auto()
-    """Hidden without any room, like a mail's preview. It matters only if it is most of the page."""
+    """Hidden without room of its own. A little of it is a tooltip or a mail's preview, and much of it is content."""
     CONTROL = auto()
     """Part of a menu, a button or an icon, whether hidden or not."""
 
@@ -51,7 +49,7 @@ class FadingText:
         self._letters: Counter[_Kind] = Counter()
 
     def add(self, tag: Tag, properties: Mapping[str, str], text: str, *, is_visible: bool, has_room: bool) -> None:
-        """Count the part of an element's text that is not added with its children."""
+        """Count the text that stands directly in an element."""
         outer = self._kinds.get(id(tag.parent))
         if outer is _Kind.CONTROL or _is_control(tag):
             kind = _Kind.CONTROL
@@ -59,8 +57,6 @@ class FadingText:
             kind = _Kind.SHOWN
         elif outer is _Kind.POPUP or not has_room or _is_popup(tag, properties):
             kind = _Kind.POPUP
-        elif outer is _Kind.OVERLAY or properties.get("position") in {"absolute", "fixed"}:
-            kind = _Kind.OVERLAY
         else:
             kind = _Kind.FADING
         self._kinds[id(tag)] = kind
@@ -69,9 +65,8 @@ class FadingText:
     def warn(self) -> None:
         """Note a caveat if a browser may show content that the result lacks."""
         shown = self._letters[_Kind.SHOWN]
-        is_mostly_hidden = self._letters[_Kind.POPUP] > max(shown, _MIN_PAGE_LETTERS)
-        has_large_overlays = self._letters[_Kind.OVERLAY] > max(shown * _MAX_OVERLAY_RATIO, _MIN_PAGE_LETTERS)
-        lacks_content = is_mostly_hidden or has_large_overlays or self._letters[_Kind.FADING] > 0
+        has_large_popups = self._letters[_Kind.POPUP] > max(shown * _MAX_POPUP_RATIO, _MIN_PAGE_LETTERS)
+        lacks_content = has_large_popups or self._letters[_Kind.FADING] > 0
         if lacks_content and self._may_change:
             note_caveat(Caveat.HIDDEN_TEXT, _WARNING)
 
@@ -88,7 +83,9 @@ def _is_control(tag: Tag) -> bool:
 
 
 def _is_popup(tag: Tag, properties: Mapping[str, str]) -> bool:
-    """Whether a hidden element is tiny, or has a name that says that it is no content."""
+    """Whether a hidden element lies over the page, is tiny, or has a name that says that it is no content."""
+    if properties.get("position") in {"absolute", "fixed"}:
+        return True
     if any(_TINY.fullmatch(properties.get(size, "")) for size in ("height", "max-height", "font-size")):
         return True
     return _POPUP_NAME.search(f"{tag.get('id')} {tag.get('class')}") is not None

@@ -86,11 +86,19 @@ def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool = Fal
 
 def _count_text(fading: FadingText, tag: Tag, properties: Mapping[str, str], inherited: _Inherited | None) -> None:
     if inherited is not None:
-        own_text = "".join(str(child) for child in tag.contents if _is_text(child))
-        fading.add(tag, properties, own_text, is_visible=inherited.is_visible, has_room=inherited.has_size)
+        fading.add(tag, properties, _own_text(tag), is_visible=inherited.is_visible, has_room=inherited.has_size)
     elif tag.name not in READING_TAGS | DROPPED_TAGS:
         is_only_transparent = not _is_hidden(tag, {**properties, "opacity": "1"})
-        fading.add(tag, properties, tag.get_text(), is_visible=False, has_room=is_only_transparent)
+        fading.add(tag, properties, _own_text(tag), is_visible=False, has_room=is_only_transparent)
+        # Their styles are not computed, but some of them may be menus or buttons.
+        for inner in tag.find_all(True):
+            fading.add(inner, {}, _own_text(inner), is_visible=False, has_room=is_only_transparent)
+
+
+def _own_text(tag: Tag) -> str:
+    if tag.name in DROPPED_TAGS:
+        return ""
+    return "".join(str(child) for child in tag.contents if _is_text(child))
 
 
 def _styled_tags(

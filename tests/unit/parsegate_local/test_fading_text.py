@@ -46,8 +46,12 @@ def test_text_without_room_of_its_own_gets_the_warning_if_it_is_most_of_the_page
     assert parse((markup + FEES * 5).encode(), "a.html").warnings == ()
 
 
-def test_transparent_slides_that_are_a_third_of_the_page_get_the_warning():
-    markup = f"{SCRIPT}{FEES * 2}<div style='opacity: 0; position: absolute'>{FEES}</div>"
+@pytest.mark.parametrize(
+    "attributes",
+    ["style='opacity: 0; position: absolute'", "style='display: none'", "class=has-tooltip style='opacity: 0'"],
+)
+def test_hidden_text_that_is_a_third_of_the_page_gets_the_warning(attributes):
+    markup = f"{SCRIPT}{FEES * 2}<div {attributes}>{FEES}</div>"
     assert parse(markup.encode(), "a.html").warnings
 
 
@@ -61,6 +65,8 @@ def test_text_that_nothing_can_show_gets_no_warning(head):
     [
         f"<nav><div style='opacity: 0'>{FEES}</div></nav>",
         "<ul style='visibility: hidden; position: absolute'><li>Home</ul>",
+        f"<div style='display: none'><nav>{FEES}</nav></div>",
+        "<div style='opacity: 0'><p><button>Copy</button></p></div>",
         "<span role=tooltip style='opacity: 0'>Copy</span>",
         "<a href=#top style='visibility: hidden'>#</a>",
         "<div style='opacity: 0'><img src=a.png><script>start()</script></div>",
