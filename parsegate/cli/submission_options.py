@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import click
 
+from domain.job.local_only import with_intended_local_only_tag
 from domain.money.pricing import TIERS
 from domain.wire.strict_json import check_text, parse_json
 from parsegate.cli.commands.parameters import Choice
@@ -154,12 +155,19 @@ def request_fields(
         "options": options,
         "split": split,
         "routing": routing,
-        "tags": list(dict.fromkeys(tag.strip() for text in tags for tag in text.split(",") if tag.strip())),
+        "tags": _parse_tags(tags),
         "document_id": document_id,
         "user_id": user_id,
         "metadata": _parse_metadata(metadata),
     }
     return {name: value for name, value in fields.items() if value}
+
+
+def _parse_tags(texts: Sequence[str]) -> list[str]:
+    """Return the tags as the server would store them, because `parse` itself must know whether they are local-only."""
+    tags = [tag.strip() for text in texts for tag in text.split(",")]
+    distinct = tuple(dict.fromkeys(filter(None, tags)))
+    return list(with_intended_local_only_tag(distinct))
 
 
 def _parse_metadata(pairs: Sequence[str]) -> dict[str, str]:

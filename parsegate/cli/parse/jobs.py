@@ -44,7 +44,8 @@ OUTDATED_WARNING: Final = (
 )
 EDITED_WARNING: Final = (
     "A newer result is available, because the local parser has improved. This one was edited, so it stays. "
-    "To get the newer one, move or delete the edited file, and run the command again."
+    "To get the newer one, move or delete the edited file, and run the command again. "
+    "If it needs LlamaParse, add --retry-failed."
 )
 RENEWAL_WARNINGS: Final = {Reason.RENEWAL_NOT_FREE: OUTDATED_WARNING, Reason.RENEWAL_WOULD_LOSE_EDIT: EDITED_WARNING}
 PAID_RESULT_STAYS: Final = (

@@ -532,3 +532,15 @@ def test_a_server_without_a_key_neither_prices_nor_waits_for_the_providers_jobs(
     outcome = site.run("parse", "in2/c.pdf", "-o", "out2")
 
     assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0)
+
+
+def test_local_only_in_a_list_with_semicolons_protects_an_earlier_job(history, site):
+    history.write("listed/a.pdf")
+    with site.budget(0):
+        site.run("parse", "listed", "-o", "out")
+    before = site.billed()
+
+    outcome = site.run("parse", "listed", "-o", "out", "--tag", "hr;local-only")
+
+    assert "1 parsed" in outcome.output
+    assert site.billed() == before
