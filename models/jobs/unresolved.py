@@ -26,9 +26,16 @@ def count_deferred(reach: Reach, limit: int) -> int:
 
 def count_waiting_for_credits(reach: Reach, limit: int) -> int:
     """Count the deferred jobs that wait for credits in the provider account, up to `limit`."""
-    return _count(
-        [Job.state == JobState.DEFERRED, Job.queue_rank.is_null(False), Job.waits_for == ACCOUNT], reach, limit
-    )
+    return _count([_is_queued(), Job.waits_for == ACCOUNT], reach, limit)
+
+
+def is_any_waiting_for_budget(reach: Reach) -> bool:
+    """Whether a budget holds up a deferred job. Others wait for credits, for a duplicate or for their turn."""
+    return _count([_is_queued(), Job.waits_for != ACCOUNT], reach, 1) > 0
+
+
+def _is_queued() -> Any:
+    return (Job.state == JobState.DEFERRED) & Job.queue_rank.is_null(False)
 
 
 def count_unresolved(since: datetime, reach: Reach, limit: int) -> int:

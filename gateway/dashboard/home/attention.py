@@ -23,7 +23,12 @@ from models.admin.gauges import overdue_s
 from models.admin.rejected_webhooks import count_recent_rejections
 from models.admin.runtime_settings import read_flags
 from models.admin.tokens import list_expiring
-from models.jobs.unresolved import count_deferred, count_unresolved, count_waiting_for_credits
+from models.jobs.unresolved import (
+    count_deferred,
+    count_unresolved,
+    count_waiting_for_credits,
+    is_any_waiting_for_budget,
+)
 from models.money.usage import recent_days
 from models.outbox.endpoints import count_disabled, list_endpoints
 from models.storage.write_check import refuses_uploads
@@ -138,13 +143,17 @@ def _budget_items(today: MoneyOverview, mode: Mode) -> Iterator[Item]:
 
 def _job_items(viewer: Viewer, formatter: Formatter) -> Iterator[Item]:
     if deferred := count_deferred(viewer.reach, MAX_COUNT + 1):
-        if without_credits := count_waiting_for_credits(viewer.reach, MAX_COUNT + 1):
-            lacking = "credits" if without_credits == deferred else "credits or budget"
+        lacks_budget = is_any_waiting_for_budget(viewer.reach)
+        if count_waiting_for_credits(viewer.reach, 1):
+            lacking = "credits or budget" if lacks_budget else "credits"
             title = f"{_jobs(deferred)} waiting for {lacking}"
             detail = "They start once the LlamaParse account has credits, if their budget has room."
-        else:
+        elif lacks_budget:
             title = f"{_jobs(deferred)} waiting for budget"
             detail = "They start when their budget resets or is raised."
+        else:
+            title = f"{_jobs(deferred)} waiting"
+            detail = "They start in their turn, or when a duplicate has their pages."
         yield Item("deferred", title, detail, "View jobs", url(JOBS_PATH, state="deferred"))
     first_day = recent_days(formatter.now, FAILURE_DAYS, formatter.zone)[0]
     if failed := count_unresolved(first_day.starts_at, viewer.reach, MAX_COUNT + 1):

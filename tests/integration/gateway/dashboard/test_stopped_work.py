@@ -102,6 +102,7 @@ def test_doctor_only_warns_of_a_refusal_that_nothing_has_probed(doctor, minutes,
     [
         (["account"], "1 job waiting for credits", {"credits"}),
         (["global/day"], "1 job waiting for budget", {"budget"}),
+        ([None], "1 job waiting", set()),
         (["account", "global/day"], "2 jobs waiting for credits or budget", {"credits", "budget"}),
     ],
 )
