@@ -50,7 +50,7 @@ def world(simulator, tmp_path, fresh_amqp_url):
 @pytest.fixture
 def queues(world, fresh_amqp_url, monkeypatch):
     """The queues, with a worker that takes the submissions. No scheduler runs."""
-    monkeypatch.setattr(startup, "build_context", lambda settings, broker: world.services)
+    monkeypatch.setattr(startup, "build_context", lambda settings, broker, guard: world.services)
     broker = RabbitBroker(confirm_delivery=True, middleware=[FailureHandler(lambda: None)])
     boot = startup.Startup()
     declare_actors(broker, boot.context)
