@@ -108,7 +108,9 @@ def configure_daily_budget(
         row = Budget.get_or_none(Budget.budget == str(GLOBAL_DAY))
         if row is not None and configured in {None, row.configured}:
             return
-        later = find_last_change(ChangeKind.BUDGET_LIMIT, str(GLOBAL_DAY), after=started_at or now, until=now)
+        later = None
+        if row is not None and not is_placeholder(row):
+            later = find_last_change(ChangeKind.BUDGET_LIMIT, str(GLOBAL_DAY), after=started_at or now, until=now)
         if later is not None and later.initiator == CHANGED_BY_SETTING:
             return
         if later is None:
