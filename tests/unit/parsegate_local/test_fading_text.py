@@ -26,6 +26,7 @@ def warns(markup):
         "<link rel=stylesheet href=site.css media=print onload=\"this.media='all'\">",
         "<style>@import 'site.css';</style>",
         "<style>b { animation: show 1s forwards } @keyframes show { to { visibility: visible } }</style>",
+        "<style>@keyframes show { to { opacity: 1 } }</style><style>p { margin: 0 }</style>",
     ],
 )
 def test_text_that_may_fade_in_gets_a_warning_and_is_not_kept_by_routing(style, cause):
