@@ -9,7 +9,7 @@ from typing import Final
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 
 from parsegate_local.web.css.declarations import UNKNOWN, length_em
-from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS, child_tags, local_name
 
 JOINT: Final = re.compile(r"[^\s(\[][^\s)\].,;:!?]")
 """Two characters that may have needed a space between them."""
@@ -18,6 +18,7 @@ _MIN_GAP_EM: Final = 0.24
 _SHADED_TAGS: Final = frozenset({"code", "kbd", "mark"})
 """Their padding only makes room for a background, also within a word."""
 _INLINE: Final = frozenset({"inline", "inline-block", "contents", "initial", "inherit", "unset", UNKNOWN})
+_UNCLIPPED: Final = frozenset({"auto", "none", "initial", "unset"})
 
 
 class Gaps:
@@ -40,6 +41,7 @@ class Gaps:
         display = properties.get("display", "inline")
         has_width = display == "inline-block" and ("width" in properties or "min-width" in properties)
         is_box = is_flex_item or is_floating or has_width or display not in _INLINE
+        is_box |= _is_for_screen_readers(tag, properties)
         for side, tags in (("left", self._before), ("right", self._after)):
             if is_box or (tag.name not in _SHADED_TAGS and _width_em(properties, side) >= _MIN_GAP_EM):
                 tags.add(id(tag))
@@ -47,6 +49,7 @@ class Gaps:
     def insert_spaces(self, page: Tag) -> bool:
         """Put a space before each text that follows a gap and would touch the last one. Return whether any did."""
         texts = list(self._texts_after_gaps(page)) if self._before or self._after else []
+        texts += _touching_labels(page)
         spaced = set(map(id, texts))
         # Replacing one child takes time in proportion to its siblings, so each parent is filled again once.
         for parent in {id(text.parent): text.parent for text in texts if text.parent}.values():
@@ -73,6 +76,35 @@ class Gaps:
                     yield element
                 last = element[-1]
                 has_gap = False
+
+
+def _is_for_screen_readers(tag: Tag, properties: Mapping[str, str]) -> bool:
+    """Whether an element holds text that is only read aloud, which is often a copy of the text beside it."""
+    if properties.get("position") != "absolute":
+        return False
+    is_clipped = any(properties.get(name, "none") not in _UNCLIPPED for name in ("clip", "clip-path"))
+    if not is_clipped and properties.get("width") != "1px":
+        return False
+    # In a book, the space would become part of the formula.
+    return not any(local_name(child) == "math" and child_tags(child) for child in child_tags(tag))
+
+
+def _touching_labels(page: Tag) -> Iterator[NavigableString]:
+    """Yield the start of each text or description of an SVG that would touch the one before it."""
+    last_label: Tag | None = None
+    stack: list[tuple[PageElement, bool, Tag | None]] = [(page, False, None)]
+    while stack:
+        element, is_in_svg, label = stack.pop()
+        if isinstance(element, Tag) and element.name not in DROPPED_TAGS:
+            is_in_svg |= local_name(element) == "svg"
+            if is_in_svg and local_name(element) in {"text", "desc"}:
+                label = element
+            stack += [(child, is_in_svg, label) for child in reversed(element.contents)]
+        elif isinstance(element, NavigableString) and element:
+            follows_other_label = last_label is not None and last_label is not label
+            if label is not None and follows_other_label and not element[0].isspace():
+                yield element
+            last_label = None if element[-1].isspace() else label
 
 
 def _width_em(properties: Mapping[str, str], side: str) -> float:

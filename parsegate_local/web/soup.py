@@ -35,6 +35,8 @@ READING_TAGS: Final = frozenset({"rt", "rtc", "rp"})
 """The pronunciation that ruby prints above a word, and the brackets around it."""
 INNER_PAGE_TAG: Final = "INNER-PAGE"
 """Holds a shadow tree or a frame's page, which has styles of its own. The parser writes real names in lower case."""
+LATEX: Final = "LATEX"
+"""The attribute of an element that stands for a formula. It is a `div` if the formula has a line of its own."""
 _HEADINGS: Final = frozenset({"h1", "h2", "h3", "h4", "h5", "h6"})
 _ENDS_PARAGRAPH: Final = BLOCK_TAGS.difference(
     *(("body", "br", "caption", "dd", "dt", "li", "option", "summary", "title"), ("tbody", "tfoot", "thead", "tr"))
@@ -98,3 +100,18 @@ def parse_html(markup: str, *, is_xml: bool = False) -> BeautifulSoup:
         return _Soup(normalize_markup(markup, is_xml=is_xml or markup.startswith("<?xml")), "html.parser")
     except ParserRejectedMarkup as error:
         raise DocumentRefused("The HTML is malformed and cannot be parsed.", reason="UNSUPPORTED_FILE_TYPE") from error
+
+
+def local_name(tag: Tag) -> str:
+    """Return an element's name without the prefix of its namespace."""
+    return tag.name.rpartition(":")[2]
+
+
+def child_tags(tag: Tag) -> list[Tag]:
+    """Return the elements that are directly in an element."""
+    return [child for child in tag.contents if isinstance(child, Tag)]
+
+
+def has_own_text(tag: Tag) -> bool:
+    """Whether any text other than white space is directly in an element."""
+    return any(isinstance(child, str) and child.strip() for child in tag.contents)

@@ -21,6 +21,7 @@ OPAQUE: Final = r"""\\.|"(?:[^"\\\n]++|\\.)*+"?|'(?:[^'\\\n]++|\\.)*+'?|\((?<=ur
 _PROPERTIES: Final = {
     **{name: name for name in HIDING_PROPERTIES},
     **{name: name for name in ("float", "vertical-align", "font-family", "bottom", "width", "min-width")},
+    **{name: name for name in ("clip", "clip-path")},
     **dict.fromkeys(("text-decoration", "text-decoration-line"), "text-decoration"),
     **dict.fromkeys(("animation-name", "-webkit-animation", "-webkit-animation-name"), "animation"),
     **dict.fromkeys(("-webkit-text-stroke", "-webkit-text-fill-color"), "text-shadow"),

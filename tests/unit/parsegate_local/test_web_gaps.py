@@ -1,0 +1,37 @@
+"""The labels of a drawing, and a number and its copy for screen readers, never read as one number."""
+
+import pytest
+
+from tests.support.samples.local_parsing import one_page
+
+
+def text_of(markup):
+    return one_page(f"<html><p>{markup}</p></html>", "a.html").text
+
+
+@pytest.mark.parametrize(
+    ("markup", "expected"),
+    [
+        ("<svg><text>30</text><g><text><tspan>60</tspan></text></g><text>.5</text></svg>", "30 60 .5"),
+        ("<svg><desc>Chart 2</desc><text>30</text></svg><svg><text>60</text></svg>", "Chart 2 30 60"),
+        ("<svg><text>3<tspan>0</tspan><tspan>0</tspan></text></svg>", "300"),
+        ("<svg><text>T</text></svg>he", "The"),
+        ("<text>3</text><text>0</text>", "30"),
+    ],
+)
+def test_only_separate_labels_of_an_svg_get_a_space(markup, expected):
+    assert text_of(markup) == expected
+
+
+@pytest.mark.parametrize("style", ["clip: rect(0 0 0 0)", "clip-path: inset(50%)", "width: 1px"])
+def test_a_copy_for_screen_readers_is_set_apart(style):
+    sheet = f"<style>span {{ position: absolute; {style} }}</style>"
+    assert text_of(f"{sheet}<span>8</span>8 or 9<span>9</span>.") == "8 8 or 9 9."
+
+
+@pytest.mark.parametrize(
+    "style",
+    ["position: absolute; width: 10px", "position: absolute; clip: auto", "position: relative; clip-path: inset(1px)"],
+)
+def test_other_positioned_text_gets_no_space(style):
+    assert text_of(f"1<span style='{style}'>2</span>3") == "123"
