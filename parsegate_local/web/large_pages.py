@@ -6,6 +6,7 @@ import re
 from html import unescape
 from typing import Final
 
+from parsegate_local.web.markup import FORMULA_SCRIPT
 from parsegate_local.web.soup import BLOCK_TAGS
 from parsegate_local.writing.clean_text import clean, text_blocks
 
@@ -28,8 +29,8 @@ def without_inline_files(markup: str) -> str:
 
 
 def without_scripts(markup: str) -> str:
-    """Remove scripts and comments."""
-    return _SCRIPT_OR_COMMENT.sub("", markup)
+    """Remove scripts and comments, except the scripts that hold a formula."""
+    return _SCRIPT_OR_COMMENT.sub(lambda found: found[0] if FORMULA_SCRIPT.match(found[0]) else "", markup)
 
 
 def strip_tags(markup: str) -> str:

@@ -16,7 +16,7 @@ from bs4.element import PageElement, Tag
 from markdownify import MarkdownConverter
 
 from parsegate_local.web.lists import NUMBER
-from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS
+from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, LATEX
 from parsegate_local.web.tables import Table, read_table
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean
@@ -43,6 +43,8 @@ class _Converter(MarkdownConverter):
     def process_tag(self, node: Tag, parent_tags: set[str] | None = None) -> str:
         """Lay out tables here. Markdownify ignores `rowspan`, and mixes nested rows with the outer ones."""
         parents = parent_tags or set()
+        if node.has_attr(LATEX):
+            return _formula(node, parents)
         if node.name != "table":
             return str(_MARKDOWNIFY.process_tag(self, node, parents))
         table = read_table(node)
@@ -165,6 +167,22 @@ class _Converter(MarkdownConverter):
     convert_ul = convert_ol = convert_list
     convert_h1 = convert_h2 = convert_h3 = convert_h4 = convert_h5 = convert_h6 = convert_heading
     convert_td = convert_th = convert_tr = convert_caption = convert_paragraph
+
+
+def _formula(tag: Tag, parent_tags: set[str]) -> str:
+    """Write a formula as a block if it has a line of its own and Markdown allows one there, or else within the line."""
+    latex = str(tag[LATEX])
+    text = str(tag.string or "")
+    if not latex:  # it is invisible
+        return text
+    if tag.name == "div":
+        has_marks = text.strip() != latex
+        if not has_marks and parent_tags.isdisjoint({"_inline", "_noformat", "a"}):
+            return "\n\n" + _finished(f"$$\n{latex}\n$$") + "\n\n"
+        text = f"\n{text}\n"
+    if "_noformat" in parent_tags:
+        return text.replace(latex, f"${latex}$")
+    return text.replace(latex, markdown_writer.verbatim(f"${latex}$"))
 
 
 def _link(anchor: Tag, text: str) -> str:

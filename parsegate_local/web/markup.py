@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from html import escape
 from typing import Final
 
+FORMULA_SCRIPT: Final = re.compile(r"""<script\b[^<>]*?\stype\s*=\s*["']?math/""", re.I)
+"""MathJax 2 keeps the source of a formula in such a script."""
 _NOTHING: Final = "</>"
 """The parser skips this. Without it, the texts around a comment could join to form a tag or an entity."""
 _TOKEN: Final = re.compile(
@@ -29,6 +31,8 @@ _ENDS: Final = {
     "<![CDATA[": re.compile(r"\]\]>"),
     **{name: re.compile(rf"</{name}(?=[\s/>])[^>]*+>", re.I) for name in _RAW_TAGS},
 }
+_CDATA_MARK: Final = re.compile(r"\A[%\s]*+<!\[CDATA\[|(?:% ?)?\]\]>\s*+\Z")
+"""Around TeX, each mark may be in a comment."""
 _FALSE_REFERENCE: Final = re.compile(r"&#(?![0-9]++(?![a-f])|x[0-9a-f])", re.I)
 """After two of these, the parser takes the rest of the page for text."""
 
@@ -36,7 +40,7 @@ _FALSE_REFERENCE: Final = re.compile(r"&#(?![0-9]++(?![a-f])|x[0-9a-f])", re.I)
 def normalize_markup(markup: str, *, is_xml: bool) -> str:
     """Remove comments and the content of scripts, and escape what only looks like markup.
 
-    A comment or a tag that never ends stays as text.
+    A comment or a tag that never ends stays as text. A script that holds a formula keeps its content, escaped.
     """
     tags_end = markup.rfind(">") + 1
     pieces = _Scanner(markup[:tags_end], is_xml=is_xml).pieces()
@@ -75,6 +79,8 @@ class _Scanner:
         content = self._take_content(name)
         if content is None:
             return tag
+        if FORMULA_SCRIPT.match(tag):
+            return f"{tag}{escape(_CDATA_MARK.sub('', content))}</script>"
         if self._is_xml or self._is_in_svg_or_math:
             content = content.replace("<![CDATA[", "").replace("]]>", "")
         if name == "xmp":

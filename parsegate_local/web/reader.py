@@ -11,6 +11,8 @@ from bs4.element import PageElement, PreformattedString, Tag
 
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.web.formulas.large_pages import without_drawings, without_formulas
+from parsegate_local.web.formulas.page import Formulas
 from parsegate_local.web.frames import expand_inner_pages, note_missing_frames
 from parsegate_local.web.large_pages import strip_tags, without_inline_files, without_scripts
 from parsegate_local.web.linked_files import LinkedFiles
@@ -50,7 +52,7 @@ def html_page(
         DocumentRefused: UNSUPPORTED_FILE_TYPE or DOCUMENT_TOO_LARGE.
     """
     if len(markup) > SMALL_PAGE_CHARACTERS:
-        markup = without_inline_files(markup)
+        markup = without_drawings(without_inline_files(markup))
     if _is_too_large_for_tree(markup):
         markup = without_scripts(markup)
     if _is_too_large_for_tree(markup):
@@ -59,19 +61,24 @@ def html_page(
             "The page is too large for its styles to be applied, so it was read as plain text. "
             "Hidden text is included, form fields and frames are missing, and raised or struck-out text is not marked.",
         )
-        return unstructured_page(strip_tags(markup))
+        return unstructured_page(strip_tags(without_formulas(markup)))
     soup = parse_html(markup)
     files = files or LinkedFiles()
     if bases := soup.find_all("base"):
         files = files.follow(str(bases[0].get("href", "")))
     expand_inner_pages(soup)
+    formulas = Formulas(soup)
+    has_formulas = formulas.take_out()
     apply_styles(soup, files, is_mail=is_mail)
+    formulas.write()
     check_table_sizes(soup)
     _drop_unsafe_attributes(soup)
     number_lists(soup)
     text, depth, tags = _visible_text(soup)
     note_missing_frames(soup, text, files, is_frame=is_frame)
-    if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + markup.count("\n")) > MAX_CONVERSION_STEPS:
+    # Indented MathML has many lines, which are gone by now.
+    lines = (soup.get_text() if has_formulas else markup).count("\n")
+    if depth > MAX_DEPTH or _estimate_steps(soup, depth, tags + lines) > MAX_CONVERSION_STEPS:
         return unstructured_page(text)
     try:
         markdown = to_markdown(soup)

@@ -22,7 +22,15 @@ from parsegate_local.web.fields import write_field
 from parsegate_local.web.gaps import Gaps
 from parsegate_local.web.linked_files import LinkedFiles
 from parsegate_local.web.lists import apply_list_style
-from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS, INNER_PAGE_TAG, READING_TAGS
+from parsegate_local.web.soup import (
+    BLOCK_TAGS,
+    CELL_TAGS,
+    DROPPED_TAGS,
+    FIELD_TAGS,
+    INNER_PAGE_TAG,
+    LATEX,
+    READING_TAGS,
+)
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
@@ -113,7 +121,7 @@ def _styled_tags(
         properties = stylesheet.properties(tag)
         if tag.name in READING_TAGS or (_is_hidden(tag, properties) and _can_be_hidden(tag)):
             yield tag, properties, outer, None
-        elif tag.name not in _UNMARKED:
+        elif tag.name not in _UNMARKED or tag.has_attr(LATEX):
             inherited = _inherit(tag, properties, outer)
             if not stylesheet.knows_colours and inherited.background is not None:
                 inherited = replace(inherited, colour=None, background=None)
@@ -233,6 +241,8 @@ def _shift(tag: Tag, properties: Mapping[str, str]) -> Script:
     """Return whether a short text is raised or lowered by a length, or is small and at the top of its line."""
     if not properties or properties.get("display") in {"block", "table-cell"}:
         return ""
+    if tag.has_attr(LATEX):
+        return ""  # a formula's drawing is moved to stand on the line
     alignment = properties.get("vertical-align", "")
     raised_em = length_em(alignment)
     if properties.get("position") == "relative":

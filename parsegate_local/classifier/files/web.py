@@ -14,6 +14,7 @@ from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.reader import read_html
 from parsegate_local.web.css.cascade import Stylesheet
 from parsegate_local.web.css.declarations import UNKNOWN
+from parsegate_local.web.formulas.sources import is_formula
 from parsegate_local.web.gaps import JOINT
 from parsegate_local.web.reader import unstructured_page
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, parse_html
@@ -58,6 +59,8 @@ def read_checked_html(content: BinaryIO, charset: str | None) -> list[ParsedPage
     soup = parse_html(decode_text(raw, charset, declared_encoding(raw)))
     stylesheet = Stylesheet(soup)
     for tag in soup.find_all(True):
+        if is_formula(tag):
+            raise NeedsProvider(PageReason.FORMULA)
         _ELEMENTS.check(tag.name)
         _check_behaviour(tag)
         _check_structure(tag)

@@ -1,0 +1,1 @@
+"""The formulas of a web page, each written once as LaTeX."""

@@ -1,0 +1,152 @@
+"""Recognizes a formula and its copies, as MathML, KaTeX, MathJax, MediaWiki and pandoc write them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from html import unescape
+from typing import Final, NamedTuple
+
+from bs4.element import PageElement, Tag
+
+from parsegate_local.web.formulas.mathml import convertible_xml, own_tex
+from parsegate_local.web.formulas.tex import without_delimiters
+from parsegate_local.web.soup import child_tags, has_own_text, local_name, parse_html
+
+_KATEX_PARTS: Final = frozenset({"katex-mathml", "katex-html"})
+_MATHJAX_FRAMES: Final = frozenset({"MathJax", "MathJax_CHTML", "MathJax_PHTML", "MathJax_SVG"})
+_DRAWINGS: Final = frozenset({"katex-html", "mjx-math", "MJXp-math"})
+_MATHJAX_OUTPUT: Final = re.compile(r"MathJax(?:_\w+)?|mjx-chtml")
+_WIKI_PICTURES: Final = frozenset({"mwe-math-fallback-image-inline", "mwe-math-fallback-image-display"})
+_DISPLAY_CLASSES: Final = frozenset({"display", "mwe-math-fallback-image-display"})
+_MATH_TAG: Final = re.compile(r"(?:^|:)math$")
+_TEX_SIGN: Final = re.compile(r"[\\^_{]")
+
+
+class Source(NamedTuple):
+    """What a formula can be written from. It has neither text if it is only drawn, or cannot be converted."""
+
+    tex: str = ""
+    mathml: str = ""
+    is_block: bool = False
+
+
+def is_formula(tag: Tag) -> bool:
+    """Whether an element holds one formula, in one or more forms, and nothing else."""
+    if tag.name == "script":
+        return _script_type(tag).startswith("math/")
+    if local_name(tag) == "math":
+        return bool(child_tags(tag) or own_tex(tag))
+    if tag.name == "mjx-container":
+        return True
+    return tag.has_attr("class") and (_is_typeset(tag) or bool(_marked_tex(tag)))
+
+
+def read_source(formula: Tag) -> Source:
+    """Return the best form of an element for which `is_formula` is true."""
+    if _script_type(formula).startswith("math/tex"):
+        tex = unescape(formula.get_text()) or " "  # an empty formula is not a missing one
+        return Source(tex, is_block="mode=display" in _script_type(formula))
+    if tex := _marked_tex(formula):
+        return Source(tex, is_block=tex.startswith(r"\[") or _has_class(formula, _DISPLAY_CLASSES))
+    math = _find_mathml(formula)
+    if math is None:
+        return Source()
+    is_in_display = formula.parent is not None and _has_class(formula.parent, {"katex-display"})
+    is_block = is_in_display or math.get("display") == "block" or math.get("mode") == "display"
+    if tex := own_tex(math):
+        return Source(tex, is_block=is_block)
+    return Source(mathml=convertible_xml(math), is_block=is_block)
+
+
+def mathjax_copies(script: Tag) -> list[Tag]:
+    """Return the drawing and the preview that MathJax 2 puts before the script with a formula's source."""
+    copies: list[Tag] = []
+    copy = _neighbour(script.previous_siblings)
+    while copy is not None and any(map(_MATHJAX_OUTPUT.fullmatch, copy.get_attribute_list("class"))):
+        copies.append(copy)
+        copy = _neighbour(copy.previous_siblings)
+    return copies
+
+
+def picture_beside(formula: Tag, tex: str) -> Tag | None:
+    """Return the picture that stands beside a formula, or beside its wrapper, and is labelled with the same TeX."""
+    while formula.parent is not None:
+        for siblings in (formula.next_siblings, formula.previous_siblings):
+            picture = _neighbour(siblings)
+            if picture is not None and _is_picture_of(picture, tex):
+                return picture
+        if any(map(_is_content, formula.next_siblings)) or any(map(_is_content, formula.previous_siblings)):
+            break
+        formula = formula.parent
+    return None
+
+
+def _is_picture_of(tag: Tag, tex: str) -> bool:
+    label = without_delimiters(str(tag.get("alt", "")))
+    return tag.name == "img" and bool(label) and label.split() == without_delimiters(tex).split()
+
+
+def _is_typeset(tag: Tag) -> bool:
+    """Whether a program drew a formula in an element. Authors give some of the same classes to ordinary text."""
+    if _has_class(tag, {"katex"}):
+        parts = child_tags(tag)
+        return bool(parts) and not has_own_text(tag) and all(_has_class(part, _KATEX_PARTS) for part in parts)
+    if _has_class(tag, _MATHJAX_FRAMES):
+        has_frame_id = str(tag.get("id", "")).endswith("-Frame")
+        return has_frame_id or tag.has_attr("data-mathml") or _starts_with_drawing(tag)
+    if _has_class(tag, {"mwe-math-element"}):
+        return any(holder.find("math", recursive=False) for holder in (tag, *child_tags(tag)))
+    return _has_class(tag, _DRAWINGS)
+
+
+def _starts_with_drawing(frame: Tag) -> bool:
+    first = _neighbour(frame.contents)
+    if first is None or has_own_text(frame):
+        return False
+    return first.name in {"nobr", "svg"} or _has_class(first, _DRAWINGS)
+
+
+def _marked_tex(tag: Tag) -> str:
+    """Return the TeX that pandoc or Sphinx left for a script to draw, or that labels a formula's picture."""
+    is_math = _has_class(tag, {"math"})
+    is_from_pandoc = is_math and _has_class(tag, {"inline", "display"})
+    if tag.name == "img":
+        is_labelled_with_tex = is_from_pandoc or _has_class(tag, _WIKI_PICTURES)
+        return str(tag.get("alt", "")).strip() if is_labelled_with_tex else ""
+    if not is_math or tag.name not in {"span", "div"} or child_tags(tag):
+        return ""
+    text = tag.get_text().strip()
+    is_in_brackets = text.startswith("\\") and without_delimiters(text) != text
+    is_bare_tex = is_from_pandoc and _TEX_SIGN.search(text) is not None
+    return text if is_in_brackets or is_bare_tex else ""
+
+
+def _find_mathml(formula: Tag) -> Tag | None:
+    if local_name(formula) == "math":
+        return formula
+    if formula.name == "script":
+        return parse_html(unescape(formula.get_text())).find(_MATH_TAG)
+    math = formula.find(_MATH_TAG)
+    if math is None and formula.has_attr("data-mathml"):
+        return parse_html(str(formula["data-mathml"])).find(_MATH_TAG)
+    return math
+
+
+def _script_type(tag: Tag) -> str:
+    return "".join(str(tag.get("type", "")).lower().split())
+
+
+def _has_class(tag: Tag, names: Iterable[str]) -> bool:
+    classes = tag.get_attribute_list("class")
+    return any(name in classes for name in names)
+
+
+def _neighbour(elements: Iterable[PageElement]) -> Tag | None:
+    """Return the first element, unless a text comes before it."""
+    first = next(filter(_is_content, elements), None)
+    return first if isinstance(first, Tag) else None
+
+
+def _is_content(element: PageElement) -> bool:
+    return isinstance(element, Tag) or bool(str(element).strip())
