@@ -94,7 +94,7 @@ services:
       test: ["CMD", "python", "-c", "import urllib.request as r; r.build_opener(r.ProxyHandler({})).open('http://127.0.0.1:9191/metrics', timeout=3)"]
       interval: 10s
       timeout: 5s
-      start_period: 30s
+      start_period: 120s # once the API key is removed, a worker first waits 45 s for others
       retries: 3
 
   clock:

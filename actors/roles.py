@@ -6,9 +6,10 @@ from enum import Enum, auto
 
 
 class Role(Enum):
-    """`up` counts as a `WORKER`. `COMMAND` is the server that a command such as `parse` runs for itself."""
+    """`UP` is the first three in one. `COMMAND` is the server that a command such as `parse` runs for itself."""
 
     GATEWAY = auto()
     WORKER = auto()
     CLOCK = auto()
+    UP = auto()
     COMMAND = auto()

@@ -22,7 +22,8 @@ from actors.backlog import Backlog
 from actors.broker import WORKER_CONNECTION, EmbeddedBroker, RabbitBroker
 from actors.context import Context, log
 from actors.data_set import ProviderOfOpenData
-from actors.joining import check_has_workers_key, joining_shared_data
+from actors.joining import joining_shared_data
+from actors.missing_key import check_has_workers_key
 from actors.permits import limited_call
 from actors.recovery.dead_letters import report_dead_letter
 from actors.roles import Role

@@ -7,6 +7,7 @@ import os
 import sys
 import threading
 from collections.abc import Iterator
+from concurrent.futures import Future, wait
 from contextlib import contextmanager
 from typing import Final
 
@@ -18,7 +19,6 @@ from models.db.database import close_connection
 from models.storage.file_sample import sample_files
 from models.storage.guard import MarkGuard
 from models.storage.mark import (
-    LOSS_ADVICE,
     STORE_ADVICE,
     describe_forgotten_store,
     describe_store,
@@ -26,8 +26,11 @@ from models.storage.mark import (
     needs_mark,
     renew_mark,
 )
+from models.storage.remote.watchdog import in_thread
 from models.storage.store import REQUEST_PATIENCE_S, UNGUARDED, WORKER_PATIENCE_S, StoreGuard
 
+FIRST_CHECK_S: Final = 5.0
+"""How long a folder may take to answer at the start. A network share can hang for good."""
 INTERVAL_S: Final = 1.0
 REMOTE_INTERVAL_S: Final = 60.0
 """For an object store that has the mark. It bills every request, and cannot be unmounted."""
@@ -36,8 +39,10 @@ RETRY_INTERVAL_S: Final = 5.0
 RENEWAL_INTERVAL_S: Final = 12 * 3600.0
 """Half of the shortest expiry that a bucket's lifecycle rule can have."""
 RENEWAL_RETRY_S: Final = 600.0
-_MARKING_ROLES: Final = frozenset({Role.GATEWAY, Role.WORKER})
+_MARKING_ROLES: Final = frozenset({Role.GATEWAY, Role.WORKER, Role.UP})
 """The clock and commands are the processes that most often run without the installation's store."""
+_WEBHOOK_ROLES: Final = frozenset({Role.GATEWAY, Role.UP})
+"""These start although their store hangs. The others could do nothing without it, and wait."""
 
 
 @contextmanager
@@ -55,9 +60,9 @@ def watching_store(settings: Settings, role: Role) -> Iterator[StoreGuard]:
         yield UNGUARDED
         return
     watch = StoreWatch(settings, role)
-    watch.check()
+    first_check = watch.check_at_start()
     stop = threading.Event()
-    thread = threading.Thread(target=watch.run, args=(stop,), name="the store watcher", daemon=True)
+    thread = threading.Thread(target=watch.run, args=(first_check, stop), name="the store watcher", daemon=True)
     thread.start()
     try:
         yield watch.guard
@@ -78,6 +83,26 @@ class StoreWatch:
         self._reported_refusal: str | None = None
         self._renew_at_s = -math.inf
 
+    def check_at_start(self) -> Future[None]:
+        """Like `check`, but a process that receives webhooks does not wait for a folder that hangs.
+
+        Return the check, which is then still running.
+        """
+        folder = self.guard.store.folder
+        first_check = in_thread(self._check_and_disconnect)
+        limit_s = None if folder is None else FIRST_CHECK_S  # An object store's requests have their own limits.
+        if not wait([first_check], limit_s).done:
+            # `describe_store` resolves links, so it would hang too.
+            warning = f"warning: The store {folder} does not respond. Check its mount."
+            self._has_problem = True
+            if self._role in _WEBHOOK_ROLES:
+                _print(f"{warning} It counts as down, and a changed mode or budget applies once it responds.")
+                self.guard.is_hanging = True
+                return first_check
+            _print(f"{warning} This process waits for it.")
+        first_check.result()
+        return first_check
+
     def check(self) -> None:
         """Check the store once, and report a problem when it begins. Raises `BadSetting` if the process must exit."""
         try:
@@ -87,6 +112,7 @@ class StoreWatch:
         except StoreUnavailable as error:
             self._report(error)
             return
+        self.guard.is_hanging = False
         if self._has_problem:
             _print(f"The store {describe_store(self.guard.store)} has passed its check.")
         self._has_problem = False
@@ -104,9 +130,10 @@ class StoreWatch:
         else:
             self._renew_at_s = now_s + RENEWAL_INTERVAL_S
 
-    def run(self, stop: threading.Event) -> None:
+    def run(self, first_check: Future[None], stop: threading.Event) -> None:
         """Repeat the check until `stop` is set, or the installation turns out to be a trial."""
         try:
+            first_check.result()
             while needs_mark(self._settings):
                 self.renew_if_due(boot_seconds())
                 if self.guard.mark is not None:
@@ -117,6 +144,13 @@ class StoreWatch:
         except BadSetting as error:
             _print(f"parsegate: {error}")
             os._exit(1)  # Like a crash, this loses nothing, and RabbitMQ gives the messages to the other workers.
+        finally:
+            self.guard.is_hanging = False
+            close_connection()
+
+    def _check_and_disconnect(self) -> None:
+        try:
+            self.check()
         finally:
             close_connection()
 
@@ -132,7 +166,7 @@ class StoreWatch:
         store = self.guard.store
         sample = sample_files(store)
         if not sample.is_held:
-            _print(f"warning: {sample.describe_doubt(store)} {STORE_ADVICE} {LOSS_ADVICE}")
+            _print(f"warning: {sample.describe_doubt(store)} {STORE_ADVICE}")
         elif self._role in _MARKING_ROLES:
             make_first_mark(store)
         self._has_sampled = True
@@ -148,6 +182,7 @@ class StoreWatch:
         elif self._role is not Role.GATEWAY:
             raise BadSetting(refusal)
         elif refusal != self._reported_refusal:
+            self.guard.is_hanging = False
             _print(f"warning: {refusal} Meanwhile, this gateway treats its store as down.")
         self._has_problem = True
         self._reported_refusal = refusal

@@ -14,9 +14,7 @@ from models.db.startup import store_url
 from models.storage.mark import StoreMark, needs_mark, read_mark
 from models.storage.store import REQUEST_PATIENCE_S, Store, StoreGuard
 
-_WRONG_STORE: Final = (
-    "The file store is not this installation's. Mount the right one, or set PARSEGATE_RESULTS_URL to it."
-)
+_WRONG_STORE: Final = "The file store is not this installation's. 'parsegate doctor' says what to do."
 """Clients see this, so it names no path."""
 
 
@@ -27,18 +25,22 @@ class MarkGuard(StoreGuard):
         store: the store without this guard.
         mark: the recorded mark, once it is known. It changes only while every process is stopped.
         refusal: the message for the operator, while the store is known to be the wrong one.
+        is_hanging: the store counts as down without a check, which would hang too. Its watcher sets this.
     """
 
     def __init__(self, settings: Settings, patience_s: float = REQUEST_PATIENCE_S) -> None:
         self.store = Store(store_url(settings), spool=settings.data_dir, patience_s=patience_s)
         self.mark: StoreMark | None = None
         self.refusal: str | None = None
+        self.is_hanging = False
         self._settings = settings
         self._is_accepted = False
         self._actions = deque[Callable[[], object]]()
         self._lock = threading.Lock()
 
     def require(self) -> None:
+        if self.is_hanging:
+            raise StoreUnavailable("The file store does not respond.")
         if not self._is_accepted:
             self.check()
 

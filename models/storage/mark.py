@@ -20,10 +20,23 @@ from models.db.database import is_postgres, reading, server_now, transaction
 from models.db.startup import store_url
 from models.storage.errors import store_errors
 from models.storage.store import FILES, Store
+from models.tables import Document, UploadFile
 from models.trial.open_data import is_trial
 
-STORE_ADVICE: Final = "Mount the installation's store, or set PARSEGATE_RESULTS_URL to it."
-LOSS_ADVICE: Final = "Only if its files are lost for good, run 'parsegate db accept-store'."
+STOP_ADVICE: Final = "Before you copy or restore a store, stop every process, including those that keep restarting."
+STORE_ADVICE: Final = (
+    "Unless this database is a copy, mount its store, or set PARSEGATE_RESULTS_URL to it. "
+    "If its files are lost for good, run 'parsegate db accept-store'. "
+    "A copy of a database, as for staging, needs a store of its own, or its deletions remove the original's files: "
+    "give it an empty store or a copy of the original's, and run 'parsegate db accept-store'. "
+    f"{STOP_ADVICE}"
+)
+_UNUSED_ADVICE: Final = (
+    "Nothing is recorded yet: the database has no document or upload. "
+    "If you changed PARSEGATE_RESULTS_URL or the store on purpose, stop every process and run "
+    "'parsegate db accept-store'. Do the same for a copy of a database, which needs a store of its own. "
+    "Otherwise mount the earlier store, or set PARSEGATE_RESULTS_URL to it."
+)
 _SETTING: Final = "store_mark"
 _CONTENT: Final = b"Parsegate recognizes its store by this file. Keep it, and copy it with the other files.\n"
 
@@ -41,11 +54,18 @@ class StoreMark:
         return f"{FILES}/{self.mark_id}.mark"
 
     def describe_absence(self, store: Store) -> str:
-        """The error for a store that lacks this mark."""
+        """The error for a store that lacks this mark. It queries the database."""
+        advice = STORE_ADVICE if has_recorded_files() else _UNUSED_ADVICE
         return (
             f"The store {describe_store(store)} does not belong to this database: it lacks the file {self.path}, "
-            f"which was last seen in {self.location}. {STORE_ADVICE} {LOSS_ADVICE}"
+            f"which was last seen in {self.location}. {advice}"
         )
+
+
+def has_recorded_files() -> bool:
+    """Whether the database has a document or an upload. A deleted document counts, because its files may remain."""
+    with reading():
+        return bool(Document.select().exists() or UploadFile.select().exists())
 
 
 def describe_store(store: Store) -> str:

@@ -11,7 +11,7 @@ from domain.settings import Settings
 from models.db.database import close_connection
 from models.db.startup import database_url, store_url
 from models.storage.file_sample import sample_files
-from models.storage.mark import LOSS_ADVICE, STORE_ADVICE, describe_forgotten_store, needs_mark, read_mark
+from models.storage.mark import STORE_ADVICE, describe_forgotten_store, needs_mark, read_mark
 from models.storage.store import Store
 from models.storage.write_check import find_write_problem
 from parsegate.doctor.findings import Finding, run_check
@@ -44,7 +44,7 @@ def _find_mark_problem(settings: Settings) -> Finding | None:
     sample = sample_files(store)
     if sample.is_held:
         return None
-    return Finding("stored files", True, sample.describe_doubt(store), f"{STORE_ADVICE} {LOSS_ADVICE}", is_warning=True)
+    return Finding("stored files", True, sample.describe_doubt(store), STORE_ADVICE, is_warning=True)
 
 
 def _check_writable(settings: Settings) -> str:

@@ -104,7 +104,7 @@ def running_up(
         databases = open_data_for(
             settings, identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
         )
-        guard = stack.enter_context(joining(settings, Role.COMMAND if is_idle else Role.WORKER))
+        guard = stack.enter_context(joining(settings, Role.COMMAND if is_idle else Role.UP))
         before_work()
         if not had_key:
             _warn_if_key_was_lost()

@@ -14,7 +14,16 @@ from models.db.startup import store_url
 from models.importing.startup import check_import_finished
 from models.importing.target import is_in_use
 from models.storage.file_sample import count_results, sample_files
-from models.storage.mark import StoreMark, describe_store, needs_mark, read_mark, record_mark, write_new_mark
+from models.storage.mark import (
+    STOP_ADVICE,
+    StoreMark,
+    describe_store,
+    has_recorded_files,
+    needs_mark,
+    read_mark,
+    record_mark,
+    write_new_mark,
+)
 from models.storage.store import WORKER_PATIENCE_S, Store
 from models.trial.marker import DataSet
 from models.trial.open_data import is_trial
@@ -50,8 +59,13 @@ def run_accept_store(*, is_confirmed: bool) -> None:
 def _print_cost(store: Store, old: StoreMark | None) -> None:
     sample = sample_files(store)
     click.echo(f"This makes {describe_store(store)} the installation's store.")
+    if not has_recorded_files():
+        click.echo("Nothing is recorded yet, so nothing is lost. Any other store is refused from now on.")
+        return
     if old is not None:
-        click.echo(f"The earlier store was last seen in {old.location}. If it still exists, mount or copy it instead.")
+        click.echo(f"The earlier store was last seen in {old.location}.")
+        click.echo("If it still exists, mount or copy it instead, unless this database is a copy of another.")
+        click.echo(STOP_ADVICE)
     click.echo(f"The database records {pluralize(count_results(), 'result')}.")
     if sample.paths:
         click.echo(f"In a sample of {pluralize(len(sample.paths), 'file')}, this store lacks {len(sample.missing)}.")

@@ -106,6 +106,7 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
     Example: parsegate worker --processes 2 --threads 8
     """
     from actors.joining import joining_shared_data
+    from actors.missing_key import skip_wait_in_children, turns_local_for_lack_of_key
     from actors.roles import Role
     from domain.wire.messages import QUEUES
     from models.admin.runtime_settings import configure_mode
@@ -116,6 +117,8 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
     with joining_shared_data(require_secret_key(settings), Role.WORKER) as guard:
         _warn_of_local_work(settings)
         guard.when_accepted(lambda: configure_mode(settings.effective_mode, now=server_now()))
+        if turns_local_for_lack_of_key(settings):  # The store is down, so the mode has yet to be recorded.
+            skip_wait_in_children()
         print_mode(settings)
     close_connection()
     # The empty --path prevents imports from the working directory. The fork timeout lets the metrics exporter wait for
@@ -174,7 +177,7 @@ def clock(metrics_port: int | None, metrics_host: str) -> None:
 @click.option("--parse-limit", default="500/10", show_default=True, help="Rate limit for parse jobs, as COUNT/SECONDS.")
 @click.option("--upload-limit", default="50/1", show_default=True, help="Upload limit per project, as COUNT/SECONDS.")
 @click.option("--read-limit", help="Rate limit for GET calls, as COUNT/SECONDS.")
-@click.option("--total-limit", help="Rate limit over all calls, such as the free plan's 20/60.")
+@click.option("--total-limit", help="Rate limit over all calls, as COUNT/SECONDS.")
 @click.option(
     "--limit-algorithm",
     default="sliding",

@@ -28,6 +28,30 @@ def test_a_worker_without_the_key_is_refused_beside_others(site):
     site.assert_promise_kept(paid=6)
 
 
+def test_a_worker_without_the_key_does_not_get_in_while_the_other_restarts(site):
+    _, worker, _ = site.start()
+    before = site.mode_and_budget()
+    worker.stop()
+    site.submit(*"abc")
+    with keyless_dramatiq(site) as dramatiq:
+        keyless = [dramatiq, site.launch("worker", **KEYLESS)]
+        for program in keyless:
+            assert program.wait_for("waiting 45 s|worker ready")[0] == "waiting 45 s"
+        site.start("worker")
+        assert all(program.wait() != 0 for program in keyless)
+    assert site.mode_and_budget() == before
+    site.assert_promise_kept(paid=3)
+
+
+def test_a_worker_without_the_key_waits_only_once_although_its_store_is_down(site):
+    site.start("worker")
+    site.stop()
+    (site.folder / "link").write_text("not a folder")
+    worker = site.launch("worker", PARSEGATE_RESULTS_URL=site.folder / "link", **KEYLESS)
+    worker.wait_for("worker ready", 120)
+    assert worker.output.count("waiting 45 s") == 1
+
+
 def test_a_command_without_the_key_runs_only_if_it_switches_no_other_process(site):
     site.start("worker")
     parse = ["parse", str(site.pdf("nightly")), "-o", "out"]
@@ -43,7 +67,7 @@ def test_a_lone_worker_without_the_key_warns_and_is_audited(site):
     _, worker = site.start("gateway", "worker")
     worker.stop()
     with keyless_dramatiq(site) as dramatiq:
-        dramatiq.wait_for(r"(?s)worker ready.*worker ready")
+        dramatiq.wait_for(r"(?s)worker ready.*worker ready", 120)
     assert "warning: LLAMA_CLOUD_API_KEY" in dramatiq.output
     [change] = site.http.get("/v1/audit", params={"what": "mode"}).json()["items"]
     assert (change["before"], change["after"]) == ("real", "mock")

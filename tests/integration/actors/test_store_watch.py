@@ -1,20 +1,27 @@
 """Which store gets the first mark, and what the check costs. `tests/acceptance/slips/` has the real processes."""
 
 import os
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from uuid import uuid4
 
 import pytest
 
+from actors import store_watch
+from actors.registry import build_handler
 from actors.roles import Role
-from actors.store_watch import StoreWatch
+from actors.store_watch import StoreWatch, watching_store
 from domain.errors import BadSetting, NotFound, StoreUnavailable
+from domain.wire.messages import ACTORS
 from models.db.database import close_connection
 from models.storage import erasures
 from models.storage.mark import read_mark
 from models.storage.store import Store
+from models.tables import Job, UploadFile
 from tests.integration.importing.installations import submit_letter
 from tests.support.database import KINDS, state_of
+from tests.support.waiting import until
 from tests.support.world import world_of
 
 DAY_S = 24 * 3600
@@ -26,14 +33,25 @@ def world(request, simulator, tmp_path):
         yield built
 
 
+def settings_with(world, store):
+    return world.services.settings.model_copy(update={"results_url": str(world.folder / store)})
+
+
 def start(world, role=Role.WORKER, store="store"):
-    watch = StoreWatch(world.services.settings.model_copy(update={"results_url": str(world.folder / store)}), role)
+    watch = StoreWatch(settings_with(world, store), role)
     watch.check()
     return watch
 
 
 def guarded(watch):
     return Store(watch.guard.store.url, guard=watch.guard)
+
+
+def delete(world, job):
+    erasures.open_erasure(
+        job.document_id, initiator="me", why="requested", now=world.now(), instance="i", exchange=False
+    )
+    erasures.remove_stored(world.services.store, job.document, world.now())
 
 
 def complete(world, count):
@@ -43,7 +61,7 @@ def complete(world, count):
 @pytest.mark.parametrize("role", list(Role))
 def test_only_gateways_and_workers_make_the_first_mark(world, role):
     start(world, role)
-    assert (read_mark() is not None) == (role in {Role.GATEWAY, Role.WORKER})
+    assert (read_mark() is not None) == (role in {Role.GATEWAY, Role.WORKER, Role.UP})
 
 
 @pytest.mark.both_databases
@@ -80,10 +98,7 @@ def test_uploads_count_while_there_are_no_results(world):
 
 def test_a_deleted_result_is_not_looked_for(world):
     [job] = complete(world, 1)
-    erasures.open_erasure(
-        job.document_id, initiator="me", why="requested", now=world.now(), instance="i", exchange=False
-    )
-    erasures.remove_stored(world.services.store, job.document, world.now())
+    delete(world, job)
     assert start(world).guard.mark is not None
 
 
@@ -154,3 +169,97 @@ def test_the_mark_leaves_the_folder_of_files_open_to_an_upload_service(world):
     start(world)
     (world.folder / "ordinary").mkdir()
     assert (world.folder / "store" / "files").stat().st_mode == (world.folder / "ordinary").stat().st_mode
+
+
+@pytest.mark.parametrize("recorded", ["nothing", "document", "deleted document", "upload"])
+def test_a_refusal_says_whether_anything_is_at_stake(world, recorded):
+    start(world)
+    if recorded == "document":
+        complete(world, 1)
+    elif recorded == "deleted document":
+        delete(world, *complete(world, 1))
+    elif recorded == "upload":
+        UploadFile.create(
+            file_id=uuid4(),
+            tenant="default",
+            name="a",
+            purpose="ocr",
+            path="a",
+            sha256="0" * 64,
+            bytes=1,
+            created_at=world.now(),
+        )
+    with pytest.raises(BadSetting, match="store of its own") as refusal:
+        start(world, store="other")
+    assert ("Nothing is recorded yet" in str(refusal.value)) == (recorded == "nothing")
+    assert ("keep restarting" in str(refusal.value)) == (recorded != "nothing")
+
+
+def test_no_actor_runs_before_the_store_is_accepted(world):
+    start(world)
+    (world.folder / "link").write_text("not a folder")
+    context = replace(world.services, store=guarded(start(world, store="link")))
+    handle = build_handler(ACTORS["submit_document"], lambda: context)
+    with pytest.raises(StoreUnavailable):
+        handle(document_id="early", source=(world.folder / "a.pdf").as_uri())
+    assert not Job.select().exists()
+
+
+@pytest.fixture
+def mount_responds(world, monkeypatch):
+    """While this event is clear, every look at a path below `store` hangs."""
+    responds = threading.Event()
+    responds.set()
+
+    def hanging(function):
+        def call(path, *arguments, **options):
+            if str(path).startswith(str(world.folder / "store")):
+                assert responds.wait(20)
+            return function(path, *arguments, **options)
+
+        return call
+
+    monkeypatch.setattr(os, "stat", hanging(os.stat))
+    monkeypatch.setattr(os, "lstat", hanging(os.lstat))
+    monkeypatch.setattr(store_watch, "FIRST_CHECK_S", 0.2)
+    monkeypatch.setattr(store_watch, "RETRY_INTERVAL_S", 0.1)
+    yield responds
+    responds.set()
+
+
+@pytest.mark.parametrize("role", [Role.GATEWAY, Role.UP])
+@pytest.mark.parametrize("is_marked", [True, False])
+def test_a_gateway_starts_on_a_hanging_mount_and_treats_it_as_down(world, mount_responds, capsys, role, is_marked):
+    if is_marked:
+        start(world)
+    mount_responds.clear()
+    with watching_store(settings_with(world, "store"), role) as guard:
+        store = Store(guard.store.url, guard=guard)
+        assert str(store.folder) in capsys.readouterr().err
+        with pytest.raises(StoreUnavailable):
+            store.exists("files/a")
+
+        mount_responds.set()
+        until(lambda: not guard.is_hanging)
+        assert store.exists(read_mark().path)
+
+
+def test_a_mount_that_hung_is_refused_if_it_turns_out_to_be_the_wrong_one(world, mount_responds):
+    start(world, store="other")
+    mount_responds.clear()
+    with watching_store(settings_with(world, "store"), Role.GATEWAY) as guard:
+        mount_responds.set()
+        until(lambda: not guard.is_hanging)
+        with pytest.raises(StoreUnavailable):
+            guard.require()
+
+
+@pytest.mark.parametrize("role", [Role.WORKER, Role.CLOCK, Role.COMMAND])
+def test_other_processes_say_that_they_wait_for_a_slow_mount(world, mount_responds, capsys, role):
+    start(world)
+    mount_responds.clear()
+    with ThreadPoolExecutor(1) as pool:
+        started = pool.submit(StoreWatch(settings_with(world, "store"), role).check_at_start)
+        until(lambda: "warning:" in capsys.readouterr().err)
+        mount_responds.set()
+        assert started.result().done()

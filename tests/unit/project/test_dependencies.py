@@ -47,6 +47,10 @@ def test_imports_and_declarations_agree():
     assert set(REQUIRED) - set().union(*imported.values()) == set()
 
 
+def test_adlfs_is_new_enough_to_rewrite_the_mark_without_deleting_it():
+    assert list(OPTIONAL["adlfs"].specifier.filter(["2024.7.0", "2024.12.0"])) == ["2024.12.0"]
+
+
 def test_every_dependency_has_a_lower_bound():
     operators = {name: {part.operator for part in one.specifier} for name, one in (REQUIRED | OPTIONAL).items()}
     assert [name for name in operators if ">=" not in operators[name]] == []

@@ -19,6 +19,7 @@ import pytest
 import yaml
 
 from actors.middleware.failures import MAX_WAIT_S
+from actors.missing_key import ALONE_S
 from actors.recovery.in_doubt import MAX_CREATE_CALL_S
 from actors.steps.erase import MAX_UPLOAD_DURATION
 from actors.steps.send import CREATE_TIMEOUT_S, MAX_CLAIM_AGE, UPLOAD_LEASE_S
@@ -27,6 +28,7 @@ from domain.settings import Settings, setting_names
 from llamaparse.session import Timeouts
 from models.storage.sources import DEADLINE_S
 from parsegate.cli import cli
+from parsegate.cli.commands.run import WORKER_BOOT_S
 from tests.support.docs.markdown import manual
 from tests.support.system import conda
 
@@ -320,3 +322,8 @@ def test_file_validates_against_its_schema(file: str, schema: str) -> None:
 def test_every_service_rotates_its_log() -> None:
     for name, service in yaml.safe_load(COMPOSE)["services"].items():
         assert {"max-size", "max-file"} <= set(service["logging"]["options"]), name
+
+
+def test_compose_waits_for_a_worker_whose_key_was_removed():
+    start_period = yaml.safe_load(COMPOSE)["services"]["worker"]["healthcheck"]["start_period"]
+    assert int(start_period.removesuffix("s")) >= ALONE_S + WORKER_BOOT_S
