@@ -217,22 +217,30 @@ class Store:
             return opened.read()
 
     def link(self, source: str, target: str) -> None:
-        """Copy a file, as a hard link on a local disk. Raises `NotFound` if `source` is missing.
+        """Copy a file, as a hard link where the disk has those. Raises `NotFound` if `source` is missing.
 
         Sharing the bytes is safe because files are never modified in place.
         """
         self.guard.require()
         if self.remote:
-            with self.writing(target, allow_empty=True) as writer:
-                for chunk in self.remote.stream(source):
-                    writer.write(chunk)
+            self._write_copy(target, self.remote.stream(source))
             return
         new = f"{self._root}/{target}"
         with _disk_errors("written"), self._must_exist(source):
             _make_parent(new)
-            os.link(f"{self._root}/{source}", new)
-            # Staged files are deleted by age.
-            os.utime(new)
+            try:
+                os.link(f"{self._root}/{source}", new)
+            except OSError:
+                # Mounts without hard links answer EPERM, EOPNOTSUPP, EIO and more. A real fault stops the copy too.
+                with self.open(source) as original:
+                    self._write_copy(target, iter(partial(original.read, CHUNK_BYTES), b""))
+            else:
+                os.utime(new)  # Staged files are deleted by age.
+
+    def _write_copy(self, target: str, chunks: Iterable[bytes]) -> None:
+        with self.writing(target, allow_empty=True) as writer:
+            for chunk in chunks:
+                writer.write(chunk)
 
     def move(self, source: str, target: str) -> None:
         """Move a staged file atomically, replacing `target`. Raises `NotFound` if `source` is missing.

@@ -46,10 +46,8 @@ def _name(content: BinaryIO, stack: ExitStack) -> Path:
         descriptor = content.fileno()
     except OSError:  # It is in memory.
         return _copy(partial(_write, content), stack)
-    if (target := path_to_reopen(descriptor)) is not None:
-        path = _new_path(stack)
-        path.symlink_to(target)
-        return path
+    if (link := _make_link(descriptor, stack)) is not None:
+        return link
     identity = _identity(descriptor)
     if identity not in _copies:
         discard_copies()
@@ -67,6 +65,19 @@ def _new_path(stack: ExitStack) -> Path:
     return Path(stack.enter_context(TemporaryDirectory(prefix="parsegate-")), "document.pdf")
 
 
+def _make_link(descriptor: int, stack: ExitStack) -> Path | None:
+    """Return a symbolic link to an open file, or None if the system or the temporary folder's mount allows none."""
+    target = path_to_reopen(descriptor)
+    if target is None:
+        return None
+    link = _new_path(stack)
+    try:
+        link.symlink_to(target)
+    except OSError:
+        return None
+    return link
+
+
 def _write(content: BinaryIO, descriptor: int) -> None:
     content.seek(0)
     with open(descriptor, "wb", closefd=False) as copy:
@@ -77,14 +88,13 @@ def _copy(write: Callable[[int], None], stack: ExitStack) -> Path:
     """Write a temporary file. If possible its path is only a link, so that a crash leaves no document behind."""
     path = _new_path(stack)
     file = stack.enter_context(path.open("wb"))
-    if (target := path_to_reopen(file.fileno())) is None:
+    if (link := _make_link(file.fileno(), stack)) is None:
         write(file.fileno())
         return path
     path.unlink()
-    path.symlink_to(target)
     try:
         write(file.fileno())
     except OSError:  # The folder is full.
         move_to_memory(file.fileno())
         write(file.fileno())
-    return path
+    return link

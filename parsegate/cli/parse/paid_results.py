@@ -75,4 +75,7 @@ def _duplicate(source: Path, target: Path) -> None:
     try:
         os.link(source, target)
     except OSError:  # Some file systems have no hard links.
-        shutil.copyfile(source, target)
+        with source.open("rb") as original, target.open("wb") as copy:
+            shutil.copyfileobj(original, copy)
+            copy.flush()
+            os.fsync(copy.fileno())  # The original is replaced next.
