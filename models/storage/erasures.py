@@ -181,6 +181,13 @@ def get_erasure(document_id: UUID) -> Erasure | None:
     return found
 
 
+def list_deleted_ids() -> Sequence[UUID]:
+    """Return the id of every deleted document, the latest deletion first."""
+    query = Erasure.select(Erasure.document).order_by(Erasure.asked_at.desc())
+    with reading():
+        return [erasure.document_id for erasure in query.iterator()]
+
+
 def list_removals(document_id: UUID) -> Sequence[ErasedItem]:
     """Return the recorded removals, oldest first."""
     with reading():
@@ -195,8 +202,12 @@ def record_removal(document_id: UUID, what: ResourceKind, place: str, outcome: R
         ).on_conflict_ignore().execute()
 
 
-def remove_stored(store: Store, document: Document, now: datetime) -> None:
-    """Remove a deleted document's file and results from our store, and record each removal."""
+def remove_stored(store: Store, document: Document, now: datetime) -> bool:
+    """Remove a deleted document's file and results from our store, and record each removal.
+
+    Recorded places are looked at again, because a restore of the store brings files back.
+    Return True if the document's file or its result was there.
+    """
     user_id, document_id = document.user_id, document.document_id
     for job_id in _job_ids(document_id):
         # Files left by interrupted writes.
@@ -211,11 +222,12 @@ def remove_stored(store: Store, document: Document, now: datetime) -> None:
         archive_path(user_id, document_id): ResourceKind.RESULT,
     }
     known = {resource.place for resource in list_removals(document_id)}
+    present = {place for place in places if store.exists(place)}
     for place, what in places.items():
-        if place not in known:
-            was_there = store.exists(place)
+        if place in present or place not in known:
             store.delete(place)
-            record_removal(document_id, what, place, Removal.REMOVED if was_there else Removal.ABSENT, now)
+            record_removal(document_id, what, place, Removal.REMOVED if place in present else Removal.ABSENT, now)
+    return bool(present)
 
 
 def _job_ids(document_id: UUID) -> Sequence[UUID]:

@@ -3,12 +3,7 @@
 from __future__ import annotations
 
 import shlex
-import sys
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
 
 import click
 
@@ -17,14 +12,12 @@ from domain.config.storage_quotas import format_size
 from domain.money.amounts import format_credits_with_unit
 from domain.settings import read_settings
 from parsegate.cli.commands.parameters import confirm
+from parsegate.cli.commands.step_progress import show_progress
 from parsegate.cli.formatting import pluralize
 from parsegate.runtime.db_import.keys import needs_key_file
 from parsegate.runtime.db_import.leftovers import find_leftovers
 from parsegate.runtime.db_import.move import Moved, move
 from parsegate.runtime.db_import.plan import Plan, planned_import
-
-LOG_INTERVAL_S: Final = 5.0
-"""The time between two lines of progress when there is no terminal."""
 
 
 def run_import(folder: Path, *, is_confirmed: bool) -> None:
@@ -37,7 +30,7 @@ def run_import(folder: Path, *, is_confirmed: bool) -> None:
             _print_warnings(plan)
             if not is_confirmed and not confirm("Move it?"):
                 raise click.Abort
-            _print_summary(plan, move(plan, _show_progress))
+            _print_summary(plan, move(plan, show_progress))
         _print_leftovers(plan)
 
 
@@ -110,23 +103,3 @@ def _print_leftovers(plan: Plan) -> None:
 
 def _warn(text: str) -> None:
     click.echo(f"warning: {text}", err=True)
-
-
-@contextmanager
-def _show_progress(step: str, total: int) -> Iterator[Callable[[int], None]]:
-    if sys.stderr.isatty():
-        with click.progressbar(length=total, label=step, file=sys.stderr, show_pos=True) as bar:
-            yield bar.update
-        return
-    done = 0
-    next_line_at = 0.0
-
-    def advance(count: int) -> None:
-        nonlocal done, next_line_at
-        done += count
-        if done == total or time.monotonic() >= next_line_at:
-            click.echo(f"{step}: {done:,} of {total:,}", err=True)
-            next_line_at = time.monotonic() + LOG_INTERVAL_S
-
-    advance(0)
-    yield advance

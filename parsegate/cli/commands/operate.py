@@ -278,8 +278,9 @@ def import_data(data_dir: Path, yes: bool) -> None:
 def accept_store(yes: bool) -> None:
     """Make the configured store this installation's, even if it is empty.
 
-    Use this only if the installation's store is lost for good, and stop Parsegate first. Results that the new store
-    lacks may be paid for again. If the store is already the installation's, nothing changes.
+    Use this if the installation's store is lost for good, if nothing is stored yet, or to give a copy of a database
+    a store of its own. Stop Parsegate first. Results that the new store lacks may be paid for again. If the store is
+    already the installation's, nothing changes.
 
     Example: parsegate db accept-store
     """
@@ -292,17 +293,28 @@ def accept_store(yes: bool) -> None:
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @click.option("--undo", is_flag=True, help="Remove the mark and resume billable calls immediately.")
 @click.option("--simulator", is_flag=True, help="Mark the trial's data instead of the live data.")
-def restored(yes: bool, undo: bool, simulator: bool) -> None:
+@click.option("--store-only", is_flag=True, help="Only the store was restored: remove deleted documents' files again.")
+def restored(yes: bool, undo: bool, simulator: bool, store_only: bool) -> None:
     """Mark the database as restored from a backup.
 
     Run this before starting Parsegate on the restored database, which may lack jobs that were already paid for.
     Billable calls pause until PARSEGATE_DOUBT_SECONDS have passed and Parsegate has recovered those jobs from the
     provider's job list. On any other database, this only delays waiting jobs.
 
+    With --store-only, the database is not marked and nothing pauses. The files of every deleted document are removed
+    from the store instead, because its backup may have brought them back.
+
     Example: parsegate db restored
     """
     settings = read_settings()
     data_set = DataSet.TRIAL if simulator else DataSet.LIVE
+    if undo and store_only:
+        raise click.UsageError("--undo cannot be combined with --store-only.")
+    if store_only:
+        from parsegate.cli.commands.restored_store import remove_deleted_again
+
+        remove_deleted_again(settings, data_set, is_confirmed=yes)
+        return
     if undo:
         _undo_restored(settings, data_set, yes)
         return
