@@ -258,8 +258,8 @@ class Settings(BaseModel):
     read_limit: RateLimit = _setting("PARSEGATE_READ_LIMIT", default=(Rate(80, 1),))
     """Rate limit for all other provider calls, such as fetching a job's status or result."""
     hourly_limit: RateLimit | None = _setting("PARSEGATE_HOURLY_LIMIT")
-    """Rate limit over all provider calls together. The window can have any length: `1000/3600`, or `20/60` for the free
-    plan. Unset: none.
+    """Rate limit over all provider calls together. The window can have any length, as in `1000/3600`. The free plan
+    needs one (see `docs/operate.md`). Unset: none.
     """
     max_in_flight: Annotated[int | None, Field(ge=1, le=1_000_000)] = _setting("PARSEGATE_MAX_IN_FLIGHT")
     """The maximum number of documents at the provider at once. Unset: none."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sysconfig
@@ -82,11 +83,12 @@ def test_documented_restore_pays_nothing_twice(
 
 
 def follow_manual(folder: Path, settings: dict[str, str], words: str, backup: str) -> None:
-    """Run the manual's commands that contain `words`, without the line for the other database."""
+    """Run the manual's commands that contain `words`, without its settings or the other database's line."""
     [block] = examples_with("bash", words)
     other = "# SQLite" if "PARSEGATE_DATABASE_URL" in settings else "# PostgreSQL"
-    script = "\n".join(line for line in block.splitlines() if other not in line)
-    script = script.replace("/backup", str(folder / backup)).replace("db restored", "db restored --yes")
+    script = "\n".join(line for line in block.splitlines() if other not in line and not line.startswith("export "))
+    script = script.replace("/backup", str(folder / backup))
+    script = re.sub("db (restored|accept-store)", r"\g<0> --yes", script)
     path = f"{sysconfig.get_path('scripts')}:{os.environ['PATH']}"
     with Program("-ec", script, folder=folder, executable="bash", environment=settings | {"PATH": path}) as shell:
         assert shell.wait() == 0, shell.output

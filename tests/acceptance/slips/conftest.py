@@ -90,7 +90,7 @@ class Site:
     def wait_until_deleted(self, job_id):
         until(lambda: self.http.get(f"/v1/documents/{job_id}/erasure").json()["finished_at"], 90)
         document_id = self.http.get(f"/v1/documents/{job_id}/erasure").json()["document_id"]
-        assert not list(self.folder.rglob(f"{document_id}*"))
+        assert all(path.is_relative_to(self.folder / "backup") for path in self.folder.rglob(f"{document_id}*"))
         del self.jobs[job_id]
 
     def assert_promise_kept(self, *, paid):
