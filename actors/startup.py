@@ -121,12 +121,14 @@ def _warn_if_alerts_are_blocked(settings: Settings) -> None:
         )
 
 
-def check_parsers(parsers: ParserPool) -> None:
+def check_parsers(parsers: ParserPool, guard: StoreGuard) -> None:
     """Start a local parser, and log a warning if its sandbox is incomplete. A server calls this once.
 
     Raises:
         BadSetting, StoreUnavailable: no parser can start, so every job would wait.
     """
+    if guard.is_hanging:
+        return  # A parser would hang too, because its sandbox resolves the store's path.
     if missing := parsers.missing_confinement():
         log.warning(
             "the local parser's sandbox is incomplete",
@@ -135,13 +137,13 @@ def check_parsers(parsers: ParserPool) -> None:
         )
 
 
-def warn_about_parsers(parsers: ParserPool) -> None:
+def warn_about_parsers(parsers: ParserPool, guard: StoreGuard) -> None:
     """Like `check_parsers`, but only log it if no parser can start.
 
     A separate gateway or worker must start anyway: webhooks, paid results and callbacks need no parser.
     """
     try:
-        check_parsers(parsers)
+        check_parsers(parsers, guard)
     except StoreUnavailable as error:
         log.error(
             "this process cannot count pages or parse locally",
@@ -243,7 +245,7 @@ class Startup(Middleware):
             guard = self._until_shutdown.enter_context(joining_shared_data(settings, Role.WORKER))
             context = self.start(broker, settings, guard=guard)
             if multiprocessing.current_process().name == FIRST_WORKER_PROCESS:
-                warn_about_parsers(context.parsers)
+                warn_about_parsers(context.parsers, guard)
             store_configured_mode(context)
             self._mode = context.mode()
 

@@ -25,14 +25,12 @@ class MarkGuard(StoreGuard):
         store: the store without this guard.
         mark: the recorded mark, once it is known. It changes only while every process is stopped.
         refusal: the message for the operator, while the store is known to be the wrong one.
-        is_hanging: the store counts as down without a check, which would hang too. Its watcher sets this.
     """
 
     def __init__(self, settings: Settings, patience_s: float = REQUEST_PATIENCE_S) -> None:
         self.store = Store(store_url(settings), spool=settings.data_dir, patience_s=patience_s)
         self.mark: StoreMark | None = None
         self.refusal: str | None = None
-        self.is_hanging = False
         self._settings = settings
         self._is_accepted = False
         self._actions = deque[Callable[[], object]]()

@@ -46,6 +46,9 @@ def staged_path(job_id: UUID) -> str:
 class StoreGuard:
     """Decides whether a process may use its store. This one always accepts it; see `guard.MarkGuard`."""
 
+    is_hanging = False
+    """Whether the store's mount has hung since the start. It then counts as down, and nothing may touch its path."""
+
     def require(self) -> None:
         """Raise `StoreUnavailable` unless the store is accepted. Once it is, this makes no call."""
 

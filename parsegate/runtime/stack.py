@@ -184,7 +184,7 @@ def _embedded(
         work = stack.enter_context(contextlib.ExitStack())
 
         def start_work() -> tuple[Component, ...]:
-            check_parsers(context.parsers)
+            check_parsers(context.parsers, guard)
             recover_after_restart(context)
             if is_simulated:
                 resend_simulated(context)
@@ -208,7 +208,7 @@ def running_worker(
 ) -> Iterator[tuple[dramatiq.Worker, tuple[Component, ...]]]:
     """Run worker threads and a scheduler in this process, over RabbitMQ. The database must be open."""
     context = actors.boot.start(actors.broker, settings, guard=guard)
-    check_parsers(context.parsers)
+    check_parsers(context.parsers, guard)
     store_configured_mode(context)
     if is_simulated:
         resend_simulated(context)

@@ -83,15 +83,13 @@ def gateway(host: str, port: int, proxy_headers: str | None) -> None:
     configure_telemetry("gateway")
     listener = bind(host, port)
     settings = require_secret_key(_read_settings(proxy_headers))
-    with closing(ParserPool(settings=settings)) as parsers:
-        warn_about_parsers(parsers)
-    with (
-        joining_shared_data(settings, Role.GATEWAY) as guard,
-        running_gateway(settings, listener, guard=guard) as server,
-    ):
-        print_mode(settings)
-        print_ready(server.url)
-        wait_for_signal(server.components)
+    with joining_shared_data(settings, Role.GATEWAY) as guard:
+        with closing(ParserPool(settings=settings)) as parsers:
+            warn_about_parsers(parsers, guard)
+        with running_gateway(settings, listener, guard=guard) as server:
+            print_mode(settings)
+            print_ready(server.url)
+            wait_for_signal(server.components)
 
 
 @click.command()
