@@ -41,3 +41,14 @@ def test_every_message_names_what_the_job_lacks(history, site, budget, cause):
         assert ("credit limit" in " ".join(message.split())) == (cause == "credits"), message
     assert job["waits_for"] == caught.value.job.waits_for == file.waits_for == cause
     assert cancelled.waits_for is None
+
+
+def test_a_quote_names_the_budget_if_that_is_short_as_well_as_the_credits(history, site):
+    with Client(site.gateway.url, site.token) as client:
+        with site.budget(1000):
+            site.run(*PARSE)
+            [within_budget] = client.quote(pages=1).files
+            [over_budget] = client.quote(pages=2000).files
+        client.cancel(site.jobs()[0]["job_id"])
+
+    assert (within_budget.waits_for, over_budget.waits_for) == ("credits", "budget")
