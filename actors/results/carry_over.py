@@ -14,8 +14,8 @@ from actors.transitions import apply
 from domain.errors import DocumentRefused, FileArchived, ResultLost
 from domain.job import events
 from domain.job.columns import JobColumns
-from domain.job.coverage import needed_pages, offer_of, pages_from, parsed_at_of
-from domain.job.documents import ParsedDocument
+from domain.job.coverage import needed_pages, offer_of, pages_from, parsed_at_of, wanted_pages
+from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.earlier_releases import sources_of
 from domain.job.local_version import has_outdated_pages
 from domain.job.offers import Offer
@@ -98,8 +98,7 @@ def _parse_again(
     A page that routing kept may now be hard. A fallback page that the job is to replace anyway is not parsed.
     """
     routed = pages_from(stored.pages, {Provenance.LOCAL}, default=Provenance.REAL)
-    easy, reasons = divide(classify_pages(context, job, routed)) if routed else ((), {})
-    pages = list(easy)
+    pages, reasons = _route_again(context, job, routed)
     warnings: tuple[str, ...] = ()
     fallbacks = pages_from(stored.pages, {Provenance.MOCK}, default=Provenance.REAL)
     reasons |= {page.page_number: page.reason for page in stored.pages if page.page_number in fallbacks and page.reason}
@@ -109,6 +108,20 @@ def _parse_again(
             pages += (replace(page, provenance=Provenance.MOCK) for page in parsed.pages)
             warnings = parsed.warnings
     return ParsedDocument(tuple(sorted(pages, key=lambda page: page.page_number)), warnings=warnings), reasons
+
+
+def _route_again(context: Context, job: Job, routed: PageSet) -> tuple[list[ParsedPage], dict[int, str]]:
+    """Return those of the `routed` pages that are still easy, and the reason of each other one.
+
+    The job's whole selection is classified, as for a new submission, because a page's verdict depends on the others.
+    For example, only the first page with a running logo is paid for.
+    """
+    if not routed:
+        return [], {}
+    selection = None if job.pages_guessed else wanted_pages(job)
+    easy, reasons = divide(classify_pages(context, job, selection))
+    still_easy = [page for page in easy if page.page_number in routed]
+    return still_easy, {number: reason for number, reason in reasons.items() if number in routed}
 
 
 def pages_parsed_on(tier: str, job: Job, stored: ParsedDocument) -> PageSet:
