@@ -1,24 +1,67 @@
-"""The version of the local parser. A job stores it with its result, and no new job takes over an older one's pages."""
+"""The version of the local parser, and which results it outdates. No new job takes over outdated pages."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from enum import Enum, auto
 from typing import Final
 
+from domain.job.coverage import is_spreadsheet
 from domain.job.rows import JobRow
 from domain.job.states import Provenance
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 8
-"""Raise it when a change to the local parser or the page classifier corrects results that users have stored."""
+LOCAL_VERSION: Final = 9
+"""Raise it when a change to the local parser or the page classifier corrects results that users have stored.
+
+Then enter it in `LAST_CHANGED` for each kind of file that the change concerns, and in ``docs/upgrade.md``.
+"""
+
+
+class FileGroup(Enum):
+    """The kinds of file that a job's columns tell apart."""
+
+    PDF_OR_IMAGE = auto()
+    WORD_OR_SLIDES = auto()
+    OTHER = auto()
+
+
+LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
+    FileGroup.PDF_OR_IMAGE: 5,
+    FileGroup.WORD_OR_SLIDES: 7,
+    # Every change counts here, because a spreadsheet or a text file can turn out to be a web page or an e-mail.
+    FileGroup.OTHER: LOCAL_VERSION,
+}
+"""The last version that changed how each kind of file is read or classified."""
 
 
 def local_version_of(job: JobRow) -> int | None:
-    """The oldest version that parsed one of a job's stored pages; None if the local parser made none of them."""
+    """The oldest version that gave a job local pages; None if the local parser made none of its stored pages."""
     has_local_pages = job.local_pages or job.fallback_pages or job.provenance == Provenance.MOCK
     return job.local_version if has_local_pages else None
 
 
 def has_outdated_pages(job: JobRow) -> bool:
-    """True if an earlier version of the local parser made some of a job's stored pages."""
-    return (local_version_of(job) or LOCAL_VERSION) < LOCAL_VERSION
+    """True if a job has stored local pages, and a later version changed how its kind of file is read."""
+    return _has_pages_before(job, LAST_CHANGED[_file_group(job)])
+
+
+def has_earlier_version(job: JobRow) -> bool:
+    """True if an earlier version made some of a job's stored pages. Releases up to 0.8.0 renew every such result."""
+    return _has_pages_before(job, LOCAL_VERSION)
+
+
+def _has_pages_before(job: JobRow, version: int) -> bool:
+    stored_version = local_version_of(job)
+    return stored_version is not None and stored_version < version
+
+
+def _file_group(job: JobRow) -> FileGroup:
+    is_counted_exactly = job.pages is not None and not job.pages_guessed
+    if is_counted_exactly:
+        return FileGroup.PDF_OR_IMAGE
+    is_office = job.page_count is not None and job.page_count.get("kind") == "office"
+    if is_office and not is_spreadsheet(job):
+        return FileGroup.WORD_OR_SLIDES
+    return FileGroup.OTHER

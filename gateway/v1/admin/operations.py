@@ -12,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from domain.config.sources import redact_url
 from domain.errors import Misconfigured, StoreUnavailable
+from domain.job.local_version import LOCAL_VERSION
 from domain.ratelimit.breaker import BreakerState
 from domain.ratelimit.policy import EndpointGroup, configured_limits
 from domain.settings import Mode, Settings
@@ -94,6 +95,7 @@ class ModeResponse(ResponseModel):
     enforces_local_only: bool = Field(
         description="True: a document with the tag `local-only` is never uploaded. Absent before release 0.3.0."
     )
+    local_version: int = Field(description="The version of the server's local parser. Absent before release 0.9.0.")
     endpoints: list[ProviderEndpointResponse]
     out_of_credits_until: Time | None
 
@@ -209,6 +211,7 @@ class ModeResource(Resource):
             provider=redact_url(self._settings.base_url) if self._settings.api_key is not None else None,
             simulator=is_trial(),
             enforces_local_only=True,
+            local_version=LOCAL_VERSION,
             endpoints=[ProviderEndpointResponse.from_status(view) for view in list_breakers(self._clock())],
             out_of_credits_until=exhausted_until,
         )

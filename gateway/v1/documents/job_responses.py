@@ -15,7 +15,7 @@ from domain.job.callers import Caller
 from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
 from domain.job.earlier_releases import sources_of
 from domain.job.fallback import is_fallback
-from domain.job.local_version import local_version_of
+from domain.job.local_version import has_outdated_pages, local_version_of
 from domain.job.states import FINAL, STATUS_003, JobState, Provenance
 from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.amounts import to_credits, to_usd
@@ -97,6 +97,10 @@ class JobResponse(ResponseModel):
     local_pages: int = Field(description="The number of pages that `routing=auto` parsed locally.")
     local_version: int | None = Field(
         description="The version of the local parser, if it made any of the result's pages."
+    )
+    is_outdated: bool = Field(
+        description="True if the job has completed with local pages, and a later version of the local parser changed "
+        "how its kind of file is read. A retry renews them. Absent before release 0.9.0."
     )
     saved_credits: Number = Field(
         description="What the request would have cost more if sent straight to LlamaParse, as in the usage report."
@@ -191,6 +195,7 @@ class JobResponse(ResponseModel):
             routing_note=job.routing_note,
             local_pages=job.local_pages,
             local_version=local_version_of(job),
+            is_outdated=job.state == JobState.COMPLETED and has_outdated_pages(job),
             saved_credits=to_credits(saved),
             estimate_credits=_estimate_credits(job, prices),
             credits=to_credits(job.cost),

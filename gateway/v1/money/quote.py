@@ -165,6 +165,10 @@ class FileQuote(RoutedPages):
     reused_page_ranges: Omittable[str] = Field(
         default=None, description="Which pages the `reused_pages` are, such as `1-3,7`, if others must be paid for."
     )
+    easy_page_ranges: Omittable[str] = Field(
+        default=None,
+        description="With `routing=auto`, the pages of an uploaded file that need no provider, such as `2-4,7`.",
+    )
     is_repeat: Omittable[bool] = Field(
         default=None, description="Present if the tenant repeats a request that LlamaParse still has in its cache."
     )
@@ -488,6 +492,8 @@ def _file_view(line: _Line, submission: Submission, prices: Prices) -> FileQuote
     if document.reused_ranges and document.pages.guessed:
         missing_pages = min(line.paid_pages, document.pages.pages - document.reused_pages)
         view.estimated_credits = to_credits(plan.amount(missing_pages))
+    if document.easy:
+        view.easy_page_ranges = str(document.easy.up_to(document.pages.pages))
     if line.is_repeat:
         view.is_repeat = True
     if document.pages.sheets:

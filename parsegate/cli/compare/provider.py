@@ -19,7 +19,7 @@ from domain.job.waiting import WaitCause
 from domain.result.margins import with_margins
 from parsegate.cli.compare.survey import SampledPage
 from parsegate.cli.formatting import sentence
-from parsegate.cli.parse.decision import Action, Decision, Reason
+from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.jobs import Jobs

@@ -13,11 +13,11 @@ import click
 from domain.errors import RequestRejected
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
+from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import advising_on_interrupt
-from parsegate.cli.parse.decision import Action
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.inputs import Finder, Input
-from parsegate.cli.parse.jobs import RENEWAL_WARNINGS, Jobs
+from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.local_only import LocalOnly
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.names import FORMATS
@@ -27,6 +27,7 @@ from parsegate.cli.parse.plan import Plan, Planner, Version, read_inputs
 from parsegate.cli.parse.planned_run import PlannedRun, plan_run
 from parsegate.cli.parse.printing import check_single, output_folder, print_result
 from parsegate.cli.parse.quote import check_fields, quote_lines
+from parsegate.cli.parse.renewal import RENEWAL_WARNINGS
 from parsegate.cli.parse.report import Report
 from parsegate.cli.parse.server import Server
 from parsegate.cli.quote_notes import read_rate
@@ -161,7 +162,7 @@ class _Steps:
         if not server.is_trial and not self.dry_run:
             self._forget_simulated_jobs()
         jobs = self._jobs(server)
-        planner = Planner(self.manifest, jobs.writer, self.fields, server.origin, self.report, is_routed=jobs.is_routed)
+        planner = Planner(self.manifest, jobs.writer, self.fields, server, self.report, is_routed=jobs.is_routed)
         with self.report.progress("Pricing"):
             decisions = {task: jobs.preview(task) for task in planner.tasks(self.versions, self.local_only.inputs)}
             earlier.resume(decisions, jobs)

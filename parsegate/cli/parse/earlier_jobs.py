@@ -20,8 +20,8 @@ from domain.settings import Mode
 from models.db.database import server_now
 from models.money.assumed_bills import find_assumable_bills
 from parsegate.cli.parse import cancelling
+from parsegate.cli.parse.actions import Action, Decision
 from parsegate.cli.parse.cancelling import Withdrawal
-from parsegate.cli.parse.decision import Action, Decision
 from parsegate.cli.parse.excluded import Excluded
 from parsegate.cli.parse.jobs import Jobs
 from parsegate.cli.parse.manifest import Entry, Manifest

@@ -44,8 +44,9 @@ class Fingerprints:
         }
         self._given_options = fields.get("options", {})
         self._options = _canonical(self._given_options)
-        self._limit: int | None = self._options.get("page_ranges", {}).get("max_pages")
-        self.selection = json.dumps(self._options.get("page_ranges", {}))
+        self.page_ranges: Mapping[str, Any] = self._options.get("page_ranges", {})
+        self._limit: int | None = self.page_ranges.get("max_pages")
+        self.selection = json.dumps(self.page_ranges)
         routing = Routing.AUTO if is_routed else fields.get("routing")
         self.request = self._hash(filename, self._options, routing, split=bool(fields.get("split")))
 

@@ -16,38 +16,21 @@ from typing import Any, Final
 from domain.job.callers import new_command_id
 from domain.job.local_only import with_local_only_tag
 from domain.job.states import FROM_LOCAL_PARSER, Provenance
-from parsegate.cli.parse.decision import (
-    Action,
-    Decision,
-    Facts,
-    Reason,
-    Run,
-    decide,
-    decide_for_earlier_job,
-    is_redo,
-    needs_another_key,
-)
+from parsegate.cli.parse.actions import Action, Decision, Reason
+from parsegate.cli.parse.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
+from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.paid_results import has_paid_files
 from parsegate.cli.parse.plan import Task, file_signature
 from parsegate.cli.parse.quote import is_renewal_free
 from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.renewal import OUTDATED_WARNING, RENEWAL_WARNINGS, note_version
 from parsegate.cli.parse.server import Server, trial_name
 from parsegate_client import APIError, Conflict
 
 MAX_USED_KEYS: Final = 20
 """How many of an input's idempotency keys one run tries. Each try uploads the file to the server."""
-OUTDATED_WARNING: Final = (
-    "An earlier version of the local parser made some of its pages, and they may be wrong. "
-    "--retry-failed parses them again, and pays only for those that now need the provider."
-)
-EDITED_WARNING: Final = (
-    "A newer result is available, because the local parser has improved. This one was edited, so it stays. "
-    "To get the newer one, move or delete the edited file, and run the command again. "
-    "If it needs LlamaParse, add --retry-failed."
-)
-RENEWAL_WARNINGS: Final = {Reason.RENEWAL_NOT_FREE: OUTDATED_WARNING, Reason.RENEWAL_WOULD_LOSE_EDIT: EDITED_WARNING}
 PAID_RESULT_STAYS: Final = (
     "Its paid result has other options, pages or formats than this run asks for. It stays, because this run would "
     "only replace it with a local or simulated one. Parse it with LlamaParse, or use another output folder."
@@ -91,6 +74,7 @@ class Jobs:
             is_routed=is_routed,
             has_document_id="document_id" in fields,
             verifies_pages=server.verifies_pages,
+            local_version=server.local_version,
         )
 
     def preview(self, task: Task) -> Decision:
@@ -100,7 +84,7 @@ class Jobs:
         decision = decide(task.entry, run, facts)
         if_free = decide(task.entry, run, replace(facts, is_renewal_free=True))
         if if_free.reason is Reason.OUTDATED and facts.result is not None:
-            task.is_renewal_free = is_renewal_free(self._server.client, facts.result, task.input)
+            task.is_renewal_free = is_renewal_free(self._server.client, facts.result, task)
         return if_free if task.is_renewal_free else decision
 
     def resume(self, task: Task, job: Job, request: Entry) -> bool:
@@ -159,12 +143,13 @@ class Jobs:
         if entry.job_id is None:
             return facts
         jobs = self._server.jobs_of(entry.document_id)
-        has_local_pages = entry.origin == Origin.LOCAL_PARSER or any(job.is_outdated for job in jobs)
+        has_local_pages = entry.origin == Origin.LOCAL_PARSER or any(job.local_version for job in jobs)
+        may_be_renewed = has_local_pages and entry.may_be_outdated(self._server.local_version)
         return replace(
             facts,
             jobs=jobs,
             is_renewal_free=task.is_renewal_free,
-            is_edited=entry.may_be_outdated and has_local_pages and self.writer.has_edits(entry),
+            is_edited=may_be_renewed and self.writer.has_edits(entry),
             is_written=self.writer.is_complete(entry),
             is_on_other_server=self._server.is_other(entry.server),
         )
@@ -185,7 +170,7 @@ class Jobs:
                 raise Copied
             case Action.KEEP:
                 if decision.reason in RENEWAL_WARNINGS:
-                    task.entry.warnings.append(RENEWAL_WARNINGS[decision.reason])  # Shown, but not recorded.
+                    task.renewal_warning = RENEWAL_WARNINGS[decision.reason]
                 raise Unchanged
             case Action.REFUSE:
                 raise FileFailed(_REFUSALS.get(decision.reason) or self._describe_other_server(task.entry))
@@ -237,6 +222,14 @@ class Jobs:
         if source.job_id != task.entry.job_id:
             task.entry = task.entry.with_job_of(source)
         self.writer.copy(source, task.entry)
+        if self._is_known_outdated(source):
+            task.renewal_warning = OUTDATED_WARNING
+
+    def _is_known_outdated(self, entry: Entry) -> bool:
+        if not entry.may_be_outdated(self._server.local_version):
+            return False
+        job = self._server.find_job(str(entry.job_id))
+        return job is not None and bool(job.is_outdated)
 
     def _record(self, task: Task, job: Job) -> Job:
         """Save the job's state in the entry, and write its result if it has completed."""
@@ -268,7 +261,8 @@ class Jobs:
         entry = task.entry
         entry.warnings = list(job.warnings)
         entry.remaining_pages = job.remaining_pages if job.truncated else None
-        entry.local_version = job.local_version
+        note_version(entry, job, self._server.local_version)
+        task.renewal_warning = OUTDATED_WARNING if job.is_outdated else None
         entry.parsed_pages = job.parsed_pages or 0
         entry.is_all_local = job.is_all_local
         if task.fingerprints.is_same_work(entry):

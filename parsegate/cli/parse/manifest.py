@@ -20,7 +20,7 @@ from typing import Any, Final
 from uuid import uuid4
 
 from domain.errors import StoreUnavailable
-from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
+from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
 from parsegate.runtime.data_folder import wait_for_lock
 
@@ -72,7 +72,7 @@ class Entry:
         result_fingerprint: like `fingerprint`, but without the options that had no effect on the completed job.
         remaining_pages: the pages that a truncated result lacks.
         rest_job_id: a retry for the pages that the result lacks. It replaces `job_id` once it completes.
-        local_version: the result has no page from an earlier local parser than this. Earlier releases did not say.
+        local_version: the result is known to be current up to this version of the local parser.
         filename: the name that the job's file had, if the entry took its result from another input.
         selection: the pages that the job was asked for. Earlier releases did not say.
         is_all_local: none of the result's pages came from the provider, although `origin` may name it.
@@ -139,10 +139,9 @@ class Entry:
         """Whether there is a result that lacks something, which the server may have or get by now."""
         return self.state == JobState.COMPLETED and bool(self.warnings)
 
-    @property
-    def may_be_outdated(self) -> bool:
-        """Whether there is a result that may have pages from an earlier local parser."""
-        return self.state == JobState.COMPLETED and self.local_version < LOCAL_VERSION
+    def may_be_outdated(self, server_version: int) -> bool:
+        """Whether there is a result that no run has found current for the server's version of the local parser."""
+        return self.state == JobState.COMPLETED and self.local_version < server_version
 
     def forget_job(self) -> None:
         self.document_id = self.job_id = self.state = self.reason = None

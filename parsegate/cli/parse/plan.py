@@ -10,13 +10,15 @@ from typing import Any
 
 from domain.job.callers import new_command_id
 from domain.job.states import JobState
-from parsegate.cli.parse.decision import Decision, is_up_to_date
+from parsegate.cli.parse.actions import Decision
+from parsegate.cli.parse.decision import is_up_to_date
 from parsegate.cli.parse.fingerprints import Fingerprints
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.manifest import Entry, Manifest, Origin
 from parsegate.cli.parse.names import Namer
 from parsegate.cli.parse.outputs import FileFailed, Writer
 from parsegate.cli.parse.report import Report
+from parsegate.cli.parse.server import Server
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,7 @@ class Task:
         correlation_id: tells a job that this run created from one that its idempotency key brought back.
         is_new: no earlier run saw its job finish, so its cost counts in this one.
         is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
+        renewal_warning: says that its result is outdated. It is shown, but not recorded.
     """
 
     input: Input
@@ -52,6 +55,14 @@ class Task:
     correlation_id: str = field(default_factory=new_command_id)
     is_new: bool = False
     is_renewal_free: bool = False
+    renewal_warning: str | None = None
+
+    @property
+    def shown_entry(self) -> Entry:
+        """The entry with every warning that the run reports."""
+        if self.renewal_warning is None:
+            return self.entry
+        return replace(self.entry, warnings=[*self.entry.warnings, self.renewal_warning])
 
     @property
     def job_id(self) -> str | None:
@@ -86,7 +97,7 @@ class Planner:
         manifest: Manifest,
         writer: Writer,
         fields: Mapping[str, Any],
-        origin: Origin,
+        server: Server,
         report: Report,
         *,
         is_routed: bool,
@@ -94,7 +105,7 @@ class Planner:
         self._manifest = manifest
         self._writer = writer
         self._fields = fields
-        self._origin = origin
+        self._server = server
         self._report = report
         self._is_routed = is_routed
 
@@ -105,10 +116,10 @@ class Planner:
             entry = self._entry(item, version.content, namer)
             fingerprints = Fingerprints(version.content, item.filename, self._fields, is_routed=self._is_routed)
             task = Task(item, entry, version.signature, fingerprints, is_local_only=item in local_only)
-            origin = Origin.LOCAL_PARSER if task.is_local_only else self._origin
+            origin = Origin.LOCAL_PARSER if task.is_local_only else self._server.origin
             if not _is_current(entry, fingerprints, origin):
                 self._start_over(task, origin)
-            if is_up_to_date(task.entry, origin) and self._writer.is_complete(task.entry):
+            if is_up_to_date(task.entry, origin, self._server.local_version) and self._writer.is_complete(task.entry):
                 self._report.unchanged(item.shown, task.entry)
             else:
                 yield task

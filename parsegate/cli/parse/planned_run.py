@@ -9,12 +9,13 @@ from dataclasses import dataclass
 from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
+from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import unfinished_jobs
-from parsegate.cli.parse.decision import Action
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
 from parsegate.cli.parse.manifest import Manifest
 from parsegate.cli.parse.plan import Plan
 from parsegate.cli.parse.records import Job
+from parsegate.cli.parse.renewal import note_version
 from parsegate.cli.parse.report import Cost, Report, count
 from parsegate.cli.parse.runner import Runner, Steps
 from parsegate.cli.parse.server import Server, open_scratch_server, open_server
@@ -118,6 +119,8 @@ class PlannedRun:
         for task, decision in self.plan.decisions.items():
             if decision.action is Action.SUBMIT:
                 task.entry.forget_job()  # The plan replaces it, but the new server cannot tell.
+            elif decision.action is Action.KEEP and decision.result is not None:
+                note_version(task.entry, decision.result, self.server.local_version)  # Nor that this one is current.
 
 
 def _paid(jobs: Iterable[Job]) -> int:

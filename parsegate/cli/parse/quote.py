@@ -17,7 +17,7 @@ from domain.money.amounts import format_usd, from_credits, to_usd
 from domain.money.prices import Prices
 from domain.money.upper_bounds import MayCostMore
 from domain.settings import Routing, Settings, read_settings
-from parsegate.cli.parse.decision import Action, Decision, Reason
+from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.parse.price import (
@@ -107,7 +107,7 @@ def quote_lines(
         yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
     if len(billable) < len(parsed):
         yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
-    if free := sum(_is_free_renewal(task, decision) for task, decision in decisions.items()):
+    if free := sum(_is_free_renewal(task, decision, server) for task, decision in decisions.items()):
         yield f"Quote: {count(free, 'result')} of an earlier local parser to renew, at no cost."
 
 
@@ -117,13 +117,15 @@ def _needs_quote(task: Task, decision: Decision) -> bool:
     return decision.is_new_parse
 
 
-def _is_free_renewal(task: Task, decision: Decision) -> bool:
+def _is_free_renewal(task: Task, decision: Decision, server: Server) -> bool:
     """Whether an outdated result is replaced by a free retry, or by one that has completed already."""
     if decision.reason is Reason.OUTDATED:
         return task.is_renewal_free
-    if decision.action is not Action.COLLECT or decision.job is None or not task.entry.may_be_outdated:
+    job = decision.job
+    if decision.action is not Action.COLLECT or job is None:
         return False
-    return decision.job.is_completed and decision.job.job_id != task.entry.job_id
+    is_newer_result = job.is_completed and job.job_id != task.entry.job_id
+    return is_newer_result and not job.is_outdated and task.entry.may_be_outdated(server.local_version)
 
 
 def _reason_lines(decisions: Mapping[Task, Decision]) -> Iterator[str]:
@@ -274,30 +276,38 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
         yield f"The budget does not cover {lost:,} of them, which will be {outcome or 'rejected'}."
 
 
-def is_renewal_free(client: Client, job: Job, item: Input) -> bool:
+def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
     """Whether routing still keeps every page that it kept for a job, so that a retry pays for nothing."""
-    if item.is_url or not job.local_pages or job.remaining_pages or job.has_failed_pages:
+    lacks_pages = job.remaining_pages or job.has_failed_pages
+    if task.input.is_url or not job.local_pages or lacks_pages:
         return False
     try:
-        quote = _quote_local_pages(client, job, item)
+        if job.pages_guessed:
+            # A file without fixed pages is kept whole, and a page selection would send it to the provider.
+            return bool(_quote_local_pages(client, task.input, {}))
+        # A retry classifies the whole selection too, because a page's verdict depends on the other pages.
+        easy = _quote_local_pages(client, task.input, task.fingerprints.page_ranges)
+        now_hard = _kept_pages(client, job) - easy
     except (OSError, APIError, ConnectionFailed):
         return False  # One file must not end the run. If the server is lost, the next request shows that.
-    # The quote is for the default tier and options, so the retry may have to pay for the pages that it reuses.
-    needs_provider = quote.get("paid_pages") or quote.get("reused_pages")
-    return bool(quote.get("local_pages")) and not needs_provider
+    return not now_hard
 
 
-def _quote_local_pages(client: Client, job: Job, item: Input) -> Any:
-    """Quote the pages that routing kept for a job, with today's routing."""
+def _kept_pages(client: Client, job: Job) -> PageSet:
+    """Return the pages that routing kept local for a job."""
     pages = client.request("GET", f"/v1/documents/{job.job_id}/result", params={"format": "json"}).json()["pages"]
-    kept = PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.LOCAL)
-    # A file without fixed pages was kept whole, and a page selection would send it to the provider.
-    options = {} if job.pages_guessed else {"page_ranges": {"target_pages": str(kept)}}
+    return PageSet.of(page["page_number"] for page in pages if page["provenance"] == Provenance.LOCAL)
+
+
+def _quote_local_pages(client: Client, item: Input, page_ranges: Mapping[str, Any]) -> PageSet:
+    """Return the selected pages that today's routing finds easy."""
+    options = {"page_ranges": page_ranges} if page_ranges else {}
     fields = {"routing": "auto", "options": options}
     with open(item.location, "rb") as file:
         files = {"file": (item.filename, file)}
         response = client.request("POST", "/v1/quote", files=files, data=form_fields(fields), timeout=UPLOAD_TIMEOUT_S)
-    return response.json()
+    [quote] = response.json()["files"]
+    return PageSet.parse(quote.get("easy_page_ranges"))
 
 
 def _quote_without_routing(client: Client, tasks: Sequence[Task], fields: Mapping[str, Any]) -> dict[Task, FileQuote]:

@@ -8,7 +8,6 @@ from typing import Any, Final, NamedTuple, Self
 
 from domain.job.callers import Caller
 from domain.job.local_only import has_local_only_tag
-from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
 from domain.job.transitions import JOINED
@@ -71,7 +70,9 @@ class Job:
     pages_guessed: bool = False
     parsed_pages: int | None = None
     local_pages: int = 0
-    local_version: int = LOCAL_VERSION
+    local_version: int | None = None
+    is_outdated: bool | None = None
+    """None if the server is too old to say."""
     fallback_pages: str | None = None
     truncated: bool = False
     remaining_pages: str | None = None
@@ -129,11 +130,6 @@ class Job:
     @property
     def is_completed(self) -> bool:
         return self.state == JobState.COMPLETED
-
-    @property
-    def is_outdated(self) -> bool:
-        """Whether it has completed with pages from an earlier local parser."""
-        return self.is_completed and self.local_version < LOCAL_VERSION
 
     @property
     def is_all_local(self) -> bool:

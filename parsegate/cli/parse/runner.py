@@ -98,7 +98,7 @@ class Runner:
             if task.entry.rest_job_id is None:
                 self._report.deferred(task.input.shown, job)
             else:
-                self._report.unchanged(task.input.shown, task.entry, why=describe_wait(job))
+                self._report.unchanged(task.input.shown, task.shown_entry, why=describe_wait(job))
         return self._counted.values()
 
     def _complete(self, step: Step, tasks: Iterable[Task]) -> None:
@@ -231,16 +231,16 @@ class Runner:
         if isinstance(outcome, Job) and (task.is_new or not outcome.has_ended):
             self._counted[outcome.job_id] = outcome
         if isinstance(outcome, Unchanged):
-            self._report.unchanged(task.input.shown, task.entry, why=str(outcome))
+            self._report.unchanged(task.input.shown, task.shown_entry, why=str(outcome))
         elif isinstance(outcome, Copied):
-            self._report.written("copied", task.input.shown, task.entry)
+            self._report.written("copied", task.input.shown, task.shown_entry)
         elif isinstance(outcome, Exception):
             self._fail(task, outcome)
         elif outcome.state == JobState.DEFERRED:
             self._deferred.append(task)
         elif outcome.has_ended:
             self._provider_seen = time.monotonic()  # in hybrid mode, results arrive during an outage too
-            self._report.finished(task.input.shown, task.entry, outcome, is_new=task.is_new)
+            self._report.finished(task.input.shown, task.shown_entry, outcome, is_new=task.is_new)
         else:
             self._running[task] = backoff
 

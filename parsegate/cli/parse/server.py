@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 from domain.config.sources import LOCK_FILE, redact_url
 from domain.errors import BadSetting, StoreUnavailable
 from domain.ids import NO_USER
+from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
 from domain.settings import Mode, Settings
 from domain.telemetry.logs import configure_logs
@@ -55,6 +56,7 @@ class Server:
         is_scratch: its data is deleted when this command ends.
         verifies_pages: its local parser is known to verify pages.
         enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
+        local_version: that of its local parser. For a server that does not say, the first, so that nothing is renewed.
         mode: for the jobs that have none of their own.
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         own: set if this command runs it.
@@ -68,6 +70,7 @@ class Server:
     is_scratch: bool = False
     verifies_pages: bool = False
     enforces_local_only: bool = False
+    local_version: int = FIRST_LOCAL_VERSION
     mode: Mode = Mode.REAL
     has_key: bool = True
     own: OwnServer | None = None
@@ -168,6 +171,7 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             is_trial=is_trial,
             verifies_pages=own is not None and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),
+            local_version=status.get("local_version", FIRST_LOCAL_VERSION),
             mode=Mode(status["mode"]),
             has_key=status["provider"] is not None,
             own=own,

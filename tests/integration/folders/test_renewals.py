@@ -6,15 +6,19 @@ from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
+import httpx
 import pytest
 
-from domain.job.local_version import LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from models.tables import Job
+from parsegate.cli.parse.own_server import OwnServer
+from parsegate.cli.parse.server import Server
+from parsegate_client import Client, ConnectionFailed
 from parsegate_local.pool import ParserPool
 from tests.integration.folders.history import History
 from tests.integration.folders.test_earlier_jobs import PAGE_CREDITS
 from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.routed_files import word_pages
 
 PARSE = ("parse", "in", "-o", "out")
 ROUTED = (*PARSE, "--routing", "auto")
@@ -22,6 +26,8 @@ LOCAL = (*PARSE, "--mode", "local")
 RETRYING = (*ROUTED, "--retry-failed")
 NOTHING_NEW = "nothing new to submit"
 RESULT = Path("out/a.md")
+OUTDATED_FOR_PDF = 4
+OUTDATED = "An earlier version of the local parser"
 EDIT = "Corrected by hand."
 
 
@@ -48,8 +54,23 @@ def parse_with_earlier_release(site, kinds, arguments=ROUTED):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ParserPool, "classify", keep_first_two_pages)
         assert site.run(*arguments).status == 0
-    Job.update(local_version=LOCAL_VERSION - 1).execute()
-    in_record("UPDATE entries SET entry = json_set(entry, '$.local_version', ?)", LOCAL_VERSION - 1)
+    store_as_version(OUTDATED_FOR_PDF)
+
+
+def store_as_version(version):
+    Job.update(local_version=version).execute()
+    in_record("UPDATE entries SET entry = json_set(entry, '$.local_version', ?)", version)
+
+
+def hide_new_fields(patch):
+    """Make the server's responses look like those of 0.8.0."""
+    read = httpx.Response.json
+
+    def as_before(fields):
+        hidden = "local_version" if "enforces_local_only" in fields else "is_outdated"
+        return {name: value for name, value in fields.items() if name != hidden}
+
+    patch.setattr(httpx.Response, "json", lambda response: read(response, object_hook=as_before))
 
 
 @pytest.mark.parametrize("has_copy", [False, True])
@@ -129,3 +150,121 @@ def test_an_edit_is_still_a_conflict_if_there_is_another_reason_to_parse(site, f
     RESULT.write_text(EDIT)
 
     assert (site.run(*second).status, RESULT.read_text(), len(site.jobs())) == (1, EDIT, 1)
+
+
+@pytest.mark.parametrize("arguments", [ROUTED, RETRYING, LOCAL])
+def test_only_the_kinds_of_file_that_are_read_differently_are_renewed(site, monkeypatch, arguments):
+    Path("in/a.pdf").write_bytes(mixed_pdf("pp", uuid4().hex))
+    Path("in/b.docx").write_bytes(word_pages("The rent"))
+    Path("in/c.html").write_text("<html><p>The rent is due.</p></html>")
+    site.run(*arguments)
+    store_as_version(7)
+    RESULT.write_text(EDIT)
+
+    outcome = site.run(*arguments)
+
+    assert "1 parsed, 2 unchanged." in outcome.output
+    assert "warning" not in outcome.output
+    assert sorted(job["filename"] for job in site.jobs()) == ["a.pdf", "b.docx", "c.html", "c.html"]
+    assert RESULT.read_text() == EDIT
+    monkeypatch.delattr(Server, "jobs_of")  # The next run does not ask.
+    assert "3 unchanged." in site.run(*arguments).output
+
+
+def test_a_current_result_stays_if_the_run_moves_to_a_scratch_server(site, monkeypatch):
+    parse_with_earlier_release(site, "pp", LOCAL)
+    store_as_version(7)
+    monkeypatch.setattr(OwnServer, "must_stay_idle", lambda _: True)
+
+    assert "1 unchanged." in site.run(*LOCAL).output
+
+
+@pytest.mark.parametrize("output", ["out", "another"])
+@pytest.mark.parametrize("arguments", [RETRYING, LOCAL])
+def test_nothing_is_renewed_until_the_server_says_what_is_outdated(site, monkeypatch, arguments, output):
+    parse_with_earlier_release(site, "pp", arguments)
+    with monkeypatch.context() as patch:
+        hide_new_fields(patch)
+        outcome = site.run(*arguments, "-o", output)
+
+    assert (outcome.status, len(site.jobs())) == (0, 1)
+    assert "warning" not in outcome.output
+    assert "1 parsed." in site.run(*arguments, "-o", output).output
+
+
+@pytest.mark.parametrize("selection", [(), ("--pages", "2-4"), ("--max-pages", "3")])
+@pytest.mark.parametrize("arguments", [ROUTED, RETRYING])
+def test_a_renewal_does_not_pay_for_a_running_logo_again(site, arguments, selection):
+    Path("in/a.pdf").write_bytes(mixed_pdf("pppp", uuid4().hex, has_logo=True))
+    assert site.run(*arguments, *selection).cost == PAGE_CREDITS
+    store_as_version(OUTDATED_FOR_PDF)
+    before = site.billed(), RESULT.read_text()
+
+    outcome = site.run(*arguments, *selection)
+
+    assert (site.billed(), RESULT.read_text()) == before
+    assert "to renew, at no cost" in outcome.output
+    assert "1 parsed." in outcome.output
+
+
+def test_a_paid_page_that_is_now_easy_stays_and_does_not_offset_one_that_is_now_hard(site):
+    parse_with_earlier_release(site, "pTp")
+    before = site.billed()
+
+    assert (site.run(*ROUTED).status, site.billed()) == (0, before)
+    assert site.run(*RETRYING).cost == site.billed() - before == PAGE_CREDITS
+    assert site.jobs()[0]["local_pages"] == 1
+
+
+def test_a_renewal_whose_quote_fails_is_not_taken_for_free(site, monkeypatch):
+    parse_with_earlier_release(site, "pTT")
+    before = site.billed()
+    request = Client.request
+
+    def fail_to_quote(client, method, path, **named):
+        if path == "/v1/quote" and "files" in named:
+            raise ConnectionFailed("The connection was reset.")
+        return request(client, method, path, **named)
+
+    monkeypatch.setattr(Client, "request", fail_to_quote)
+    outcome = site.run(*ROUTED)
+
+    assert (outcome.status, site.billed()) == (0, before)
+    assert "at no cost" not in outcome.output
+
+
+def test_a_run_that_writes_an_outdated_result_says_so(site):
+    parse_with_earlier_release(site, "pTT")
+    RESULT.unlink()
+
+    outcome = site.run(*ROUTED)
+
+    assert "1 fetched." in outcome.output
+    assert outcome.output.count(OUTDATED) == 1
+    assert site.run(*ROUTED).output.count(OUTDATED) == 1
+    assert OUTDATED not in site.run(*RETRYING).output
+
+
+def test_a_run_that_copies_an_outdated_result_says_so(site):
+    parse_with_earlier_release(site, "pTT", LOCAL)
+    shutil.copy("in/a.pdf", "b.pdf")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ParserPool, "classify", keep_first_two_pages)
+        site.run("parse", "b.pdf", "-o", "out", "--routing", "auto")
+    store_as_version(OUTDATED_FOR_PDF)
+
+    outcome = site.run(*ROUTED)
+
+    assert "1 copied." in outcome.output
+    assert OUTDATED in outcome.output
+
+
+def test_a_new_folder_pays_for_a_renewal_within_its_price_and_the_next_one_pays_nothing(site):
+    parse_with_earlier_release(site, "pTT")
+    before = site.billed()
+
+    first = site.run(*ROUTED, "-o", "another")
+    second = site.run(*ROUTED, "-o", "third")
+
+    assert first.price >= first.cost == site.billed() - before == PAGE_CREDITS
+    assert (second.status, second.cost) == (0, 0)

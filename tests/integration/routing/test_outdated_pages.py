@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from domain.job.callers import new_command_id
 from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
@@ -14,10 +15,14 @@ from models.tables import Job
 from parsegate_local.pool import ParserPool
 from tests.integration.routing.test_routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
+from tests.support.samples.local_parsing import saved
+from tests.support.samples.mixed_pdfs import mixed_pdf
+from tests.support.samples.routed_files import presentation, word_pages, workbook
 
 RELEASED_VERSIONS = (1, 2, 3)
 WRONG = "speciWc"
 CACHED = ("cached", "table")
+WEB_PAGE = b"<html><p>The rent is due.</p></html>"
 
 
 @pytest.fixture
@@ -122,3 +127,48 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
     job = run(site, retry(site, old))
     assert (job["state"], job["credits"], is_wrong(site, job["job_id"])) == ("completed", 0, False)
     assert UNVERIFIED_WARNING in job["warnings"]
+
+
+@pytest.mark.parametrize(
+    ("name", "make", "last_changed"),
+    [
+        ("a.pdf", lambda: mixed_pdf("pp"), 5),
+        ("a.docx", lambda: word_pages("The rent"), 7),
+        ("a.pptx", lambda: saved(presentation()), 7),
+        ("a.xlsx", lambda: saved(workbook([1, 2])), LOCAL_VERSION),
+        ("a.html", lambda: WEB_PAGE, LOCAL_VERSION),
+        ("web.xls", lambda: WEB_PAGE, LOCAL_VERSION),
+        ("web.doc", lambda: WEB_PAGE, LOCAL_VERSION),
+        ("web.pdf", lambda: WEB_PAGE, LOCAL_VERSION),
+    ],
+)
+def test_a_result_is_outdated_only_by_a_change_to_its_kind_of_file(site, name, make, last_changed):
+    site.world.mode = Mode.MOCK
+    job_id = run(site, submit(site, make(), name))["job_id"]
+
+    Job.update(local_version=last_changed).execute()
+    assert site.http.post(f"/v1/documents/{job_id}/retry").status_code == 409
+    assert run(site, job_id)["is_outdated"] is False
+
+    Job.update(local_version=last_changed - 1).execute()
+    assert run(site, job_id)["is_outdated"] is True
+    assert run(site, retry(site, job_id))["is_outdated"] is False
+
+
+def test_an_earlier_parse_command_still_gets_the_renewal_of_a_current_result(site, asked):
+    old = run(site, routed(site, "pT"))["job_id"]
+    Job.update(local_version=7).execute()
+
+    response = site.http.post(f"/v1/documents/{old}/retry", headers={"Correlation-ID": new_command_id()})
+    job = run(site, response.raise_for_status().json()["job_id"])
+
+    assert (job["local_version"], job["credits"], asked) == (LOCAL_VERSION, 0, ["2"])
+
+
+def test_a_current_job_that_an_earlier_release_renewed_leads_to_that_result(site, earlier_release):
+    with earlier_release(1):
+        old = run(site, routed(site, "pT"))["job_id"]
+    run(site, retry(site, old))
+    Job.update(local_version=7).execute()
+
+    assert not is_wrong(site, old)

@@ -25,6 +25,7 @@ def test_a_quote_shows_the_paid_pages_and_the_saving(site):
     assert totals == [7, 2, 5, 20, 50, True]
     assert [(file["paid_pages"], file["credits"]) for file in quote["files"]] == [(2, 20), (0, 0)]
     assert any("50 credits" in note for note in quote_notes(quote))
+    assert [file.pop("easy_page_ranges") for file in quote["files"]] == ["1,3-4", "1-2"]
     counts = [{name: file[name] for name in ("filename", "pages", "kind", "local_pages")} for file in quote["files"]]
     request = {"documents": counts, "tier": "agentic", "routing": "auto"}
     assert site.http.post("/v1/quote", json=request).json() == quote

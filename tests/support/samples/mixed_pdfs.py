@@ -2,7 +2,7 @@
 
 from functools import cache
 
-from PIL import Image
+from PIL import Image, ImageDraw, ImageFont
 
 from tests.support.samples.documents import new_pdf
 
@@ -19,13 +19,24 @@ def marker(number, name="report"):
     return f"This is page {number} of the {name}."
 
 
+def _logo():
+    picture = Image.new("L", (600, 150), 255)
+    pen = ImageDraw.Draw(picture)
+    pen.ellipse((40, 10, 170, 140), fill=0)
+    pen.text((300, 75), "North", fill=50, font=ImageFont.load_default(60), anchor="mm")
+    return picture
+
+
 @cache
-def mixed_pdf(layout, name="report"):
+def mixed_pdf(layout, name="report", *, has_logo=False):
     """A page for each letter of `layout`: ``p`` is prose, ``T`` has an open table, and ``S`` is a bare picture."""
     pdf = new_pdf()
     pdf.set_font("Helvetica", size=11)
     for number, kind in enumerate(layout, start=1):
         pdf.add_page()
+        if has_logo:
+            pdf.image(_logo(), x=10, y=5, w=40)
+            pdf.set_y(50)
         if kind == "S":
             pdf.image(Image.linear_gradient("L"), w=190)
             continue

@@ -556,6 +556,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "routing_note": None,
         "local_pages": 0,
         "local_version": None,
+        "is_outdated": False,
         "is_fallback": False,
         "simulated": False,
         "saved_credits": 0,

@@ -8,25 +8,17 @@ from domain.job.documents import UNVERIFIED_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
 from domain.job.states import JobState, Provenance
 from domain.settings import Mode
-from parsegate.cli.parse.decision import (
-    Action,
-    Decision,
-    Facts,
-    Reason,
-    Run,
-    decide,
-    decide_for_earlier_job,
-    is_up_to_date,
-    needs_another_key,
-)
+from parsegate.cli.parse.actions import Action, Decision, Reason
+from parsegate.cli.parse.decision import decide, decide_for_earlier_job, is_up_to_date, needs_another_key
+from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
-LIVE = Run(Origin.PROVIDER)
-LOCAL = Run(Origin.LOCAL_PARSER, verifies_pages=True)
-RETRY_ALL = Run(Origin.PROVIDER, retry_all=True)
-LOCAL_ONLY = Run(Origin.LOCAL_PARSER, retry_all=True, is_local_only=True)
-SPLIT = Run(Origin.PROVIDER, split=True)
+LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION)
+LOCAL = replace(LIVE, origin=Origin.LOCAL_PARSER, verifies_pages=True)
+RETRY_ALL = replace(LIVE, retry_all=True)
+LOCAL_ONLY = replace(RETRY_ALL, origin=Origin.LOCAL_PARSER, is_local_only=True)
+SPLIT = replace(LIVE, split=True)
 
 PAID = Job("first", "document", JobState.COMPLETED, provenance=Provenance.REAL, parsed_pages=4)
 RUNNING = Job("first", "document", JobState.PARSING)
@@ -37,12 +29,14 @@ TRUNCATED = replace(PAID, truncated=True, remaining_pages="5-8", warnings=("Trun
 WITH_FAILED_PAGE = replace(PAID, has_failed_pages=True, warnings=("Page 2 failed.",))
 FALLBACK = replace(PAID, provenance=Provenance.MOCK)
 UNVERIFIED = replace(FALLBACK, warnings=(UNVERIFIED_WARNING,))
-OLD_FALLBACK = replace(FALLBACK, local_version=FIRST_LOCAL_VERSION)
-OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, local_version=FIRST_LOCAL_VERSION)
+OLD_FALLBACK = replace(FALLBACK, is_outdated=True)
+OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, is_outdated=True)
+OLD_TRUNCATED = replace(TRUNCATED, local_pages=2, is_outdated=True)
 ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, is_routed=True)
 PROTECTED = replace(CANCELLED, is_local_only=True)
 RUNNING_RETRY = replace(RUNNING, job_id="second")
 FINISHED_RETRY = replace(PAID, job_id="second")
+OLD_RETRY = replace(OLD_ROUTED, job_id="second")
 REDO = replace(FINISHED_RETRY, mode=Mode.REAL)
 NEW = Entry("a", "/in/a.pdf", "a.pdf")
 
@@ -54,7 +48,7 @@ def recorded(job, **changes):
         job_id=job.job_id,
         state=job.state,
         warnings=list(job.warnings),
-        local_version=job.local_version,
+        local_version=FIRST_LOCAL_VERSION if job.is_outdated else LOCAL_VERSION,
         origin=Origin.LOCAL_PARSER if job.provenance == Provenance.MOCK else Origin.PROVIDER,
     )
     return replace(entry, **changes)
@@ -285,6 +279,48 @@ CASES = {
         written(FINISHED_RETRY, OLD_ROUTED),
         collect(FINISHED_RETRY),
     ),
+    "outdated, and so is its renewal": (
+        recorded(OLD_ROUTED),
+        LIVE,
+        written(OLD_RETRY, OLD_ROUTED, is_renewal_free=True),
+        retry(Reason.OUTDATED, OLD_RETRY, OLD_RETRY),
+    ),
+    "outdated, and its renewal is not free to renew": (
+        recorded(OLD_ROUTED),
+        LIVE,
+        written(OLD_RETRY, OLD_ROUTED),
+        collect(OLD_RETRY),
+    ),
+    "outdated and truncated": (
+        recorded(OLD_TRUNCATED),
+        LIVE,
+        written(OLD_TRUNCATED),
+        retry(Reason.MISSING_PAGES, OLD_TRUNCATED, OLD_TRUNCATED),
+    ),
+    "outdated, truncated and edited, rest paid": (
+        recorded(OLD_TRUNCATED),
+        LIVE,
+        written(FINISHED_RETRY, OLD_TRUNCATED, is_edited=True),
+        collect(FINISHED_RETRY),
+    ),
+    "local-only, free renewal lacks the tag": (
+        recorded(OLD_ROUTED),
+        LOCAL_ONLY,
+        written(OLD_ROUTED, is_renewal_free=True),
+        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
+    ),
+    "earlier fallback that the server has lost": (
+        recorded(OLD_FALLBACK),
+        LOCAL,
+        written(),
+        submit(Reason.BETTER_LOCAL_RESULT),
+    ),
+    "earlier fallback that is current": (
+        recorded(OLD_FALLBACK),
+        LOCAL,
+        written(FALLBACK, is_edited=True),
+        keep(FALLBACK),
+    ),
     "record without a version, not written": (
         recorded(PAID, local_version=FIRST_LOCAL_VERSION),
         LIVE,
@@ -305,7 +341,7 @@ def test_the_table_has_every_reason():
 
 
 def test_only_inputs_that_would_be_kept_skip_the_decision():
-    skipped = [name for name, (entry, run, *_) in CASES.items() if is_up_to_date(entry, run.origin)]
+    skipped = [name for name, (entry, run, *_) in CASES.items() if is_up_to_date(entry, run.origin, run.local_version)]
     assert "written result" in skipped
     for name in skipped:
         entry, run, facts, _ = CASES[name]
@@ -327,6 +363,18 @@ def test_the_decision_for_a_job_that_its_key_brought_back(job, expected):
     assert decide_for_earlier_job(job, NEW, LIVE, unwritten(job)) == expected
 
 
+@pytest.mark.parametrize(
+    ("renewal", "expected"),
+    [
+        (FINISHED_RETRY, collect(FINISHED_RETRY)),
+        (RUNNING_RETRY, collect(RUNNING_RETRY)),
+        (OLD_RETRY, retry(Reason.OUTDATED, OLD_RETRY)),
+    ],
+)
+def test_an_outdated_job_that_its_key_brought_back_is_judged_by_its_renewal(renewal, expected):
+    assert decide_for_earlier_job(OLD_ROUTED, NEW, LIVE, unwritten(renewal, OLD_ROUTED)) == expected
+
+
 def test_a_routed_job_that_its_key_brought_back_serves_only_a_routed_run():
     routed = replace(LIVE, is_routed=True)
     assert not needs_another_key(ROUTED, routed)
@@ -339,4 +387,4 @@ def test_a_routed_job_that_its_key_brought_back_serves_only_a_routed_run():
 def test_a_weak_local_result_is_passed_over_only_if_a_new_one_is_free(job):
     assert needs_another_key(job, LOCAL)
     assert not needs_another_key(job, LIVE)
-    assert not needs_another_key(replace(job, warnings=(), local_version=LOCAL_VERSION), LOCAL)
+    assert not needs_another_key(replace(job, warnings=(), is_outdated=False), LOCAL)

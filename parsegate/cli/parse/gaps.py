@@ -1,0 +1,29 @@
+"""Decides for a result that may lack pages. Nothing here does I/O."""
+
+from __future__ import annotations
+
+from parsegate.cli.parse.actions import Action, Decision, Reason
+from parsegate.cli.parse.facts import Facts, Run
+from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.parse.records import Job
+
+
+def fill_gaps(entry: Entry, run: Run, facts: Facts) -> Decision:
+    """Take the document's best result, and find or create the retry that pays for only the pages that it lacks."""
+    latest = facts.jobs[0]
+    result = facts.result
+    assert result is not None
+    if not latest.has_ended:
+        return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
+    if wants_missing_pages(result, run):
+        return Decision(Action.RETRY, Reason.MISSING_PAGES, latest, result)
+    if result.job_id == entry.job_id and facts.is_written:
+        return Decision(Action.KEEP, Reason.HAS_RESULT, result=result)
+    return Decision(Action.COLLECT, Reason.HAS_JOB, result)
+
+
+def wants_missing_pages(job: Job, run: Run) -> bool:
+    """Whether this run pays for the pages that the job's result lacks."""
+    is_truncated = job.truncated and bool(job.remaining_pages)
+    is_wanted = is_truncated or (run.retry_all and job.has_failed_pages)
+    return is_wanted and run.origin != Origin.LOCAL_PARSER
