@@ -23,6 +23,7 @@ from domain.result.items import encode_items
 from domain.settings import Mode
 from models.jobs import records
 from models.jobs.snapshot import Snapshot
+from models.storage.document_file import open_document
 from models.storage.merging import NO_PAGES
 from models.storage.result_archive import write_archive
 from models.storage.store import staged_path
@@ -103,7 +104,7 @@ def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocumen
     ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     with (
         context.parser_permit(job),
-        context.store.open(job.document.raw_path) as content,
+        open_document(context.store, job) as content,
         parse_lease(context, job) as on_wait,
     ):
         return context.parsers.parse(

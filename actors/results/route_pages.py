@@ -28,6 +28,7 @@ from domain.money.amounts import ZERO
 from domain.money.page_limits import PagePlan
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
+from models.storage.document_file import open_document
 from models.tables import Job
 
 
@@ -78,7 +79,7 @@ def classify_pages(context: Context, job: Job, numbers: PageSet | None) -> Class
     document = job.document
     with (
         context.parser_permit(job),
-        context.store.open(document.raw_path) as content,
+        open_document(context.store, job) as content,
         parse_lease(context, job) as on_wait,
     ):
         return context.parsers.classify(

@@ -29,6 +29,7 @@ from models.jobs.duplicates import work_keys_of
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
+from models.storage.document_file import open_document
 from models.tables import Job
 
 MAX_PAGES: Final = 1_000_000
@@ -128,7 +129,7 @@ def _count_pages(context: Context, job: Job) -> PageCount:
     """
     document = job.document
     try:
-        with context.counter_bulkhead.permit(job.tenant), context.store.open(document.raw_path) as content:
+        with context.counter_bulkhead.permit(job.tenant), open_document(context.store, job) as content:
             counted = context.parsers.count(content, document.filename)
     except FileArchived:
         raise

@@ -59,6 +59,7 @@ from models.jobs.attempts import FILE_GONE
 from models.jobs.duplicates import abandoned_attempts, find_duplicates, job_fingerprint
 from models.jobs.snapshot import Snapshot, locked
 from models.storage import erasures
+from models.storage.document_file import open_document
 from models.tables import Attempt, Job
 
 UPLOAD_LEASE_S: Final = 960.0
@@ -182,7 +183,7 @@ def _upload(context: Context, provider: Provider, snapshot: Snapshot, attempt_id
     )
     if not started:
         return started.snapshot
-    with context.store.open(document.raw_path) as content:
+    with open_document(context.store, snapshot.job) as content:
         file = provider.upload(content, filename, attempt_id)
     event = events.Uploaded(
         attempt_id=attempt_id,

@@ -138,6 +138,15 @@ def open_attempts_of_same_work(job: Job) -> Sequence[Attempt]:
     return [attempt for attempt in found if is_same_work(attempt.job, job)]
 
 
+def superseded_hashes(job: Job) -> set[str]:
+    """The hashes of the other files that a job's document had before it was corrected."""
+    document = job.document
+    is_first_job = job.redoes is None
+    if is_first_job:  # An ordinary document needs no query.
+        return set()
+    return {row.raw_sha256 for row in _replaced(document.document_id) if row.raw_sha256} - {document.raw_sha256}
+
+
 def superseded_files(document: Document) -> set[str]:
     """The store paths that a corrected document has used for its file, apart from those that it needs now."""
     replaced = _replaced(document.document_id)

@@ -250,3 +250,25 @@ def test_a_slow_fetch_of_the_replaced_source_does_not_become_the_corrected_file(
     monkeypatch.setattr(submit_step, "read_source", slow_source)
     publish(site, path)
     assert (run(site, jobs[0])["parsed_pages"], stored(site)) == (2, [corrected])
+
+
+@pytest.mark.parametrize("fields", [{}, {"routing": "auto"}, {"tags": "local-only"}])
+@pytest.mark.parametrize("restored_before", ["counting", "parsing"])
+def test_a_replaced_file_that_a_restore_brought_back_is_not_parsed(site, monkeypatch, fields, restored_before):
+    replaced = pdf(3)
+    cancel(site, post(site, replaced, **fields).json()["job_id"])
+    job_id = post(site, pdf(2), **fields).json()["job_id"]
+    path = records.get_job(uuid_of(job_id)).document.raw_path
+    store = site.world.services.store
+    open_file = store.open
+
+    def open_after_restore(wanted):
+        is_counted = records.get_job(uuid_of(job_id)).pages is not None
+        if wanted == path and (restored_before == "counting" or is_counted):
+            store.write_bytes(path, replaced)
+        return open_file(wanted)
+
+    monkeypatch.setattr(store, "open", open_after_restore)
+    assert run(site, job_id)["state"] == "failed"
+    assert site.world.stats()["jobs_created"] == 0
+    assert site.http.get("/v1/budget").json()["budgets"][0]["reserved_credits"] == 0
