@@ -137,7 +137,7 @@ class StoreWatch:
             while needs_mark(self._settings):
                 self.renew_if_due(boot_seconds())
                 if self.guard.mark is not None:
-                    close_connection()  # Further checks need no query.
+                    close_connection()  # Only a refusal needs another query.
                 if stop.wait(self._pause_s()):
                     break
                 self.check()

@@ -28,7 +28,7 @@ STORE_ADVICE: Final = (
     "Unless this database is a copy, mount its store, or set PARSEGATE_RESULTS_URL to it. "
     "If its files are lost for good, run 'parsegate db accept-store'. "
     "A copy of a database, as for staging, needs a store of its own, or its deletions remove the original's files: "
-    "give it an empty store or a copy of the original's, and run 'parsegate db accept-store'. "
+    "give it an empty store or a copy of the original's without files/*.mark, and run 'parsegate db accept-store'. "
     f"{STOP_ADVICE}"
 )
 _UNUSED_ADVICE: Final = (

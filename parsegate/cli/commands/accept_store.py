@@ -46,6 +46,7 @@ def run_accept_store(*, is_confirmed: bool) -> None:
         store = Store(store_url(settings), spool=settings.data_dir, patience_s=WORKER_PATIENCE_S)
         if old is not None and store.exists(old.path):
             click.echo(f"Nothing was changed. {describe_store(store)} is already this installation's store.")
+            click.echo("For a copy of a database, copy the store without files/*.mark, and accept that copy.")
             return
         _print_cost(store, old)
         if not is_confirmed and not confirm("Accept this store?"):
