@@ -61,10 +61,11 @@ DOCUMENTS = {
     "a8322859": SINCE_0_2,
     "5dddd8c1": SINCE_0_2,
     "b8467679": SINCE_0_2,
+    "b08768e8": SINCE_0_2,
 }
-SCRIPTS = dict.fromkeys(("ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679"), "2750e616")
+SCRIPTS = dict.fromkeys(("ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679", "b08768e8"), "2750e616")
 """The releases on which an earlier one's script still runs."""
-AGES = dict.fromkeys(("2750e616", "ec9e14f4", "c9a124ad", "a8322859", "5dddd8c1", "b8467679"), timedelta(days=7))
+AGES = dict.fromkeys(("2750e616", *SCRIPTS), timedelta(days=7))
 """How long ago a release wrote its data. Older releases' results are sure to be reused only if they are recent."""
 PAID_AGAIN = {"selection_of_deleted": 3}
 """The pages that only the deleted document had."""
