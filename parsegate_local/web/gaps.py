@@ -85,6 +85,8 @@ def _is_for_screen_readers(tag: Tag, properties: Mapping[str, str]) -> bool:
     is_clipped = any(properties.get(name, "none") not in _UNCLIPPED for name in ("clip", "clip-path"))
     if not is_clipped and properties.get("width") != "1px":
         return False
+    if not any(character.isalnum() for text in tag.strings for character in text):
+        return False  # A lone sign is no copy. It completes its neighbours, like the point in a price.
     # In a book, the space would become part of the formula.
     return not any(local_name(child) == "math" and child_tags(child) for child in child_tags(tag))
 

@@ -18,14 +18,24 @@ _FORMULA: Final = re.compile(rf"<((?:\w{{1,9}}:)?math)[\s>]|(?={FORMULA_SCRIPT.p
 
 def without_drawings(markup: str) -> str:
     """Empty the drawn forms of formulas. Their elements stay, so that one without a source still gets its warning."""
+    if not _may_have_formulas(markup):
+        return markup
     return _empty_elements(markup, _DRAWING)
 
 
 def without_formulas(markup: str) -> str:
     """Remove the remaining forms from a page that gets no tree, and note a caveat if it has any formula."""
+    if not _may_have_formulas(markup):
+        return markup
     if _FORMULA.search(markup) or _DRAWING.search(markup):
         note_unread_formula()
     return _empty_elements(markup, _FORMULA)
+
+
+def _may_have_formulas(markup: str) -> bool:
+    """A quick test, which spares most pages the patterns."""
+    lowered = markup.lower()
+    return any(word in lowered for word in ("math", "katex", "data-mml"))
 
 
 def _empty_elements(markup: str, start: re.Pattern[str]) -> str:

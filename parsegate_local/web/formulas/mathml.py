@@ -34,6 +34,8 @@ _ANNOTATIONS: Final = frozenset({"annotation", "annotation-xml"})
 _ENCLOSURES: Final = frozenset({"box", "roundedbox", "top", "bottom", "updiagonalstrike", "downdiagonalstrike"})
 _TEXT_WRAPPERS: Final = frozenset({"a", "b", "em", "i", "span", "strong"})
 """Within a token, these do not change what its text says."""
+_INVISIBLE_OPERATORS: Final = frozenset("\u2062\u2063\u2064")
+"""Times, comma and plus."""
 _TEX_ENCODING: Final = re.compile(r"\b(?:la)?tex\b", re.I)
 _ZERO_LENGTH: Final = re.compile(r"[0.]+[a-z%]*")
 _PLAIN_ATTRIBUTE: Final = re.compile(r"(?!xml)[a-z]+")
@@ -100,6 +102,8 @@ def _xml(tag: Tag, depth: int) -> str:
     children = [child for child in child_tags(tag) if local_name(child) not in _ANNOTATIONS]
     if depth > MAX_DEPTH or not _is_known(tag, children):
         raise _UnknownMarkup
+    if name in _TOKENS and _is_gap(tag):
+        return '<mspace width="1em"/>'
     if name in _TOKENS:
         text = tag.get_text()
         content = escape(clean(text.strip(" \t\r\n") if name == "mn" else text))  # anydoc keeps a number's indentation
@@ -111,6 +115,18 @@ def _xml(tag: Tag, depth: int) -> str:
     return f"<{name}{attributes}>{content}</{name}>"
 
 
+def _is_gap(token: Tag) -> bool:
+    """Whether a token only keeps its neighbours apart. anydoc would drop it, and write "2 1/2" as "21/2"."""
+    text = token.get_text()
+    if text.strip() not in _INVISIBLE_OPERATORS:
+        return text.isspace()
+    before = token.find_previous_sibling()
+    after = token.find_next_sibling()
+    if before is None or after is None:
+        return False
+    return before.get_text().strip()[-1:].isdigit() and after.get_text().strip()[:1].isdigit()
+
+
 def _is_known(tag: Tag, children: list[Tag]) -> bool:
     name = local_name(tag)
     if name in _TOKENS:
@@ -118,7 +134,7 @@ def _is_known(tag: Tag, children: list[Tag]) -> bool:
     if has_own_text(tag):
         return False
     if name == "menclose":
-        return _ENCLOSURES.issuperset(str(tag.get("notation", "longdiv")).split())
+        return str(tag.get("notation", "longdiv")).strip() in _ENCLOSURES  # of several, anydoc keeps only one
     if name == "mtable":
         return all(local_name(row) in {"mtr", "mlabeledtr"} for row in children)
     if name in {"mtr", "mlabeledtr"}:
@@ -128,6 +144,7 @@ def _is_known(tag: Tag, children: list[Tag]) -> bool:
 
 def _attributes(tag: Tag) -> str:
     values = {name: str(value) for name, value in tag.attrs.items() if _PLAIN_ATTRIBUTE.fullmatch(name)}
+    values.pop("bevelled", None)  # with a slash, two and a half would read "21/2"
     if _ZERO_LENGTH.fullmatch(values.get("linethickness", "")):
         values["linethickness"] = "0"  # with "0.0pt", a binomial coefficient would become a fraction
     if values.get("linebreak") == "newline":

@@ -81,7 +81,7 @@ class Formulas:
         self._sources[id(formula)] = source
 
     def _shown(self) -> list[tuple[Tag, Source, str]]:
-        """Return each visible formula, with the space that it needs if it would touch the formula before it."""
+        """Return each visible formula, with the space that it needs if it would touch a dollar sign before it."""
         shown = []
         space = ""
         for text in self._page.strings:
@@ -90,7 +90,7 @@ class Formulas:
                 shown.append((tag, self._sources[id(tag)], space))
                 space = " "
             else:
-                space = ""
+                space = " " if text.endswith("$") else ""
         return shown
 
 

@@ -20,7 +20,10 @@ _MATHJAX_OUTPUT: Final = re.compile(r"MathJax(?:_\w+)?|mjx-chtml")
 _WIKI_PICTURES: Final = frozenset({"mwe-math-fallback-image-inline", "mwe-math-fallback-image-display"})
 _DISPLAY_CLASSES: Final = frozenset({"display", "mwe-math-fallback-image-display"})
 _MATH_TAG: Final = re.compile(r"(?:^|:)math$")
-_TEX_SIGN: Final = re.compile(r"[\\^_{]")
+_TEX_SIGN: Final = re.compile(r"[\\^_]")
+_PERCENTAGE: Final = re.compile(r"\d%")
+"""TeX would take the rest of its line for a comment."""
+_TOKEN_TAG: Final = re.compile(r"(?:^|:)(?:m[inos]|mtext|c[in])$")
 
 
 class Source(NamedTuple):
@@ -36,7 +39,8 @@ def is_formula(tag: Tag) -> bool:
     if tag.name == "script":
         return _script_type(tag).startswith("math/")
     if local_name(tag) == "math":
-        return bool(child_tags(tag) or own_tex(tag))
+        is_stray_tag = has_own_text(tag) and tag.find(_TOKEN_TAG) is None  # as in "#include <math>"
+        return bool(own_tex(tag)) or (bool(child_tags(tag)) and not is_stray_tag)
     if tag.name == "mjx-container":
         return True
     return tag.has_attr("class") and (_is_typeset(tag) or bool(_marked_tex(tag)))
@@ -50,9 +54,9 @@ def read_source(formula: Tag) -> Source:
     if tex := _marked_tex(formula):
         return Source(tex, is_block=tex.startswith(r"\[") or _has_class(formula, _DISPLAY_CLASSES))
     math = _find_mathml(formula)
-    if math is None:
-        return Source()
     is_in_display = formula.parent is not None and _has_class(formula.parent, {"katex-display"})
+    if math is None:
+        return Source(_wrapper_tex(formula), is_block=is_in_display)
     is_block = is_in_display or math.get("display") == "block" or math.get("mode") == "display"
     if tex := own_tex(math):
         return Source(tex, is_block=is_block)
@@ -76,10 +80,23 @@ def picture_beside(formula: Tag, tex: str) -> Tag | None:
             picture = _neighbour(siblings)
             if picture is not None and _is_picture_of(picture, tex):
                 return picture
-        if any(map(_is_content, formula.next_siblings)) or any(map(_is_content, formula.previous_siblings)):
+        if not _is_only_child(formula):
             break
         formula = formula.parent
     return None
+
+
+def _wrapper_tex(formula: Tag) -> str:
+    """Return the TeX in the attribute of a drawing's wrapper, where chat pages keep it."""
+    while formula.parent is not None and _is_only_child(formula):
+        formula = formula.parent
+        if formula.has_attr("data-math"):
+            return str(formula["data-math"])
+    return ""
+
+
+def _is_only_child(tag: Tag) -> bool:
+    return not any(map(_is_content, tag.next_siblings)) and not any(map(_is_content, tag.previous_siblings))
 
 
 def _is_picture_of(tag: Tag, tex: str) -> bool:
@@ -118,7 +135,7 @@ def _marked_tex(tag: Tag) -> str:
         return ""
     text = tag.get_text().strip()
     is_in_brackets = text.startswith("\\") and without_delimiters(text) != text
-    is_bare_tex = is_from_pandoc and _TEX_SIGN.search(text) is not None
+    is_bare_tex = is_from_pandoc and _TEX_SIGN.search(text) and not _PERCENTAGE.search(text)
     return text if is_in_brackets or is_bare_tex else ""
 
 

@@ -51,6 +51,8 @@ READABLE = {
     "arXiv": f'<math class="ltx_Math" alttext="{TEX}"><mi>x</mi></math>',
     "KaTeX": katex(annotated(TEX)),
     "MathJax 2": f'<span class="MathJax_Preview">1/2</span>{mathjax_2(HALF)}<script type="math/tex">{TEX}</script>',
+    "KaTeX in a chat": f'<span data-math="{TEX}">{katex()}</span>',
+    "slanted fraction": HALF.replace("<mfrac>", '<mfrac bevelled="true">'),
     "MathJax 2 before it ran": f'<script type="math/tex">% <![CDATA[\n{TEX} %]]></script>',
     "MathJax 2 from MathML": f'{mathjax_2()}<script type="math/mml">{HALF}</script>',
     "MathJax 2 from AsciiMath": f'{mathjax_2(HALF)}<script type="math/asciimath">1/2</script>',
@@ -70,6 +72,7 @@ UNREADABLE = {
     "MathJax 3": "<mjx-container><svg><path/></svg></mjx-container>",
     "Content MathML": "<math><apply><divide/><cn>1</cn><cn>2</cn></apply></math>",
     "long division": f"<math><menclose>{DIGITS}</menclose></math>",
+    "boxed and struck out": f'<math><menclose notation="box updiagonalstrike">{DIGITS}</menclose></math>',
     "stack": f"<math><mstack>{DIGITS}</mstack></math>",
     "extra child": f"<math><msup>{DIGITS}<mn>3</mn></msup></math>",
     "stray text": "<math>1<mn>2</mn></math>",
@@ -88,6 +91,10 @@ def test_a_formula_appears_once_as_latex(kind):
 @pytest.mark.parametrize("kind", UNREADABLE)
 def test_a_formula_that_cannot_be_read_is_left_out_with_a_warning(kind):
     assert read(f"<p>3{UNREADABLE[kind]}4 or {HALF}</p>") == (f"3 4 or ${TEX}$", [Caveat.UNREAD_EQUATION])
+
+
+def test_the_attribute_of_a_whole_passage_is_not_taken_for_a_formula():
+    assert read(f'<p data-math="on">Take {katex()}</p>') == ("Take", [Caveat.UNREAD_EQUATION])
 
 
 def test_a_failure_of_the_converter_costs_only_its_formulas(monkeypatch):
@@ -129,6 +136,10 @@ def test_a_formula_is_written_as_in_a_book(name, markup):
         (f"<pre>a = {HALF}</pre>", f"```\na = ${TEX}$\n```"),
         (f"<del>{BLOCK}</del>", f"~~${TEX}$~~"),
         (f"2<sup>{HALF}</sup>", f"2<sup>${TEX}$</sup>"),
+        ("<math><mn>2</mn><mtext>&nbsp;</mtext><mn>1</mn><mo>&thinsp;</mo><mn>3</mn></math>", r"$2\ 1\ 3$"),
+        ("<math><mn>2</mn><mo>&it;</mo><mn>3</mn><mo>&it;</mo><mi>x</mi><mo>&it;</mo><mn>4</mn></math>", r"$2\ 3x4$"),
+        (f'<div data-math="y"><span class="katex-display">{katex()}</span></div>', "$$\ny\n$$"),
+        (f"${HALF}", f"$ ${TEX}$"),
         (HALF * 2, f"${TEX}$ ${TEX}$"),
         (f"Take<mjx-container> {HALF} </mjx-container>cup", f"Take ${TEX}$ cup"),
         (f'<span class="katex-display">{katex(HALF)}</span>', f"$$\n{TEX}\n$$"),
@@ -189,6 +200,9 @@ def test_ordinary_text_with_the_class_of_a_formula_stays_and_is_free(name, conte
     ("markup", "expected"),
     [
         ("<p>The <math>element is <b>old</b>.</p>", "The element is **old**."),
+        ("<p>include <math>and <vector>first", "include and first"),
+        ('<span class="math inline">{1, 2}</span>', "{1, 2}"),
+        ('<span class="math inline">2^3 at 50% off\ntoday</span>', "2^3 at 50% off\ntoday"),
         ("Open<math><mrow/></math><script type=math/tex></script>", "Open"),
         (f"<style>math {{ display: none }}</style>{HALF}<span>1/2</span>", "1/2"),
         ('<span class="math inline">10<sup>3</sup></span>', "10<sup>3</sup>"),

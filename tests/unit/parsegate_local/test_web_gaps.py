@@ -35,3 +35,8 @@ def test_a_copy_for_screen_readers_is_set_apart(style):
 )
 def test_other_positioned_text_gets_no_space(style):
     assert text_of(f"1<span style='{style}'>2</span>3") == "123"
+
+
+def test_a_sign_for_screen_readers_stays_part_of_its_number():
+    sheet = "<style>span { position: absolute; width: 1px }</style>"
+    assert text_of(f"{sheet}<span>-</span>12<span>.</span>99") == "-12.99"
