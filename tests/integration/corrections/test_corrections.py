@@ -12,6 +12,7 @@ from domain.job.states import JobState
 from domain.job.submission import Submission, raw_path
 from models.admin.tokens import TokenScope
 from models.jobs import records
+from models.storage.document_file import open_document
 from models.storage.usage import used_bytes
 from models.tables import Job
 from parsegate_client import Client, JobFailed
@@ -272,3 +273,12 @@ def test_a_replaced_file_that_a_restore_brought_back_is_not_parsed(site, monkeyp
     assert run(site, job_id)["state"] == "failed"
     assert site.world.stats()["jobs_created"] == 0
     assert site.http.get("/v1/budget").json()["budgets"][0]["reserved_credits"] == 0
+
+
+def test_a_corrected_file_is_read_from_its_start_after_its_hash_was_checked(site):
+    failed_job(site)
+    content = pdf(1)
+    corrected = run(site, post(site, content).json()["job_id"])
+    job = records.get_job(uuid_of(corrected["job_id"]))
+    with open_document(site.world.services.store, job) as file:
+        assert file.read() == content

@@ -140,3 +140,18 @@ def test_a_submit_message_with_a_price_field_outside_its_kwargs_is_refused(envel
     assert validate_message(submit_message(tier="agentic", options={"retries": 3}), "submit")
     with pytest.raises(MessageRefused):
         validate_message(submit_message(**envelope), "submit")
+
+
+def test_the_pages_that_a_retry_on_the_same_tier_takes_over_name_no_tier_and_are_reused(site, asked):
+    content = pdf(7)
+    daily_budget(site, 4)
+    job_id = submit(site, content, split="true")
+    run(site, job_id)
+    site.world.cancel(get_job(uuid_of(job_id)))
+    daily_budget(site, None)
+
+    retried = run(site, post_retry(site, job_id).json()["job_id"])
+    duplicate = run(site, submit(site, content))
+
+    assert [page["reason"] for page in result(site, retried["job_id"])["pages"]] == [None] * 7
+    assert (duplicate["reused_from"], asked) == (retried["job_id"], ["1-4", "5-7"])

@@ -105,3 +105,55 @@ def test_local_pages_do_not_pass_for_the_providers_under_the_same_document_id(hi
     site.run(*arguments, routing=Routing.AUTO)
     assert site.run(*arguments).status == 1
     assert site.run(*arguments, routing=Routing.AUTO).status == 0
+
+
+def test_a_deleted_output_is_written_again_for_free(history, site):
+    history.write("in/a.pdf")
+    site.run("parse", "in", "-o", "out")
+    result = Path("out/a.md")
+    before = site.billed(), result.read_text()
+    result.unlink()
+
+    assert site.run("parse", "in", "-o", "out").status == 0
+    assert (site.billed(), result.read_text()) == before
+
+
+def test_no_hidden_copy_of_a_replaced_result_remains(history, site):
+    for _ in range(2):
+        history.write("in/a.pdf")
+        assert site.run("parse", "in", "-o", "out").status == 0
+    assert list(Path("out").rglob("*.md")) == [Path("out/a.md")]
+
+
+def test_a_run_with_the_tag_confirms_the_protection_but_a_dry_run_does_not(history, site):
+    history.write("in/a.pdf")
+    arguments = ("parse", "in", "-o", "out", "--tag", "local-only")
+    assert "Protected from upload" not in site.run(*arguments, "--dry-run").output
+    assert "Protected from upload" in site.run(*arguments).output
+
+
+def test_a_repeated_comparison_does_not_pay_for_a_permanent_failure_again(history, site):
+    history.write("in/a.pdf")
+    at_start = site.billed()
+    site.world.faults(job_fails_free_text=1, failure_billed=1)
+    try:
+        site.run(*COMMANDS["compare"])
+    finally:
+        site.world.faults(job_fails_free_text=0, failure_billed=0)
+    after_failure = site.billed()
+
+    site.run(*COMMANDS["compare"])
+
+    assert at_start < after_failure == site.billed()
+
+
+def test_an_input_that_is_copied_without_its_output_folder_leaves_the_original_its_result(history, site):
+    history.write("in/a.pdf")
+    site.run("parse", "in", "-o", "out")
+    original = Path("out/a.md").read_text()
+    shutil.copytree("in", "second/in")
+    site.run("parse", "second/in", "-o", "out")
+    history.write("second/in/a.pdf")
+
+    assert site.run("parse", "second/in", "-o", "out").status == 0
+    assert Path("out/a.md").read_text() == original

@@ -544,3 +544,16 @@ def test_local_only_in_a_list_with_semicolons_protects_an_earlier_job(history, s
 
     assert "1 parsed" in outcome.output
     assert site.billed() == before
+
+
+@both_servers
+def test_a_run_warns_of_its_waiting_jobs_only_if_their_server_stops(history, site):
+    output = history.parse(PLAIN, budget=0).output
+    assert ("stops now, with 2 jobs waiting" in output) is site.is_own_server
+
+
+@pytest.mark.parametrize(("options", "may_fit"), [("none", True), ("images", False)])
+def test_a_quote_says_that_routing_may_fit_the_budget_only_if_the_options_allow_routing(history, options, may_fit):
+    output = history.parse(Request(routing="auto", options=options), budget=0).output
+    assert ("they may fit" in output) is may_fit
+    assert ("budget may not cover 2" in output) is not may_fit

@@ -112,3 +112,12 @@ def test_a_copy_of_an_edited_local_only_file_stays_local_when_it_is_parsed_alone
     history.copy("in/contract.pdf", "in2/copy.pdf")
     history.parse(Request(path="in2"))
     assert stamp("out/copy.md") is None
+
+
+def test_a_paid_result_does_not_serve_a_local_run_after_its_input_was_edited(history):
+    history.write("in/a.pdf")
+    history.parse(PLAIN)
+    history.write("in/a.pdf")
+    history.set_key(False)
+    assert history.parse(PLAIN).status == 0
+    assert {output.document for output in read_outputs("out").values()} == set(history.inputs().values())

@@ -1,16 +1,20 @@
 """A document with the tag `local-only` never reaches the provider."""
 
 import json
+from contextlib import suppress
 
 import pytest
 from click.testing import CliRunner
 
+from actors.steps.send import start_parse
+from domain.errors import Transient
 from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.jobs.redo import create_redo
+from models.jobs.snapshot import get_snapshot
 from models.money import ledger_check
 from models.tables import Job
 from parsegate.cli import cli
@@ -231,3 +235,18 @@ def test_redo_names_its_documents_and_tells_fallbacks_from_deliberate_ones(site)
     CliRunner().invoke(cli, [*command, "--only-fallbacks", "--yes"], env=environment)
     redone = Job.select().where(Job.state == JobState.RECEIVED)
     assert [job.document.filename for job in redone] == ["fallback.pdf"]
+
+
+def test_a_refused_create_call_is_not_repeated_by_a_worker_that_read_the_job_before_its_tag(site, sent, monkeypatch):
+    job_id = post(site).json()["job_id"]
+    site.world.handle_until("start_parse")
+    site.world.faults(too_many_requests=1)
+    with suppress(Transient):
+        start_parse(site.world.services, get_snapshot(uuid_of(job_id)))
+    site.world.faults(too_many_requests=0)
+    assert sent == [FILES, PARSE]
+    monkeypatch.setattr("actors.steps.send.take_permit", lambda *_: post(site, tags=TAG))
+
+    start_parse(site.world.services, get_snapshot(uuid_of(job_id)))
+
+    assert (outcome(site, job_id), sent) == (LOCAL, [FILES, PARSE])

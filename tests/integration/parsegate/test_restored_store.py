@@ -10,7 +10,7 @@ from domain.job.submission import partial_folder
 from models.db.database import close_connection
 from models.recovery.checkpoint import read_restored
 from models.storage import erasures
-from models.storage.mark import make_first_mark
+from models.storage.mark import make_first_mark, read_mark
 from models.trial.marker import DataSet, Marker, write_marker
 from parsegate.cli import cli
 from tests.integration.importing.installations import files_in, submit_letter
@@ -100,3 +100,24 @@ def test_no_file_is_removed_without_the_option_and_a_confirmation(world, restore
 def test_the_command_does_not_report_success_in_another_store(world, restored):
     delete_and_restore(world, *complete(world, "requested", "expired"))
     assert restored("--store-only", "--yes", PARSEGATE_DATA_DIR=str(world.folder / "elsewhere")).exit_code == 1
+
+
+@pytest.mark.parametrize("answer", [False, True])
+def test_a_database_is_marked_as_restored_only_if_the_operator_agrees(restored, monkeypatch, answer):
+    monkeypatch.setattr("parsegate.cli.commands.operate.confirm", lambda _: answer)
+    assert (restored().exit_code == 0) is answer
+    assert (read_restored() is not None) is answer
+
+
+def test_accepting_a_store_first_says_how_many_results_it_lacks(world, database_url):
+    lost, _, _ = complete(world, "lost", "kept", "also kept")
+    store = world.services.store
+    store.delete(lost.parsed_path)
+    (store.folder / read_mark().path).unlink()
+    environment = {"PARSEGATE_DATABASE_URL": database_url, "PARSEGATE_DATA_DIR": str(world.folder)}
+    close_connection()
+
+    unconfirmed = CliRunner().invoke(cli, ["db", "accept-store"], env=environment)
+
+    assert unconfirmed.exit_code == 2
+    assert "3 files, this store lacks 1." in unconfirmed.output

@@ -2,6 +2,7 @@
 
 from contextlib import contextmanager
 from dataclasses import replace
+from unittest import mock
 
 import pytest
 
@@ -172,3 +173,15 @@ def test_a_current_job_that_an_earlier_release_renewed_leads_to_that_result(site
     Job.update(local_version=7).execute()
 
     assert not is_wrong(site, old)
+
+
+def test_a_renewal_classifies_the_whole_selection_and_no_other_page(site, earlier_release):
+    """A page's verdict depends on the others, so other pages could make the bill differ from its quote."""
+    with earlier_release(2):
+        old = run(site, routed(site, "ppTp", options={"page_ranges": {"target_pages": "2-3"}}))["job_id"]
+
+    with mock.patch.object(ParserPool, "classify", autospec=True, side_effect=ParserPool.classify) as classify:
+        job = run(site, retry(site, old))
+
+    assert (job["state"], job["credits"]) == ("completed", 0)
+    assert [call.kwargs["pages"] for call in classify.call_args_list] == [[2, 3]]

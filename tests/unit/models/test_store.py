@@ -15,7 +15,7 @@ import pytest
 from fsspec.implementations.memory import MemoryFileSystem
 from fsspec.spec import AbstractBufferedFile
 
-from domain.errors import BadSetting, StoreUnavailable
+from domain.errors import BadSetting, RequestRejected, StoreUnavailable
 from models.storage.remote.backend import FsspecBackend
 from models.storage.remote.urls import split_s3_url
 from models.storage.store import MAX_STAGED_AGE_S, STAGING, Store, staged_path
@@ -159,3 +159,14 @@ def test_interrupted_upload_is_not_finished_by_closing_its_file(monkeypatch: pyt
     with pytest.raises(ValueError, match="closed file"):
         FsspecBackend(files, f"/{uuid4()}").put("a", content)
     assert finished == []
+
+
+def test_a_file_may_reach_the_size_limit_but_not_exceed_it(tmp_path):
+    writer = Store(str(tmp_path)).new_writer("files/a", max_bytes=4)
+    try:
+        writer.write(b"four")
+        with pytest.raises(RequestRejected) as refusal:
+            writer.write(b"!")
+    finally:
+        writer.discard()
+    assert refusal.value.reason == "file_too_large"

@@ -53,6 +53,7 @@ READABLE = {
     "MathJax 2": f'<span class="MathJax_Preview">1/2</span>{mathjax_2(HALF)}<script type="math/tex">{TEX}</script>',
     "KaTeX in a chat": f'<span data-math="{TEX}">{katex()}</span>',
     "slanted fraction": HALF.replace("<mfrac>", '<mfrac bevelled="true">'),
+    "MathJax 2 without MathML": f'{mathjax_2()}<script type="math/tex">{TEX}</script>',
     "MathJax 2 before it ran": f'<script type="math/tex">% <![CDATA[\n{TEX} %]]></script>',
     "MathJax 2 from MathML": f'{mathjax_2()}<script type="math/mml">{HALF}</script>',
     "MathJax 2 from AsciiMath": f'{mathjax_2(HALF)}<script type="math/asciimath">1/2</script>',

@@ -40,3 +40,8 @@ def test_other_positioned_text_gets_no_space(style):
 def test_a_sign_for_screen_readers_stays_part_of_its_number():
     sheet = "<style>span { position: absolute; width: 1px }</style>"
     assert text_of(f"{sheet}<span>-</span>12<span>.</span>99") == "-12.99"
+
+
+@pytest.mark.parametrize(("style", "expected"), [("", "123"), ("width: 3em", "1 2 3"), ("min-width: 3em", "1 2 3")])
+def test_an_inline_block_is_set_apart_only_if_it_has_a_width(style, expected):
+    assert text_of(f"1<span style='display: inline-block; {style}'>2</span>3") == expected

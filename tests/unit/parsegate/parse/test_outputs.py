@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from parsegate.cli.parse.manifest import Entry, open_manifest
+from domain.errors import StoreUnavailable
+from parsegate.cli.parse.manifest import VERSION, Entry, open_manifest
 from parsegate.cli.parse.outputs import FileFailed, Writer
 
 ENTRY = Entry("a", "/in/a.pdf", "a.pdf")
@@ -72,3 +73,12 @@ def test_a_copy_brings_its_other_formats_unless_they_were_edited(manifest, edit,
         "b.md": "paid markdown",
         "b.txt": "paid text",
     }
+
+
+def test_the_output_folder_of_a_newer_release_is_refused(tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr("parsegate.cli.parse.manifest.VERSION", VERSION + 1)
+        with open_manifest(tmp_path, print):
+            pass
+    with pytest.raises(StoreUnavailable, match="newer"), open_manifest(tmp_path, print):
+        pass
