@@ -3,7 +3,8 @@
 import pytest
 
 from tests.support.samples.local_parsing import parse
-from tests.unit.parsegate_local.test_web_pages import routing_reason, saved_page, text_of
+from tests.support.samples.web_files import saved_page
+from tests.support.samples.web_parsing import routing_reason, text_of
 
 SCRIPT = "<script src=site.js></script>"
 MISSING_SHEET = "<link rel=stylesheet href=site.css>"

@@ -15,8 +15,9 @@ from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import page_fields
 from tests.support.samples.bombs import part_of, with_parts
 from tests.support.samples.local_parsing import one_page, parse, saved
-from tests.support.samples.office import archive, ole
-from tests.unit.parsegate_local.test_content import SHEET, opendocument, run, word
+from tests.support.samples.office import ole
+from tests.support.samples.office_xml import SHEET, opendocument, run, word
+from tests.support.samples.web_files import epub
 
 MARKDOWN = "2<sup>8</sup> H<sub>2</sub>O ~~45~~39"
 TEXT = "2⁸ H₂O ~~45~~39"
@@ -54,21 +55,6 @@ ODF_STYLES = "<office:automatic-styles>{}</office:automatic-styles>".format(
 )
 SPAN = '<text:span text:style-name="{}">{}</text:span>'.format
 ODF_TEXT = f"<text:p>2{SPAN('up', 8)} H{SPAN('down', 2)}O {SPAN('old', 45)}{SPAN('gone', 'secret')}39</text:p>"
-
-
-def epub(body, css=""):
-    return archive(
-        {
-            "mimetype": "application/epub+zip",
-            "META-INF/container.xml": '<container xmlns="urn:oasis:names:tc:opendocument:xmlns:container">'
-            '<rootfiles><rootfile full-path="OPS/a.opf"/></rootfiles></container>',
-            "OPS/a.opf": '<package xmlns="http://www.idpf.org/2007/opf"><manifest><item id="a" href="a%20b.xhtml" '
-            'media-type="application/xhtml+xml"/></manifest><spine><itemref idref="a"/></spine></package>',
-            "OPS/a b.xhtml": '<?xml version="1.0"?><html xmlns="http://www.w3.org/1999/xhtml"><head><title/>'
-            f'<link rel="stylesheet" href="../a.css"/></head><body>{body}</body></html>',
-            "a.css": css,
-        }
-    )
 
 
 def presentation():

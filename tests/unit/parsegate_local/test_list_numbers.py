@@ -13,7 +13,7 @@ from markdown_it import MarkdownIt
 from domain.result.rebuilt_parts import PART_BUILDERS
 from parsegate_local.classifier.files.verdict import classify_file
 from parsegate_local.parser import parse_locally
-from tests.unit.parsegate_local.test_formatting import epub
+from tests.support.samples.web_files import WEB_FILES
 
 LABEL = re.compile(r"(\S+)\. item")
 
@@ -38,11 +38,6 @@ def assert_labels(parsed, expected):
 
 
 ITEM = "<li>item</li>"
-WEB_FILES = {
-    "a.html": str.encode,
-    "a.epub": epub,
-    "a.eml": lambda body: f"From: a@example.com\nSubject: Rules\nContent-Type: text/html\n\n{body}".encode(),
-}
 
 
 @pytest.mark.parametrize("name", WEB_FILES)

@@ -7,22 +7,14 @@ import random
 
 import docx
 import pytest
-from markdown_it import MarkdownIt
 
 from domain.result.rebuilt_parts import PART_BUILDERS
 from domain.result.stored import page_fields
 from parsegate_local.writing import markdown_writer as writer
 from parsegate_local.writing.inline_marks import Marks
 from tests.support.samples.local_parsing import one_page, saved
+from tests.support.samples.markdown_syntax import PIECES, RENDERER, shown
 from tests.support.samples.routed_files import workbook
-
-RENDERER = MarkdownIt("commonmark").enable(["table", "strikethrough"])
-PIECES = [
-    *"*_`~\\<>[]()!&#|-+=:.;\"$€、", *"    \t\n", "**", "__", "~~", "```", "---", "a", "word", "é", "漢",
-    "<b>", "</p>", "<br>", "<div", "<!--", "<1@a.bc>", "<http://a.bc>", "&amp;", "&#35;", "[a](b)", "[a]: b",
-    "7", "1.", "2) ", "- ", "# ",
-]  # fmt: skip
-OWN_TAGS = {"<br>": "\n", "<sup>": "", "</sup>": "", "<sub>": "", "</sub>": ""}
 
 
 def random_text(generator, pieces=6):
@@ -44,19 +36,6 @@ def random_runs(generator):
         marked += marks.wrap(piece)
         plain += text
     return marked, plain
-
-
-def shown(markdown):
-    """Return the text of each paragraph, heading and cell. Code blocks and HTML blocks are left out."""
-    return ["".join(map(shown_token, token.children)) for token in RENDERER.parse(markdown) if token.type == "inline"]
-
-
-def shown_token(token):
-    if token.type == "html_inline":
-        return OWN_TAGS.get(token.content, "")
-    if token.type in {"softbreak", "hardbreak"}:
-        return "\n"
-    return "" if token.type == "image" else token.content
 
 
 def lines(text):

@@ -15,8 +15,8 @@ from parsegate_local.classifier.files.verdict import classify_file
 from parsegate_local.office.package import relationships_xml
 from tests.support.samples.local_parsing import parse, saved
 from tests.support.samples.office import archive, ole
+from tests.support.samples.office_xml import opendocument, word
 from tests.support.samples.routed_files import paragraph, run, word_file
-from tests.unit.parsegate_local.test_content import opendocument, word
 
 
 def read(content, name):

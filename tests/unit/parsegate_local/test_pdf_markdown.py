@@ -6,11 +6,11 @@ import random
 import pytest
 
 from parsegate_local.pdf.geometry import Box
+from tests.support.samples import markdown_syntax
 from tests.support.samples.drawn_pages import box, line, pdf, shown
 from tests.support.samples.local_parsing import parse
-from tests.unit.parsegate_local import test_markdown_writer as writer_tests
 
-PIECES = [piece.strip() for piece in writer_tests.PIECES if piece.isascii() and piece.strip()]
+PIECES = [piece.strip() for piece in markdown_syntax.PIECES if piece.isascii() and piece.strip()]
 CELL = Box(200, 420, 540, 480)
 
 
@@ -47,7 +47,7 @@ def test_generated_text_is_rendered_as_it_is_printed(seed):
     samples = [random_page(generator) for _ in range(25)]
     parsed = parse(pdf(*(drawing for drawing, _ in samples)), "a.pdf")
     for page, (_, texts) in zip(parsed.pages, samples, strict=True):
-        assert writer_tests.shown(page.markdown) == texts
+        assert markdown_syntax.shown(page.markdown) == texts
         items = json.loads(page.items_json)["items"]
         assert (items[0]["value"], items[-1]["rows"][1][1]) == (texts[0], texts[-1])
 
@@ -55,4 +55,4 @@ def test_generated_text_is_rendered_as_it_is_printed(seed):
 @pytest.mark.parametrize("start", ["#", ">", "+", "***", "```", "<div", "[a]: b", "7. #", "7. -", "===", "~~~"])
 def test_a_sign_at_the_start_of_a_paragraph_begins_no_other_block(start):
     page = parse(pdf(line(60, 200, shown(f"{start} is the sign."))), "a.pdf").pages[0]
-    assert writer_tests.shown(page.markdown) == [f"{start.removeprefix('7. ')} is the sign."]
+    assert markdown_syntax.shown(page.markdown) == [f"{start.removeprefix('7. ')} is the sign."]

@@ -10,8 +10,8 @@ import pytest
 from parsegate_local.office.package import relationships_xml
 from tests.support.samples.local_parsing import one_page, parse, saved
 from tests.support.samples.office import archive, docx, ole, word_text
-from tests.unit.parsegate_local.test_content import ODF, opendocument
-from tests.unit.parsegate_local.test_formatting import epub
+from tests.support.samples.office_xml import ODF, opendocument
+from tests.support.samples.web_files import epub
 
 MARCH_15 = 45366
 CUSTOM = 164

@@ -8,9 +8,8 @@ from anydoc import ConvertError
 from parsegate_local.caveats import Caveat, collect_caveats
 from parsegate_local.web import reader
 from tests.support.samples.local_parsing import one_page
-from tests.unit.parsegate_local.test_formatting import epub
-from tests.unit.parsegate_local.test_list_numbers import WEB_FILES
-from tests.unit.parsegate_local.test_web_pages import routing_reason
+from tests.support.samples.web_files import WEB_FILES, epub
+from tests.support.samples.web_parsing import routing_reason
 
 TEX = r"\frac{1}{2}"
 DIGITS = "<mn>1</mn><mn>2</mn>"

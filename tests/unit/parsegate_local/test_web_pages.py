@@ -1,16 +1,12 @@
 """A web page, an e-mail or a book keeps the text that a browser shows, or says what is missing."""
 
-import io
-from email.message import EmailMessage
-
 import pytest
 
 from domain.errors import DocumentRefused
-from parsegate_local.classifier.files.verdict import classify_file
 from parsegate_local.web.css import cascade, sheets
 from tests.support.samples.local_parsing import one_page, parse
-from tests.unit.parsegate_local.test_formatting import epub
-from tests.unit.parsegate_local.test_list_numbers import WEB_FILES
+from tests.support.samples.web_files import WEB_FILES, epub, saved_page
+from tests.support.samples.web_parsing import routing_reason, text_of
 
 FEES = '<p>Open</p><div id="main"><p class="fee md:block">Fee</p></div>'
 STEPS = '<div class="text"><ol><li>Open</li><li>Load</li></ol></div>'
@@ -57,25 +53,6 @@ HIDING_STYLES = [
     '@charset "utf-8"; /* it\'s off */ .fee { background: url(data:a;b); display: none }',
     ".fee { text-indent: -9999px }",
 ]
-
-
-def text_of(markup, name="a.html"):
-    """The words of a file that gets no warning, without an e-mail's headers."""
-    document = parse(WEB_FILES[name](markup), name)
-    assert document.warnings == ()
-    return " ".join(document.pages[0].text.rpartition("Subject: Rules")[2].split())
-
-
-def routing_reason(markup):
-    return classify_file(io.BytesIO(markup.encode()), "a.html").file_reason
-
-
-def saved_page(markup, files):
-    archive = EmailMessage()
-    for name, text in {"index.html": markup, **files}.items():
-        location = f"Content-Location: https://depot.example/{name}"
-        archive.add_related(text, subtype=name.rpartition(".")[2], headers=[location])
-    return parse(archive.as_bytes(), "a.mhtml")
 
 
 @pytest.mark.parametrize("name", WEB_FILES)
