@@ -16,7 +16,7 @@ from parsegate_local.classifier.graphics import ArtworkCounter, Graphics, judge_
 from parsegate_local.classifier.misreadings import has_interrupted_sentence, has_joined_values, has_line_numbers
 from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
 from parsegate_local.file_types.file_kind import file_kind
-from parsegate_local.pdf.bookmarks import read_bookmarks
+from parsegate_local.pdf.bookmarks import Bookmarks
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, open_pdf
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, draft_page, set_running_lines_apart
@@ -95,6 +95,7 @@ class _Classifier:
         self._steps = steps
         self._with_text = with_text
         self._is_later_sample = is_later_sample
+        self._bookmarks = Bookmarks()
         self._vocabulary = Vocabulary()
         self._outline = Outline()
         self._artwork = ArtworkCounter()
@@ -128,7 +129,7 @@ class _Classifier:
         fonts = FontChecker()
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
         with open_pdf(self._content) as document:
-            bookmarks = read_bookmarks(document)
+            bookmarks = self._bookmarks.by_page(document)
             for number in numbers:
                 self._steps.begin([number])
                 try:

@@ -13,7 +13,7 @@ from parsegate_local.pdf.ink import bulk
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 _MAX_BOOKMARKS: Final = 5000
-"""Bounds the work, which is repeated for each batch of pages. A manual of 1,000 pages has fewer."""
+"""Bounds the work. A manual of 1,000 pages has fewer."""
 _MAX_TITLE_BYTES: Final = 512
 """In UTF-16. A longer title is a paragraph, and PDFium leaves it out."""
 
@@ -25,8 +25,21 @@ class Bookmark(NamedTuple):
     level: int
 
 
-def read_bookmarks(document: pdfium.PdfDocument) -> defaultdict[int, list[Bookmark]]:
-    """Return the bookmarks that lead to each page, by its number.
+class Bookmarks:
+    """The bookmarks of one PDF. They are read once, although the PDF is opened again for each batch of pages."""
+
+    def __init__(self) -> None:
+        self._by_page: defaultdict[int, list[Bookmark]] | None = None
+
+    def by_page(self, document: pdfium.PdfDocument) -> defaultdict[int, list[Bookmark]]:
+        """Return the bookmarks that lead to each page, by its number."""
+        if self._by_page is None:
+            self._by_page = _read_bookmarks(document)
+        return self._by_page
+
+
+def _read_bookmarks(document: pdfium.PdfDocument) -> defaultdict[int, list[Bookmark]]:
+    """Walk the tree of bookmarks.
 
     pypdfium2's `get_toc` logs a cycle, and cannot be bounded where a title is too long or is not valid text.
     """

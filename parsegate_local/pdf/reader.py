@@ -13,7 +13,7 @@ import pypdfium2 as pdfium
 from PIL import Image
 
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
-from parsegate_local.pdf.bookmarks import Bookmark, read_bookmarks
+from parsegate_local.pdf.bookmarks import Bookmark, Bookmarks
 from parsegate_local.pdf.document import (
     PAGE_ERRORS,
     check_page_count,
@@ -95,12 +95,12 @@ class Source:
 
 
 @contextmanager
-def open_source(content: BinaryIO) -> Iterator[Source]:
+def open_source(content: BinaryIO, bookmarks: Bookmarks) -> Iterator[Source]:
     """Open a PDF for one batch of pages."""
     with open_pdf(content) as document:
         is_form = has_form(document)
         with open_engine(content, has_form=is_form) as engine:
-            yield Source(document, engine, is_form, read_bookmarks(document))
+            yield Source(document, engine, is_form, bookmarks.by_page(document))
 
 
 @dataclass
@@ -206,6 +206,7 @@ class _Batches:
     def __init__(self, content: BinaryIO, reader: PageReader) -> None:
         self._content = content
         self._reader = reader
+        self._bookmarks = Bookmarks()
         self._vocabulary = Vocabulary()
         self._outline = Outline()
         self._drafts: dict[int, Draft] = {}
@@ -215,7 +216,7 @@ class _Batches:
         fonts = FontChecker()
         words = Vocabulary()
         # Opened again for each batch, because PDFium keeps every font and image that it has loaded.
-        with open_source(self._content) as source:
+        with open_source(self._content, self._bookmarks) as source:
             for number in numbers:
                 self._reader.steps.begin([number])
                 try:
