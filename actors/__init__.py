@@ -1,4 +1,7 @@
-"""Entry point for the ``dramatiq actors`` worker. Importing this module opens no connection."""
+"""Entry point for the ``dramatiq actors`` worker. Importing this module opens no connection.
+
+The actors are listed in `actors.registry`, by queue, with their functions and rate limits.
+"""
 
 import dramatiq
 

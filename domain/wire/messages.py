@@ -20,7 +20,6 @@ from domain.errors import RequestRejected
 from domain.job.options import restore_empty_sections
 from domain.job.price_fields import refuse_ignored, submission_terms
 from domain.job.submission import Submission
-from domain.ratelimit.policy import EndpointGroup
 from domain.wire.strict_json import parse_json, write_json
 from domain.wire.webhook_003 import MAX_003_FIELD_CHARS, Status003
 
@@ -142,56 +141,31 @@ SUBMIT_ACTOR: Final[ActorName] = "submit_document"
 
 @dataclass(frozen=True)
 class ActorSpec:
-    """Everything that Parsegate needs to know about an actor.
+    """Where an actor's messages go, and what they contain."""
 
-    Attributes:
-        function: ``module:name``, imported only by workers (`actors.registry`). It takes the context, followed by the
-            payload's only field, or by the payload if it has several. A parameter named `snapshot` before that receives
-            the job's snapshot, and replaces a lone `job_id`.
-        priority_delay_ms: how long a prefetched message lets more urgent ones overtake it.
-        rate_limit: the provider route that the actor calls, if any.
-    """
-
-    function: str
     queue: str
     payload: type[BaseModel]
-    priority_delay_ms: int
-    rate_limit: EndpointGroup | None = None
 
 
 ACTORS: Final[Mapping[ActorName, ActorSpec]] = {
-    "submit_document": ActorSpec("actors.steps.submit:submit_document", "submit", Submission, 2000),
-    "fetch_source": ActorSpec("actors.steps.submit:fetch_source", "submit", JobMessage, 2000),
-    "check_budget": ActorSpec("actors.steps.budget_check:check_budget", "budget-check", JobMessage, 1600),
-    "check_waiting": ActorSpec("actors.steps.budget_check:check_waiting", "budget-check", QueueMessage, 1800),
-    "upload_file": ActorSpec("actors.steps.send:upload_file", "parse", JobMessage, 400, EndpointGroup.UPLOAD),
-    "start_parse": ActorSpec("actors.steps.send:start_parse", "parse", JobMessage, 0, EndpointGroup.CREATE),
-    "search_in_doubt": ActorSpec(
-        "actors.recovery.in_doubt:search_in_doubt", "parse", JobMessage, 800, EndpointGroup.READ
-    ),
-    "reconcile": ActorSpec("actors.recovery.reconcile:reconcile", "parse", QueueMessage, 800, EndpointGroup.READ),
-    "ingest_result": ActorSpec(
-        "actors.steps.ingest:ingest_result", "result-ingest", EventMessage, 800, EndpointGroup.READ
-    ),
-    "ingest_003": ActorSpec("actors.steps.ingest_003:ingest_003", "result-ingest", Event003Message, 800),
-    "refetch_result": ActorSpec(
-        "actors.recovery.refetch:refetch_result", "result-ingest", JobMessage, 2400, EndpointGroup.READ
-    ),
-    "fetch_missing_files": ActorSpec(
-        "actors.recovery.missing_files:fetch_missing_files", "result-ingest", JobMessage, 2400, EndpointGroup.READ
-    ),
-    "recheck_zero_costs": ActorSpec(
-        "actors.recovery.zero_costs:recheck_zero_costs", "result-ingest", JobMessage, 2400, EndpointGroup.READ
-    ),
-    "refresh_versions": ActorSpec(
-        "actors.steps.versions:refresh_versions", "result-ingest", QueueMessage, 800, EndpointGroup.READ
-    ),
-    "erase_document": ActorSpec(
-        "actors.steps.erase:erase_document", "result-ingest", DocumentMessage, 2400, EndpointGroup.READ
-    ),
-    "notify": ActorSpec("actors.notify:notify", "notify", DeliveryMessage, 1200),
+    "submit_document": ActorSpec("submit", Submission),
+    "fetch_source": ActorSpec("submit", JobMessage),
+    "check_budget": ActorSpec("budget-check", JobMessage),
+    "check_waiting": ActorSpec("budget-check", QueueMessage),
+    "upload_file": ActorSpec("parse", JobMessage),
+    "start_parse": ActorSpec("parse", JobMessage),
+    "search_in_doubt": ActorSpec("parse", JobMessage),
+    "reconcile": ActorSpec("parse", QueueMessage),
+    "ingest_result": ActorSpec("result-ingest", EventMessage),
+    "ingest_003": ActorSpec("result-ingest", Event003Message),
+    "refetch_result": ActorSpec("result-ingest", JobMessage),
+    "fetch_missing_files": ActorSpec("result-ingest", JobMessage),
+    "recheck_zero_costs": ActorSpec("result-ingest", JobMessage),
+    "refresh_versions": ActorSpec("result-ingest", QueueMessage),
+    "erase_document": ActorSpec("result-ingest", DocumentMessage),
+    "notify": ActorSpec("notify", DeliveryMessage),
 }
-"""The actor registry. Actor and queue names are public."""
+"""Actor and queue names are public. `actors.registry` binds each name to its function."""
 _NO_LABELS: Final[Mapping[str, str]] = {}
 QUEUES: Final = tuple(dict.fromkeys(spec.queue for spec in ACTORS.values()))
 

@@ -28,7 +28,6 @@ from domain.ratelimit.policy import configured_limits
 from domain.settings import Mode, read_settings
 from domain.wire.events import EVENT_DATA_TYPES, EventType
 from domain.wire.messages import (
-    ACTORS,
     ActorName,
     EventMessage,
     Message,
@@ -75,7 +74,7 @@ class World:
 
     def run_actor(self, name: ActorName, kwargs: dict[str, Any]) -> None:
         """Call an actor's function, without a broker or middleware."""
-        build_handler(ACTORS[name], lambda: self.services)(**kwargs)
+        build_handler(name, lambda: self.services)(**kwargs)
 
     def handle(self, message: Message) -> None:
         """Give a message to its actor's function, the way the broker would."""

@@ -1,9 +1,7 @@
-"""Adding an actor takes its function and one registry entry."""
+"""Adding an actor takes its function, its message and its binding."""
 
 from __future__ import annotations
 
-import inspect
-import pkgutil
 from queue import Queue
 from uuid import uuid4
 
@@ -11,10 +9,11 @@ import dramatiq
 import pytest
 from pydantic import BaseModel
 
+from actors.adapters import with_payload
 from actors.broker import RabbitBroker
 from actors.middleware.failures import FailureHandler
 from actors.middleware.rate_limit import RateLimit
-from actors.registry import declare_actors
+from actors.registry import BINDINGS, Binding, declare_actors
 from domain.ratelimit.policy import EndpointGroup
 from domain.wire.messages import ACTORS, ActorSpec, Message, MessageRefused, validate_message
 from llamaparse.simulator import SimulatorSettings, serve
@@ -28,12 +27,14 @@ class Greeting(BaseModel):
     times: int
 
 
-def greet(context, times):
-    CALLS.put((context, times))
+def greet(context, greeting):
+    CALLS.put((context, greeting.times))
 
 
-def test_one_entry_routes_validates_limits_and_runs_a_new_actor(fresh_amqp_url, tmp_path, monkeypatch):
-    monkeypatch.setitem(ACTORS, "greet", ActorSpec(f"{__name__}:greet", "notify", Greeting, 500, EndpointGroup.READ))
+def test_a_new_actor_is_routed_validated_limited_and_run(fresh_amqp_url, tmp_path, monkeypatch):
+    monkeypatch.setitem(ACTORS, "greet", ActorSpec("notify", Greeting))
+    binding = Binding(with_payload(greet, Greeting), priority_delay_ms=500, rate_limit=EndpointGroup.READ)
+    monkeypatch.setitem(BINDINGS, "greet", binding)
 
     with (
         serve(SimulatorSettings()) as simulator,
@@ -61,8 +62,5 @@ def test_one_entry_routes_validates_limits_and_runs_a_new_actor(fresh_amqp_url, 
 
 
 @pytest.mark.parametrize("name", ACTORS)
-def test_every_entry_names_a_function_that_accepts_its_payload(name):
-    fields = list(ACTORS[name].payload.model_fields)
-    signature = inspect.signature(pkgutil.resolve_name(ACTORS[name].function))
-    has_extra_snapshot = "snapshot" in signature.parameters and len(fields) > 1
-    signature.bind("context", *fields[:1], *["snapshot"] * has_extra_snapshot)
+def test_every_actor_is_bound_to_a_function_that_accepts_its_payload(name):
+    assert BINDINGS[name].adapter.payload is ACTORS[name].payload

@@ -13,7 +13,6 @@ from actors.registry import build_handler
 from actors.roles import Role
 from actors.store_watch import StoreWatch, watching_store
 from domain.errors import BadSetting, NotFound, StoreUnavailable
-from domain.wire.messages import ACTORS
 from models.db.database import close_connection
 from models.storage import erasures
 from models.storage.mark import read_mark
@@ -199,7 +198,7 @@ def test_no_actor_runs_before_the_store_is_accepted(world):
     start(world)
     (world.folder / "link").write_text("not a folder")
     context = replace(world.services, store=guarded(start(world, store="link")))
-    handle = build_handler(ACTORS["submit_document"], lambda: context)
+    handle = build_handler("submit_document", lambda: context)
     with pytest.raises(StoreUnavailable):
         handle(document_id="early", source=(world.folder / "a.pdf").as_uri())
     assert not Job.select().exists()

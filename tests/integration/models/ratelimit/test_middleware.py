@@ -18,13 +18,12 @@ from actors.broker import EmbeddedBroker
 from actors.middleware.failures import FailureHandler
 from actors.middleware.rate_limit import RateLimit
 from actors.permits import SHORT_WAIT_S, MessagePermits, NoPermit, current_permits, take_permit
-from actors.registry import declare_actors
+from actors.registry import BINDINGS, declare_actors
 from actors.steps.send import UPLOAD_LEASE_S
 from domain.errors import NotFound, ProviderBusy, StoreUnavailable
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.ratelimit.policy import CallOutcome, EndpointGroup, Limits
 from domain.settings import Mode, Rate, parse_rates
-from domain.wire.messages import ACTORS
 from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.db.database import close_connection
 from models.jobs import records
@@ -79,7 +78,7 @@ def test_every_actor_that_calls_the_provider_is_limited() -> None:
     )
     declare_actors(broker, lambda: pytest.fail("not to be asked"))
     limited = {name: actor.options.get("rate_limit") for name, actor in broker.actors.items()}
-    assert limited == {name: spec.rate_limit for name, spec in ACTORS.items()}
+    assert limited == {name: binding.rate_limit for name, binding in BINDINGS.items()}
 
 
 def take_only(worker: Worker, kwargs: Any) -> None:
