@@ -53,7 +53,8 @@ class Backlog:
                 return
             if depth == 0 or depth < queue.depth:
                 del self._queues[name]
-            queue.depth, queue.sampled_at = depth, now
+            queue.depth = depth
+            queue.sampled_at = now
 
     def should_send(self, actor_name: ActorName, *ids: UUID, now: datetime) -> bool:
         """False if the same message is already in a stalled queue. Otherwise record it as sent."""

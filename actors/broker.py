@@ -385,7 +385,8 @@ class EmbeddedBroker(StubBroker):
 class _DiscardingConsumer(_StubConsumer):
     def __init__(self, broker: EmbeddedBroker, queue_name: str, prefetch: int, timeout: int) -> None:
         super().__init__(broker.queues[queue_name], [], prefetch, timeout)  # type: ignore[no-untyped-call]
-        self._status, self._queue_name = broker.consumer_status, queue_name
+        self._status = broker.consumer_status
+        self._queue_name = queue_name
 
     def __iter__(self) -> Iterator[dramatiq.MessageProxy | None]:  # type: ignore[override]
         return self._status.watch(self._queue_name, self.__next__)

@@ -46,7 +46,8 @@ class ChannelPool:
     def close(self) -> None:
         """Close the idle connections. The pool reconnects if it is used again."""
         with self._lock:
-            poller, self._poller = self._poller, None
+            poller = self._poller
+            self._poller = None
         if poller is not None:
             thread, stop = poller
             stop.set()

@@ -16,7 +16,8 @@ class JobCrash(Exception):
 
     def __init__(self, job_id: UUID, cause: Exception) -> None:
         super().__init__(f"job {job_id}: {type(cause).__name__}: {cause}")
-        self.job_id, self.cause = job_id, cause
+        self.job_id = job_id
+        self.cause = cause
 
 
 @contextmanager

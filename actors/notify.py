@@ -131,7 +131,8 @@ def _post(context: Context, delivery: Delivery) -> None:
         body = _with_v1_result(context, delivery)
         url, headers = _llamacloud_request(context, delivery, body)
     else:
-        url, headers = delivery.target, _standard_webhook_headers(context, delivery, body)
+        url = delivery.target
+        headers = _standard_webhook_headers(context, delivery, body)
     try:
         with context.http.stream(
             "POST",

@@ -80,7 +80,8 @@ class MessagePermits:
                 log.exception("rate limiter failed, request not sent", error=str(error) or type(error).__name__)
                 raise SkipMessage(f"rate limiter failed: {error}") from error
             if isinstance(answer, Granted):
-                self._has_taken, self._unused = True, answer.permit_id
+                self._has_taken = True
+                self._unused = answer.permit_id
                 return
             wait_s = self.limiter.seconds_until(answer.at)
             if not waits_left or wait_s > SHORT_WAIT_S:
@@ -98,7 +99,8 @@ class MessagePermits:
         if group is self.group:
             if self.holder is not None:
                 self.take(self.holder, self.job_id, 0.0 if self.job_id is None else MIN_POLL_INTERVAL_S)
-            permit_id, self._unused = self._unused, None
+            permit_id = self._unused
+            self._unused = None
         if permit_id is None:
             permit_id = self._wait_for_extra(group, LIST_WAIT_S if self._has_listed else EXTRA_WAIT_S)
         self._unfinished.add(permit_id)

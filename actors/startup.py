@@ -62,7 +62,8 @@ def build_context(settings: Settings, broker: RabbitBroker | EmbeddedBroker, gua
     guard.when_accepted(lambda: configure_budget(settings, clock(), started_at))
     instance = instance_id(clock())
     emit = broker.emit_event if isinstance(broker, RabbitBroker) else None
-    provider, events = None, ServiceEvents(instance, exchange=emit is not None)
+    provider = None
+    events = ServiceEvents(instance, exchange=emit is not None)
     limiter = RateLimiter(
         configured_limits(settings), server_now, slow_s=settings.slow_call_seconds, on_change=events.breaker_changed
     )

@@ -21,7 +21,9 @@ from models.lifecycle import Environment, Outcome
 
 def apply(context: Context, target: Snapshot | UUID, event: Event, *, abort: bool = False) -> Outcome:
     """`models.lifecycle.apply`, with outbox events delivered right after the commit."""
-    now, exchange, deliver = context.clock(), context.emit is not None, partial(notify_after_commit, context)
+    now = context.clock()
+    exchange = context.emit is not None
+    deliver = partial(notify_after_commit, context)
     environment = Environment(now, context.instance, exchange, context.settings, deliver, now + LEASE, context.mode_of)
     outcome = lifecycle.apply(target, event, environment, abort=abort)
     if outcome.change is not None and outcome.change.job.get("state") in {JobState.FAILED, JobState.REJECTED}:

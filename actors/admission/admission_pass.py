@@ -83,7 +83,8 @@ class AdmissionPass:
 
     def stop(self, account: Exhausted) -> None:
         """Skip all billable jobs."""
-        self.account, self.blocked.paying = account, True
+        self.account = account
+        self.blocked.paying = True
 
     def is_blocked(self, job: Job) -> bool:
         """True if a budget that refused another job has no room for this one either."""
@@ -100,8 +101,10 @@ class AdmissionPass:
 
     def skip_oversized(self, refusal: Refusal) -> None:
         """Skip only the jobs that need more than this budget's whole limit."""
-        room, key = self.blocked.room, refusal.key
-        self.oversized[key], room[key] = refusal, min(refusal.limit, room.get(key, refusal.limit))
+        room = self.blocked.room
+        key = refusal.key
+        self.oversized[key] = refusal
+        room[key] = min(refusal.limit, room.get(key, refusal.limit))
 
     def oversized_for(self, job: Job) -> Refusal | None:
         """The refusal of a budget whose whole limit the job exceeds, if one is known."""

@@ -193,7 +193,8 @@ def _still_refused(context: Context, heads: Sequence[Job]) -> dict[UUID, Refusal
     waits_for = {job.job_id: key for job in heads for key in budget_keys(job) if str(key) == job.waits_for}
     if not waits_for:
         return {}
-    now, zone = context.clock(), context.settings.budget_timezone
+    now = context.clock()
+    zone = context.settings.budget_timezone
     balances = {balance.key: balance for balance in find_balances(list(set(waits_for.values())), now, zone)}
     copyable = jobs_with_offers(heads)
     refused = {}
@@ -267,7 +268,8 @@ def refuse_oversized(context: Context, snapshot: Snapshot, refusal: Refusal) -> 
 
     A job that is deferred, or lacks room only for the page above its estimate, waits for a higher limit.
     """
-    job, plan = snapshot.job, page_limits_of(context, snapshot.job)
+    job = snapshot.job
+    plan = page_limits_of(context, snapshot.job)
     if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
         apply(context, snapshot, events.Rejected(error=over_a_whole_window(context, plan, refusal.key, refusal.limit)))
     else:
@@ -306,9 +308,11 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
     price = context.settings.prices_at(context.clock()).usd_per_credit
     needed = format_cost(plan.estimate, price)
     whole = format_allowance(limit, price)
-    cost, smaller = f"up to {needed}", "request fewer pages, set split"
+    cost = f"up to {needed}"
+    smaller = "request fewer pages, set split"
     if plan.floor:
-        cost, smaller = f"an estimated {needed} for its sheets and cells", "use a smaller spreadsheet"
+        cost = f"an estimated {needed} for its sheets and cells"
+        smaller = "use a smaller spreadsheet"
     elif plan.is_estimate:
         cost = f"an estimated {needed} for about {plan.estimated:,} page{'s' * (plan.estimated != 1)}"
     budget = key.description if key.is_private else f"{key.description}, which is {whole}"

@@ -25,7 +25,8 @@ _CONSEQUENCES: Final = {
 
 def report_thresholds(context: Context) -> None:
     """Report every budget threshold reached since the last call. The scheduler calls this."""
-    now, zone = context.clock(), context.settings.budget_timezone
+    now = context.clock()
+    zone = context.settings.budget_timezone
     # A threshold reached just before midnight is reported just after it.
     moments = (now, now - LOOKBACK)
     names = sorted({window_at(period, moment, zone).name for period in Period for moment in moments})

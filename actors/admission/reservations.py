@@ -191,7 +191,8 @@ def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key
     The reservation must be in the current budget window and at the current price. If it cannot be renewed, the job is
     deferred. Call this with the job locked.
     """
-    job, attempt_id = snapshot.job, attempt.attempt_id
+    job = snapshot.job
+    attempt_id = attempt.attempt_id
     if not snapshot.is_active(attempt_id) or snapshot.get(attempt_id).state != AttemptState.OPEN:
         return Outcome(snapshot)
     reserved = ledger.open_reservations(attempt_id)
@@ -200,7 +201,8 @@ def begin_submission(context: Context, snapshot: Snapshot, attempt: Attempt, key
     limits = page_limits_of(context, job)
     pages = limits.wanted if reserves_all_pages(job) else attempt.page_limit or job.pages
     needed = reservation_for(job, limits, pages or 1)
-    now, zone = context.clock(), context.settings.budget_timezone
+    now = context.clock()
+    zone = context.settings.budget_timezone
     renewal = None if all(ledger.is_current(entry, needed.amount, now, zone) for entry in reserved) else needed
     event = events.Submitting(
         attempt_id=attempt_id,
@@ -220,7 +222,8 @@ def defer(
     context: Context, snapshot: Snapshot, shortage: Shortage, attempt_id: UUID | None = None, *, was_probe: bool = False
 ) -> Outcome:
     """Make a job wait for money. `attempt_id` is the unsent attempt of a job that was admitted already."""
-    job, until = snapshot.job, shortage.until
+    job = snapshot.job
+    until = shortage.until
     relief = "credits are available" if shortage.waits_for == ACCOUNT else "the budget is raised"
     message = f"{shortage.message} The job is deferred until {until:%Y-%m-%d %H:%M} UTC, or until {relief}."
     if job.parsed_pages and needed_pages(job):

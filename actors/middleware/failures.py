@@ -59,7 +59,9 @@ class FailureHandler(Middleware):
         monotonic: Callable[[], float] = time.monotonic,
         pause: Callable[[float], bool] | None = None,
     ) -> None:
-        self._probe, self._record_failure, self._monotonic = probe, record_failure, monotonic
+        self._probe = probe
+        self._record_failure = record_failure
+        self._monotonic = monotonic
         self._stopping = threading.Event()
         self._pause = pause or self._stopping.wait
         self._pause_s = 0.0
@@ -107,10 +109,12 @@ class FailureHandler(Middleware):
 
     def _back_off(self) -> float:
         """Return the backoff in seconds. It doubles once per elapsed pause, so simultaneous failures count once."""
-        now, pause_s = self._monotonic(), self._pause_s
+        now = self._monotonic()
+        pause_s = self._pause_s
         if not pause_s or now >= self._paused_at + pause_s:
             pause_s = min(2 * pause_s or FIRST_PAUSE_S, MAX_PAUSE_S)
-            self._paused_at, self._pause_s = now, pause_s
+            self._paused_at = now
+            self._pause_s = pause_s
         return pause_s
 
     def _fail_permanently(self, message: MessageProxy, error: BaseException) -> None:

@@ -43,7 +43,8 @@ class MessageLog(Middleware):
     """
 
     def __init__(self, clock: Callable[[], datetime], monotonic: Callable[[], float] = boot_seconds) -> None:
-        self._clock, self._monotonic = clock, monotonic
+        self._clock = clock
+        self._monotonic = monotonic
         self._buffer = deque[tuple[tuple[str, UUID], str, MessageOutcome, float]](maxlen=MAX_BUFFERED)
         self._unwritten: list[HandledMessage] = []
         self._current = threading.local()

@@ -30,7 +30,8 @@ class RateLimit(Middleware):
     """
 
     def __init__(self, context: Callable[[], Context], sleep: Callable[[float], None] = time.sleep) -> None:
-        self._context, self._sleep = context, sleep
+        self._context = context
+        self._sleep = sleep
         self._stopping = threading.Event()
 
     @property

@@ -38,12 +38,14 @@ class Tracing(Middleware):
         log_context = get_contextvars()
         ids = {f"parsegate.{name}": str(log_context[name]) for name in ("job_id", "tenant") if name in log_context}
         span = begin_span(message.actor_name, log_context.get("correlation_id"), SpanKind.CONSUMER, attributes | ids)
-        self._current.span, self._current.token = span, context.attach(trace.set_span_in_context(span))
+        self._current.span = span
+        self._current.token = context.attach(trace.set_span_in_context(span))
 
     def after_process_message(
         self, broker: Broker, message: MessageProxy, *, result: Any = None, exception: BaseException | None = None
     ) -> None:
-        span, self._current.span = self._current.span, None
+        span = self._current.span
+        self._current.span = None
         if span is None:
             return
         context.detach(self._current.token)

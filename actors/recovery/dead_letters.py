@@ -36,7 +36,8 @@ class DeadLetterMonitor:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._last_count, self._rescan_at = 0, datetime.min.replace(tzinfo=UTC)
+        self._last_count = 0
+        self._rescan_at = datetime.min.replace(tzinfo=UTC)
 
     def watch(self, stop: Event) -> None:
         """Scan once a minute until `stop` is set. A scan can be slow, so run this in its own thread."""
@@ -67,7 +68,8 @@ class DeadLetterMonitor:
         except StoreUnavailable as error:
             log.warning("could not read dead letters", error=str(error))
         else:
-            self._last_count, self._rescan_at = count, now + RESCAN_AFTER
+            self._last_count = count
+            self._rescan_at = now + RESCAN_AFTER
 
 
 def report_dead_letter(context: Context, letter: DeadLetter) -> None:
@@ -120,7 +122,8 @@ def _is_outdated(letter: DeadLetter, job: Job) -> bool:
 
 
 def _fail(context: Context, submission: Submission, error: Permanent, placeholder_id: UUID | None = None) -> bool:
-    now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
+    now = context.clock()
+    submission = submission.with_default_routing(context.settings.routing)
     try:
         with transaction():
             accepted = records.accept_submission(

@@ -57,7 +57,8 @@ def schedule_poll(
         if attempt.due_at is not None:
             attempts.set_attempt(attempt, due_at=context.retry_at(attempt.tries), tries=attempt.tries + 1)
         return
-    settings, now = context.settings, context.clock()
+    settings = context.settings
+    now = context.clock()
     awaits_result_by_poll = settings.public_url is None and message is None and due_at is None
     backoff_s = poll_delay_s(settings, attempt, job.tries + 1)
     if awaits_result_by_poll and uses_scarce_polls(settings):
@@ -99,7 +100,8 @@ def extend_if_queued(context: Context, attempt: Attempt, provider_job: ProviderJ
     is_pending = provider_job.status is JobStatus.PENDING and attempt.cancel_requested_at is None
     if not is_pending or not is_overdue(context, attempt):
         return
-    now, period = context.clock(), _period(context)
+    now = context.clock()
+    period = _period(context)
     progress_at = last_progress_before(attempt, since=now - period, now=now)
     progress_at = progress_at or _listed_progress(context, attempt, provider_job)
     if progress_at is not None and progress_at + period > now:
@@ -109,7 +111,8 @@ def extend_if_queued(context: Context, attempt: Attempt, provider_job: ProviderJ
 def _listed_progress(context: Context, attempt: Attempt, provider_job: ProviderJob) -> datetime | None:
     """When an earlier job in the provider's list last made progress: other clients share the plan's queue."""
     assert attempt.submitted_at is not None, "it is overdue"
-    provider, now = provider_for(context, attempt), context.clock()
+    provider = provider_for(context, attempt)
+    now = context.clock()
     if provider is None or now >= attempt.submitted_at + MAX_PERIODS_BEHIND_OTHERS * _period(context):
         return None
     try:

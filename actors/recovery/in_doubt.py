@@ -148,7 +148,8 @@ def search_in_doubt(context: Context, job_id: UUID) -> None:
 
     While the list is unavailable, the attempt keeps its reservation.
     """
-    snapshot, provider = find_snapshot(job_id), context.provider
+    snapshot = find_snapshot(job_id)
+    provider = context.provider
     if snapshot is None or (attempt := snapshot.attempt) is None or attempt.submitted_at is None:
         return
     if attempt.state == AttemptState.SUBMITTING and context.after(-MAX_CREATE_CALL_S) >= attempt.submitted_at:

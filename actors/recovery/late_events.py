@@ -27,7 +27,8 @@ def record_late_event(context: Context, event: EventMessage | Event003Message, e
 
 def record_rejected_event(context: Context, event: EventMessage | Event003Message, reason: str) -> None:
     """Record an event's ids and the hash of its body, but none of its free text. `reason` is a stable code."""
-    route, now = "003" if isinstance(event, Event003Message) else EVENT_ROUTE, context.clock()
+    route = "003" if isinstance(event, Event003Message) else EVENT_ROUTE
+    now = context.clock()
     payload = event.model_dump(mode="json", exclude_none=True, exclude={"body_sha256", "error"})
     record_rejections(
         [Rejection(now, route, reason, str(event.job_id), payload=payload, body_sha256=event.body_sha256)]

@@ -18,5 +18,6 @@ def resend_simulated(context: Context) -> None:
     """
     for attempt in attempts.at_provider():
         if context.provider is not None and attempt.key_id == context.provider.key_id:
-            snapshot, why = get_snapshot(attempt.job_id), "the simulator was restarted"
+            snapshot = get_snapshot(attempt.job_id)
+            why = "the simulator was restarted"
             retry_job(context, snapshot, attempt, AttemptState.CANCELLED, Bill(ZERO), why=why)

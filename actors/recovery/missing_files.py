@@ -155,7 +155,8 @@ class _Sources:
         return listing.download(listed, resume_at)
 
     def _fetch_links(self, provider_job_id: str) -> ProviderResult | DownloadFailed:
-        job, provider = self.job, self.context.provider
+        job = self.job
+        provider = self.context.provider
         if provider is None or not provider_history.is_job_at(provider_job_id, provider.base_url):
             return DownloadFailed("this worker is not configured for the provider that has the file")
         take_permit(uuid5(job.job_id, "missing files"))

@@ -80,7 +80,9 @@ class NoResult:
 
     def handle_outage(self, error: ParsegateError) -> None:
         """Retry after a transient error, unless every request has failed for too long."""
-        settings, now, max_wait = self.context.settings, self.context.clock(), OPERATOR_WAIT
+        settings = self.context.settings
+        now = self.context.clock()
+        max_wait = OPERATOR_WAIT
         if isinstance(error, ProviderUnavailable):
             max_wait = timedelta(seconds=settings.stuck_after_seconds + settings.usage_wait_seconds)
         if self.attempt.state == AttemptState.SENT and self.job.state not in FINAL:
@@ -117,7 +119,8 @@ class NoResult:
 
     def handle_status(self, provider_job: ProviderJob) -> None:
         """Handle a provider job that has not completed, or whose result is no longer needed."""
-        status, has_ended = provider_job.status, self.job.state in FINAL
+        status = provider_job.status
+        has_ended = self.job.state in FINAL
         if self.attempt.borrowed and status is not JobStatus.COMPLETED and (status.is_final or has_ended):
             self._stop_borrowing(f"The job from the provider's cache has status {status.value}.")
         elif has_ended and status.is_final:
@@ -159,7 +162,8 @@ class NoResult:
 
     def _cancel_stuck(self, provider_job: ProviderJob) -> None:
         """Cancel a stuck job so that it can be sent once more, or fail it if that was tried or cannot be done."""
-        attempt, now = self.attempt, self.context.clock()
+        attempt = self.attempt
+        now = self.context.clock()
         hours = (now - (attempt.submitted_at or now)).total_seconds() / 3600
         message = f"The provider job is still {provider_job.status.value} after {hours:.1f} hours."
         cancelling_s = (now - (attempt.cancel_requested_at or now)).total_seconds()
@@ -182,10 +186,8 @@ class NoResult:
         if error is not None and self._do_without(provider_job, error):
             return
         why = str(error or f"provider job {provider_job.id} is {provider_job.status.value}")
-        ended, cost = (
-            ATTEMPT_STATE_FOR[provider_job.status],
-            cost_of(self.context, self.attempt, read_bill(provider_job)),
-        )
+        ended = ATTEMPT_STATE_FOR[provider_job.status]
+        cost = cost_of(self.context, self.attempt, read_bill(provider_job))
         self._apply(
             events.AttemptEnded(
                 attempt_id=self.attempt.attempt_id,
@@ -240,7 +242,8 @@ class NoResult:
 
     def _abandon(self, error: Permanent) -> None:
         """End an attempt that the provider no longer reports on. Its cost is eventually assumed."""
-        attempt_id, ended = self.attempt.attempt_id, AttemptState.CANCELLED
+        attempt_id = self.attempt.attempt_id
+        ended = AttemptState.CANCELLED
         self._apply(
             events.AttemptEnded(
                 attempt_id=attempt_id,

@@ -45,7 +45,8 @@ _ADOPTION_ORDER: Final = (
 
 def select_orphans(provider_jobs: Iterable[ProviderJob]) -> list[ProviderJob]:
     """Return those of this installation's provider jobs that no attempt records, each once."""
-    orphans, remaining = dict[str, ProviderJob](), iter(provider_jobs)
+    orphans: dict[str, ProviderJob] = {}
+    remaining = iter(provider_jobs)
     while batch := list(islice(remaining, LOOKUP_BATCH)):
         known = attempts.by_ids([job.tags.attempt_id for job in batch if job.tags.attempt_id])
         for job in batch:
@@ -128,7 +129,8 @@ def _adopt(
     reservation: events.Reservation | None = None,
     work_key: str | None = None,
 ) -> Outcome:
-    provider, attempt_id = context.provider, provider_job.tags.attempt_id
+    provider = context.provider
+    attempt_id = provider_job.tags.attempt_id
     assert provider is not None, "it has reported the job"
     assert attempt_id is not None
     created = created_event(attempt_id, provider_job, context.after(1.0))
@@ -171,7 +173,9 @@ def has_fingerprint(tags: Tags, job: Job) -> bool:
 
 
 def _record(context: Context, provider_job: ProviderJob) -> None:
-    tags, status, now = provider_job.tags, provider_job.status.value, context.clock()
+    tags = provider_job.tags
+    status = provider_job.status.value
+    now = context.clock()
     base_url = "" if context.provider is None else context.provider.base_url
     orphan = Orphan(tags.job_id, tags.attempt_id, tags.document_id, tags.fingerprint, tags.instance, status, base_url)
     with transaction():

@@ -35,7 +35,8 @@ class Origin(Enum):
 
 def classify_created(context: Context, attempt: Attempt, provider_job: ProviderJob) -> Origin:
     """Classify the job that the provider returned from an attempt's create call."""
-    tags, creator = provider_job.tags, attempts.creator_of(provider_job.id, besides=attempt)
+    tags = provider_job.tags
+    creator = attempts.creator_of(provider_job.id, besides=attempt)
     if creator is None and tags.match(context.instance, attempt.attempt_id):
         return Origin.CREATED
     is_foreign = tags.contradict(context.instance, attempt.attempt_id)
@@ -54,7 +55,8 @@ def classify_created(context: Context, attempt: Attempt, provider_job: ProviderJ
 
 def predates_call(provider_job: ProviderJob, *, began: datetime, ended: datetime) -> bool:
     """True if a job without tags existed before the create call that returned it. The call's times are our own."""
-    created_at, server_date = provider_job.created_at, provider_job.server_date
+    created_at = provider_job.created_at
+    server_date = provider_job.server_date
     if created_at is None:
         return provider_job.status.is_final
     if provider_job.status.is_final:

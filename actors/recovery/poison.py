@@ -31,7 +31,8 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
     retried with backoff until its attempt is closed.
     """
     if isinstance(error, JobCrash):
-        kwargs, error = {"job_id": error.job_id}, error.cause
+        kwargs = {"job_id": error.job_id}
+        error = error.cause
     description = " ".join(f"{type(error).__name__}: {error}".split())
     if "delivery_id" in kwargs:
         _delivery_failed(context, UUID(str(kwargs["delivery_id"])), description)
@@ -51,8 +52,9 @@ def record_crash(context: Context, kwargs: Mapping[str, Any], error: BaseExcepti
 
 
 def _retry_or_fail(context: Context, snapshot: Snapshot, kind: str) -> None:
+    job = snapshot.job
     # Crashes count over the job's whole life. Otherwise a bug that returns after every step would never end it.
-    job, times = snapshot.job, records.count_crashes(snapshot.job.job_id)
+    times = records.count_crashes(job.job_id)
     may_be_billed = snapshot.attempt is not None and snapshot.attempt.state != AttemptState.OPEN
     if may_be_billed or times < MAX_FAILURES:
         due_at = context.retry_at(times - 1, first_s=FIRST_WAIT_S, max_s=MAX_BACKOFF_S)

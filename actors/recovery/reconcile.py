@@ -30,7 +30,8 @@ MAX_JOBS_PER_LISTING: Final = 1000
 
 def reconcile(context: Context) -> None:
     """Check all due jobs, and scan for orphans if that is due. Idempotent."""
-    began, provider = context.clock(), context.provider
+    began = context.clock()
+    provider = context.provider
     try:
         job_ids = claim_polls(began, began + LEASE, MAX_JOBS_PER_LISTING)
     finally:

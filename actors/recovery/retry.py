@@ -26,7 +26,8 @@ def retry_job(
     has named a provider job since. `bill` is ignored for an attempt that was never made.
     """
     with locked(target if isinstance(target, Snapshot) else target.job_id) as snapshot:
-        current, cost = snapshot.get(attempt.attempt_id), None
+        current = snapshot.get(attempt.attempt_id)
+        cost = None
         if ended is not AttemptState.NEVER_MADE:
             cost = cost_of(context, current, bill)
         elif current.hinted_job_id != attempt.hinted_job_id:

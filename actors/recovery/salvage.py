@@ -108,10 +108,12 @@ def _adopt_orphan(salvage: _Salvage) -> bool:
     A failed orphan of the same document counts too, as it would have without the restore, unless this job is a redo or
     another orphan may have completed.
     """
-    context, job = salvage.context, salvage.job
+    context = salvage.context
+    job = salvage.job
     fingerprint = job_fingerprint(job) if job.work_key else None
     since = abandoned_since(context.clock(), context.settings.reuse_seconds)
-    failed, has_only_failed = list[ProviderJob](), job.redoes is None
+    failed: list[ProviderJob] = []
+    has_only_failed = job.redoes is None
     for provider_job_id, orphan in find_orphans(job.document_id, fingerprint, since).items():
         try:
             result = _fetch_when_ended(salvage, provider_job_id, since=job.created_at)
@@ -167,7 +169,9 @@ def _paid_attempts(salvage: _Salvage, abandoned: Sequence[Attempt], confirmed: S
 
 def _take_result(salvage: _Salvage, paid: Attempt) -> bool:
     """Use the result of an attempt that completed after its job had ended, or after it was taken as never created."""
-    context, job, provider_job_id = salvage.context, salvage.job, paid.provider_job_id or paid.hinted_job_id
+    context = salvage.context
+    job = salvage.job
+    provider_job_id = paid.provider_job_id or paid.hinted_job_id
     if paid.base_url != salvage.provider.base_url or provider_job_id is None or not _may_help(job, paid):
         return False
     try:
@@ -282,7 +286,8 @@ def _store(salvage: _Salvage, stack: ExitStack, paid: Attempt, parsed: ParsedDoc
 
 def _fetch_when_ended(salvage: _Salvage, provider_job_id: str, *, since: datetime) -> ProviderResult:
     """Fetch an earlier provider job. Raises ProviderBusy while it runs, until the stuck timeout after `since`."""
-    context, job = salvage.context, salvage.job
+    context = salvage.context
+    job = salvage.job
     result = salvage.provider.fetch_result(provider_job_id, job.tier, job.options)
     if not result.job.status.is_final and context.after(-context.settings.stuck_after_seconds) <= since:
         raise ProviderBusy(f"Waiting for this document's earlier provider job {provider_job_id} to be cancelled.")

@@ -42,10 +42,14 @@ class Search:
     def __init__(
         self, context: Context, provider: Provider, wanted: Sequence[Attempt], scan: Scan | None = None
     ) -> None:
-        self._context, self._scan = context, scan
-        self.provider, self.began = provider, context.clock()
+        self._context = context
+        self._scan = scan
+        self.provider = provider
+        self.began = context.clock()
         self.missing = {attempt.attempt_id: attempt for attempt in wanted}
-        self.in_other_project, self.proven_absent, self.projects = set[UUID](), set[UUID](), set[str]()
+        self.in_other_project: set[UUID] = set()
+        self.proven_absent: set[UUID] = set()
+        self.projects: set[str] = set()
 
     def run(self, renew: Callable[[datetime], None]) -> Iterator[tuple[Attempt | None, ProviderJob]]:
         """Yield this installation's listed jobs, each with the wanted attempt that created it, or None.
@@ -64,7 +68,8 @@ class Search:
                 yield None, provider_job
 
     def _listings(self) -> Iterator[ProviderJob]:
-        scan, wanted = self._scan, self.missing.values()
+        scan = self._scan
+        wanted = self.missing.values()
         since = min([*map(search_start, wanted), *([scan.since] if scan else [])])
         # Read the likely period first: unlike the full list, it does not grow with later documents.
         likely_end = self.began if scan else max(_likely_end(self._context, attempt) for attempt in wanted)

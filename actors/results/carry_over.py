@@ -55,7 +55,8 @@ def carry_over(context: Context, snapshot: Snapshot, keep: PageSet) -> Outcome:
 
 def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet) -> Outcome:
     job = snapshot.job
-    stored, reasons = read_stored(context.store, source), read_reasons(context.store, source)
+    stored = read_stored(context.store, source)
+    reasons = read_reasons(context.store, source)
     remaining = needed_pages(job) - keep
     renewed = NO_PAGES
     # Pages from another tier must not be given to a job that asks for this one.

@@ -33,8 +33,10 @@ def parse_lease(context: Context, job: Job) -> Iterator[Callable[[], None]]:
 
     It raises `Waiting`, which ends the parse, if the worker is stopping, the job has ended or the lease is taken.
     """
-    lease, stopping = local_parse_lease(job.job_id), worker_stopping.get(Event())
-    renew_at, is_held = context.clock(), False
+    lease = local_parse_lease(job.job_id)
+    stopping = worker_stopping.get(Event())
+    renew_at = context.clock()
+    is_held = False
 
     def on_wait() -> None:
         nonlocal renew_at, is_held

@@ -46,7 +46,8 @@ def parse_locally(context: Context, snapshot: Snapshot, attempt: Attempt, *, why
 
 def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     """Parse an `ingesting` job locally and store the result. Idempotent."""
-    job, attempt = snapshot.job, snapshot.attempt
+    job = snapshot.job
+    attempt = snapshot.attempt
     if job.state != JobState.INGESTING or attempt is None or attempt.provenance != Provenance.MOCK:
         return
     try:

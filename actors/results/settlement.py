@@ -60,7 +60,8 @@ def with_cache_hit(attempt: Attempt, bill: Bill) -> Bill:
 
 def cost_of(context: Context, attempt: Attempt, bill: Bill) -> Cost | CostPending:
     """What to settle an ended attempt at, or when to ask again if its cost is not known yet."""
-    now, bill = context.clock(), with_cache_hit(attempt, bill)
+    now = context.clock()
+    bill = with_cache_hit(attempt, bill)
     since = attempt.submitted_at or attempt.created_at
     prices = past_prices(context.settings, since)
     settled = decide_settlement(
@@ -126,7 +127,9 @@ def recheck_drifts(context: Context, snapshot: Snapshot) -> None:
     if snapshot.attempt_count < 2 and all(attempt.state not in ATTEMPT_FINAL for attempt in snapshot.recent):
         return
     for drift in drifts.find_pending_rechecks(snapshot.job.job_id):
-        attempt, now, provider_job = attempts.get_attempt(drift.attempt_id), context.clock(), None
+        attempt = attempts.get_attempt(drift.attempt_id)
+        now = context.clock()
+        provider_job = None
         with suppress(ProviderBusy):
             provider_job = fetch_cost(context, attempt)
         cost = None if provider_job is None else provider_job.cost

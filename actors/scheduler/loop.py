@@ -117,7 +117,10 @@ def schedule_reconciliation(context: Context) -> datetime | None:
 
 def run_scheduler(context: Context, stop: Event) -> None:
     """Sweep until `stop` is set, waiting out database outages."""
-    failures, upkeep_at, cleanup_at, last_time = 0, _EPOCH, _EPOCH, _EPOCH
+    failures = 0
+    upkeep_at = _EPOCH
+    cleanup_at = _EPOCH
+    last_time = _EPOCH
     while not stop.is_set():
         try:
             if context.clock() < last_time - CLOCK_JUMP:

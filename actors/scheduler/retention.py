@@ -54,15 +54,18 @@ def remove_leftover_files(context: Context) -> None:
 
 def apply_retention(context: Context) -> bool:
     """Delete one batch of the data that is past its own expiry or the retention period. Return True if more is left."""
-    days, now = context.settings.retention_days, context.clock()
+    days = context.settings.retention_days
+    now = context.clock()
     has_more_uploads = _remove_uploads(context, files.find_past_expiry(now, BATCH))
     if days is None:
         return has_more_uploads
-    cutoff, why = now - timedelta(days=days), f"{days}-day retention period ended"
+    cutoff = now - timedelta(days=days)
+    why = f"{days}-day retention period ended"
     # Uploads go first: one has the name of the document that was made from it, and must not outlast its erasure.
     has_more_uploads |= _remove_uploads(context, files.find_expired(cutoff, BATCH))
     # Each erasure calls the provider, and competes with result downloads for its rate limit.
-    capacity, opened = BATCH - erasures.count_due(context.after(SOON_S), BATCH), 0
+    capacity = BATCH - erasures.count_due(context.after(SOON_S), BATCH)
+    opened = 0
     expired = erasures.find_expired(cutoff, capacity) if capacity else ()
     for document_id in expired:
         if erasures.open_expired_erasure(document_id, cutoff, why=why, now=now):

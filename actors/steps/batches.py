@@ -12,7 +12,8 @@ MAX_BATCHES: Final = 50
 
 
 def finish_batches(context: Context) -> None:
-    now, has_exchange = context.clock(), context.emit is not None
+    now = context.clock()
+    has_exchange = context.emit is not None
     with transaction():
         for batch in batches.claim_finished_batches(MAX_BATCHES):
             delivery_ids = batches.finish_batch(

@@ -65,7 +65,8 @@ def check_waiting(context: Context) -> None:
     document.
     """
     ADMISSION_ENQUEUED.release()
-    started_at, admission_pass = context.clock(), admit_waiting(context)
+    started_at = context.clock()
+    admission_pass = admit_waiting(context)
     for _ in range(WAITING_BATCH):
         # Claim one at a time, so that a job that causes an error does not block the others.
         claimed = claim_waiting(started_at, context.clock() + LEASE, 1)

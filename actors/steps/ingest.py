@@ -38,7 +38,8 @@ def ingest_result(context: Context, event: EventMessage) -> None:
     if event.provider_job_id is not None and not was_sent(snapshot, event.provider_job_id):
         # Before any provider call, which the rate limiter may postpone: the scheduler's message will not name the job.
         snapshot = apply(context, snapshot, events.Hinted(provider_job_id=event.provider_job_id)).snapshot
-    job, attempt = snapshot.job, snapshot.attempt
+    job = snapshot.job
+    attempt = snapshot.attempt
     # An ended job's create call may have been in flight, so an event about its open attempt may be genuine.
     if attempt is None or (attempt.state == AttemptState.OPEN and job.state not in FINAL):
         record_ignored_event(context, snapshot, event)

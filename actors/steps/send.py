@@ -85,7 +85,8 @@ def upload_file(context: Context, snapshot: Snapshot) -> None:
     """Upload a reserved job's document to the provider, which is free, unless the job is handled locally."""
     if (found := _prepare_to_send(context, snapshot)) is None:
         return
-    job, (attempt, provider) = snapshot.job, found
+    job = snapshot.job
+    attempt, provider = found
     if _is_uploaded(attempt, provider):
         continue_with(context, "start_parse", snapshot)
         return
@@ -114,7 +115,8 @@ def start_parse(context: Context, snapshot: Snapshot) -> None:
     """Make the billable create call for a reserved job whose file is uploaded."""
     if (found := _prepare_to_send(context, snapshot)) is None:
         return
-    job, (attempt, provider) = snapshot.job, found
+    job = snapshot.job
+    attempt, provider = found
     if not _is_uploaded(attempt, provider):
         context.enqueue("upload_file", job_id=job.job_id)
         return
@@ -213,7 +215,9 @@ def build_request(context: Sender, job: Job, attempt: Attempt, *, bypass_cache: 
     """Build the create request for an attempt whose document is counted and uploaded."""
     assert job.pages is not None
     assert attempt.file_id is not None
-    settings, url, secret = context.settings, None, None
+    settings = context.settings
+    url = None
+    secret = None
     if settings.public_url is not None and settings.secret_key:
         url = f"{settings.public_url}{EVENT_ROUTE.format(job_id=job.job_id)}"
         secret = job_secret(settings.secret_key_bytes[0], str(job.job_id))

@@ -53,11 +53,13 @@ def submit_document(context: Context, submission: Submission) -> None:
         RequestConflict: the `document_id` belongs to a different submission that cannot be corrected.
         StoreUnavailable: the submission is not durable, so the message must not be acknowledged.
     """
-    now, submission = context.clock(), submission.with_default_routing(context.settings.routing)
+    now = context.clock()
+    submission = submission.with_default_routing(context.settings.routing)
     accepted = records.accept_submission(
         submission, initiator=SUBMITTER, now=now, due_at=now + FETCH_LEASE, corrects=Corrects.IF_NEW
     )
-    snapshot, job = accepted.snapshot, accepted.job
+    snapshot = accepted.snapshot
+    job = accepted.job
     if job.reason == DEAD_SUBMISSION and job.replaced_by is None:
         # The job failed only because this message had been dead-lettered.
         job = create_retry(job, initiator=SUBMITTER, token=job.token, now=now, due_at=now + LEASE)
@@ -123,7 +125,8 @@ def _fetch(context: Context, snapshot: Snapshot) -> Snapshot | None:
     job = snapshot.job
     if job.due_at is None or job.due_at < context.after(DEADLINE_S):
         records.postpone(job, context.clock() + FETCH_LEASE, counts=False)
-    settings, staged = context.settings, staged_path(job.job_id)
+    settings = context.settings
+    staged = staged_path(job.job_id)
     try:
         if not job.document.pending_bytes:
             check_not_full(settings.storage_quotas, job.tenant)
@@ -177,7 +180,8 @@ def _read_corrected_upload(context: Context, document: Document) -> Iterator[byt
 
 def _store(context: Context, snapshot: Snapshot, staged: str, content: records.StoredFile) -> Snapshot:
     """Move a fetched document into place, unless another worker was first or it was deleted. Enforces the quota."""
-    job, path = snapshot.job, snapshot.job.document.raw_path
+    job = snapshot.job
+    path = snapshot.job.document.raw_path
 
     def is_wanted() -> bool:
         current = records.get_job(job.job_id)

@@ -18,10 +18,12 @@ def refresh_versions(context: Context) -> None:
     stored = read_versions()
     if not stored.is_due(context.clock()):
         return
-    versions, cache_s = stored.versions, RETRY_S
+    versions = stored.versions
+    cache_s = RETRY_S
     if context.provider is not None and context.mode() is not Mode.MOCK:
         try:
-            versions, cache_s = context.provider.get_versions(), CACHE_S
+            versions = context.provider.get_versions()
+            cache_s = CACHE_S
         except ParsegateError as error:
             log.warning("could not fetch the provider's versions", error=str(error))
     store_versions(versions, refresh_at=context.after(cache_s), now=context.clock())

@@ -162,7 +162,8 @@ def join_pages(
     stored: Sequence[ParsedPage], new: Sequence[ParsedPage], needed: PageSet
 ) -> tuple[tuple[ParsedPage, ...], PageSet]:
     """All pages in order, each once, and which of them are new. A failed page never replaces a readable one."""
-    pages, taken = {page.page_number: page for page in stored}, []
+    pages = {page.page_number: page for page in stored}
+    taken = []
     for page in new:
         old = pages.get(page.page_number)
         if old is None or (page.page_number in needed and (page.success or not old.success)):

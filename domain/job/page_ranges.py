@@ -37,7 +37,8 @@ def billable_pages(pages: int, ranges: Mapping[str, Any]) -> int:
     unknown = sorted(set(ranges) - {"target_pages", "max_pages"})
     if unknown:
         raise RequestRejected(f"Unknown field {unknown[0]!r} in page_ranges. Use max_pages or target_pages.")
-    target, limit = ranges.get("target_pages"), ranges.get("max_pages")
+    target = ranges.get("target_pages")
+    limit = ranges.get("max_pages")
     if limit is not None and (not isinstance(limit, int) or isinstance(limit, bool) or limit < 1):
         raise RequestRejected("max_pages must be a whole number of 1 or more.")
     if target is None:

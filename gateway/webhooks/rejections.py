@@ -46,7 +46,8 @@ class RejectionLog:
     """Buffers rejections and writes them in batches."""
 
     def __init__(self, pool: ThreadPoolExecutor, clock: Clock) -> None:
-        self._pool, self._clock = pool, clock
+        self._pool = pool
+        self._clock = clock
         self._buffer: deque[Rejection] = deque(maxlen=MAX_KEPT)
         self._dropped: Counter[str] = Counter()
         self._flushing: asyncio.Task[None] | None = None
@@ -89,7 +90,8 @@ class RejectionLog:
     async def flush(self) -> None:
         """Write the buffered rejections. If that fails, only their counts are kept for the next write."""
         async with self._write_lock:
-            rejections, dropped = list(self._buffer), self._dropped
+            rejections = list(self._buffer)
+            dropped = self._dropped
             if not rejections and not dropped:
                 return
             self._buffer.clear()
