@@ -21,7 +21,13 @@ from parsegate_local.writing.clean_text import clean, text_page
 
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
-_MAILBOX_SEPARATOR: Final = re.compile(rb"^From \S+ +\w{3} \w{3} .*\n", re.M)
+_MAILBOX_SEPARATOR: Final = re.compile(
+    rb"^From \S++(?: at \S++)? ++"  # the sender, whose "@" a list's archive spells out
+    rb"(?=.*\d{4})\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*\n"  # a date with its year and time of day
+    rb"(?=>From |[!-9;-~]++:)",  # the first header
+    re.M,
+)
+"""The line before each message. Many programs do not escape a sentence that starts with "From"."""
 _BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
 """With spaces, it would continue the last header instead of ending the headers."""
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
@@ -38,7 +44,7 @@ def read_mail(content: BinaryIO) -> list[ParsedPage]:
     if b"\0" in raw[:4]:  # an editor saved it as UTF-16
         raw = decode_text(raw).encode()
     raw = _BLANK_LINE.sub(b"", raw.removeprefix(b"\xef\xbb\xbf").lstrip())
-    sources = _MAILBOX_SEPARATOR.split(raw)[1:] if _MAILBOX_SEPARATOR.match(raw) else [raw]
+    sources = filter(None, _MAILBOX_SEPARATOR.split(raw)) if raw.startswith(b"From ") else [raw]
     try:
         sections = [section for source in sources for section in _message(message_from_bytes(source))]
     except RecursionError:
