@@ -8,6 +8,7 @@ from typing import Final
 
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 
+from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.web.css.declarations import UNKNOWN, length_em
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS, child_tags, local_name
 
@@ -19,6 +20,11 @@ _SHADED_TAGS: Final = frozenset({"code", "kbd", "mark"})
 """Their padding only makes room for a background, also within a word."""
 _INLINE: Final = frozenset({"inline", "inline-block", "contents", "initial", "inherit", "unset", UNKNOWN})
 _UNCLIPPED: Final = frozenset({"auto", "none", "initial", "unset"})
+_WORD: Final = re.compile(r"[^\W\d_]+")
+_LAST_WORD: Final = re.compile(_WORD.pattern + r"\Z")
+_MAX_WORD_LETTERS: Final = 30
+_MIN_OWN_WORD_LETTERS: Final = 4
+"""Many shorter endings of other languages are English words by chance, such as "tag" in "Montag"."""
 
 
 class Gaps:
@@ -27,6 +33,7 @@ class Gaps:
     def __init__(self) -> None:
         self._before: set[int] = set()
         self._after: set[int] = set()
+        self._read_aloud: set[int] = set()
 
     def add(self, tag: Tag, properties: Mapping[str, str], *, is_flex_item: bool) -> None:
         """Note the gaps that an element's own style leaves."""
@@ -41,7 +48,9 @@ class Gaps:
         display = properties.get("display", "inline")
         has_width = display == "inline-block" and ("width" in properties or "min-width" in properties)
         is_box = is_flex_item or is_floating or has_width or display not in _INLINE
-        is_box |= _is_for_screen_readers(tag, properties)
+        if _is_for_screen_readers(tag, properties):
+            self._read_aloud.add(id(tag))
+            is_box = True
         for side, tags in (("left", self._before), ("right", self._after)):
             if is_box or (tag.name not in _SHADED_TAGS and _width_em(properties, side) >= _MIN_GAP_EM):
                 tags.add(id(tag))
@@ -66,16 +75,38 @@ class Gaps:
         while stack:
             element, is_end = stack.pop()
             if isinstance(element, Tag):
-                has_gap |= id(element) in (self._after if is_end else self._before)
+                has_gap |= id(element) in self._after if is_end else self._has_gap_before(element, last)
                 if element.name in BLOCK_TAGS or element.name in CELL_TAGS:
                     last = ""
                 if not is_end and element.name not in DROPPED_TAGS:
                     stack += [(element, True), *((child, False) for child in reversed(element.contents))]
             elif isinstance(element, NavigableString) and not isinstance(element, PreformattedString) and element:
-                if has_gap and JOINT.fullmatch(last + element[0]):
+                if has_gap and JOINT.fullmatch(last[-1:] + element[0]):
                     yield element
-                last = element[-1]
+                last = element[-_MAX_WORD_LETTERS:]
                 has_gap = False
+
+    def _has_gap_before(self, tag: Tag, text_before: str) -> bool:
+        if id(tag) in self._read_aloud:
+            return not _completes_word(text_before, next(iter(tag.strings), ""))
+        return id(tag) in self._before
+
+
+def _completes_word(text_before: str, read_aloud: str) -> bool:
+    """Whether text for screen readers ends an abbreviation, as "ruary" ends "Feb"."""
+    stem = _LAST_WORD.search(text_before)
+    ending = _WORD.match(read_aloud)
+    if stem is None or ending is None:
+        return False
+    word = stem[0] + ending[0]
+    if not ending[0].islower() and not word.isupper():
+        return False
+    if is_word(word, "en"):
+        return True
+    is_copy = ending[0].lower().startswith(stem[0].lower())
+    is_phrase = len(_WORD.findall(read_aloud)) > 1
+    is_own_word = len(ending[0]) >= _MIN_OWN_WORD_LETTERS and is_word(ending[0], "en")
+    return not (is_copy or is_phrase or is_own_word)
 
 
 def _is_for_screen_readers(tag: Tag, properties: Mapping[str, str]) -> bool:

@@ -45,3 +45,23 @@ def test_a_sign_for_screen_readers_stays_part_of_its_number():
 @pytest.mark.parametrize(("style", "expected"), [("", "123"), ("width: 3em", "1 2 3"), ("min-width: 3em", "1 2 3")])
 def test_an_inline_block_is_set_apart_only_if_it_has_a_width(style, expected):
     assert text_of(f"1<span style='display: inline-block; {style}'>2</span>3") == expected
+
+
+@pytest.mark.parametrize(
+    ("markup", "expected"),
+    [
+        ("3 Feb<span>ruary</span>.", "3 February."),
+        ("<b>Sept</b><span>ember 2026</span>", "September 2026"),
+        ("MON<span>DAY</span>3", "MONDAY 3"),
+        ("Mon<span>tag</span>, Mi<span>ttwoch</span>", "Montag, Mittwoch"),
+        ("Feb<span>February</span>", "Feb February"),
+        ("févr<span>février</span>", "févr février"),
+        ("Edit<span>profile</span>", "Edit profile"),
+        ("Read more<span>on the fees</span>", "Read more on the fees"),
+        ("5<span>stars</span>", "5 stars"),
+        ("Inbox<span>12</span>", "Inbox 12"),
+        ("IV<span>IV</span>", "IV IV"),
+    ],
+)
+def test_text_for_screen_readers_joins_only_the_word_that_it_ends(markup, expected):
+    assert text_of("<style>span { position: absolute; width: 1px }</style>" + markup) == expected
