@@ -14,6 +14,8 @@ _DRAWING: Final = re.compile(
 )
 """The start of a part from which no formula is written. A group has the element's name."""
 _FORMULA: Final = re.compile(rf"<((?:\w{{1,9}}:)?math)[\s>]|(?={FORMULA_SCRIPT.pattern})<(script)\s", re.I)
+_ATTRIBUTES: Final = r'(?:="[^"]*+"|[^>])*+'
+"""The TeX in an attribute may have a ">"."""
 
 
 def without_drawings(markup: str) -> str:
@@ -44,7 +46,7 @@ def _empty_elements(markup: str, start: re.Pattern[str]) -> str:
     position = 0
     while opening := start.search(markup, position):
         name = next(filter(None, opening.groups()))
-        tags = re.compile(rf"<(/?){name}(?![\w:-])[^>]*+>?", re.I).finditer(markup, opening.start())
+        tags = re.compile(rf"<(/?){name}(?![\w:-]){_ATTRIBUTES}>?", re.I).finditer(markup, opening.start())
         first = last = next(tags)
         depth = _depth_change(first)
         while depth and (following := next(tags, None)):

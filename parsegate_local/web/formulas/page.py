@@ -12,7 +12,14 @@ from bs4.element import Tag
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.web.formulas.mathml import to_latex
-from parsegate_local.web.formulas.sources import Source, is_formula, mathjax_copies, picture_beside, read_source
+from parsegate_local.web.formulas.sources import (
+    Source,
+    equation_number,
+    is_formula,
+    mathjax_copies,
+    picture_beside,
+    read_source,
+)
 from parsegate_local.web.formulas.tex import on_one_line
 from parsegate_local.web.soup import BLOCK_TAGS, DROPPED_TAGS, LATEX, child_tags, local_name
 
@@ -69,6 +76,8 @@ class Formulas:
         if formula.name == "script":
             source = _drop_mathjax_copies(formula, source)
             _reset(formula)
+        elif number := equation_number(formula):
+            formula = _place_after_number(formula, number)
         elif formula.name != "img" and source.tex and (picture := picture_beside(formula, source.tex)):
             # A page shows either of the two, so the styles of neither may hide the formula.
             _reset(formula)
@@ -101,6 +110,14 @@ def _drop_mathjax_copies(script: Tag, source: Source) -> Source:
             source = read_source(copy)
         _reset(copy)
     return source
+
+
+def _place_after_number(equation: Tag, number: Tag) -> Tag:
+    """Leave only the number in an equation's element, and return a new element after it for the formula."""
+    place = Tag(name="formula")
+    equation.clear()
+    equation.extend([number, place])
+    return place
 
 
 def _reset(tag: Tag) -> None:

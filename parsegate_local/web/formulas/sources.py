@@ -1,4 +1,4 @@
-"""Recognizes a formula and its copies, as MathML, KaTeX, MathJax, MediaWiki and pandoc write them."""
+"""Recognizes a formula and its copies, as MathML, KaTeX, MathJax, MediaWiki, Sphinx and pandoc write them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from bs4.element import PageElement, Tag
 
 from parsegate_local.web.formulas.mathml import convertible_xml, own_tex
-from parsegate_local.web.formulas.tex import without_delimiters
+from parsegate_local.web.formulas.tex import has_open_comment, without_delimiters
 from parsegate_local.web.soup import child_tags, has_own_text, local_name, parse_html
 
 _KATEX_PARTS: Final = frozenset({"katex-mathml", "katex-html"})
@@ -21,6 +21,7 @@ _WIKI_PICTURES: Final = frozenset({"mwe-math-fallback-image-inline", "mwe-math-f
 _DISPLAY_CLASSES: Final = frozenset({"display", "mwe-math-fallback-image-display"})
 _MATH_TAG: Final = re.compile(r"(?:^|:)math$")
 _TEX_SIGN: Final = re.compile(r"[\\^_]")
+_ENVIRONMENT: Final = re.compile(r"\\begin\{.*\\end\{[\w*]+\}", re.S)
 _PERCENTAGE: Final = re.compile(r"\d%")
 """TeX would take the rest of its line for a comment."""
 _TOKEN_TAG: Final = re.compile(r"(?:^|:)(?:m[inos]|mtext|c[in])$")
@@ -35,7 +36,7 @@ class Source(NamedTuple):
 
 
 def is_formula(tag: Tag) -> bool:
-    """Whether an element holds one formula, in one or more forms, and nothing else."""
+    """Whether an element holds one formula, in one or more forms, and nothing else but its number."""
     if tag.name == "script":
         return _script_type(tag).startswith("math/")
     if local_name(tag) == "math":
@@ -52,7 +53,10 @@ def read_source(formula: Tag) -> Source:
         tex = unescape(formula.get_text()) or " "  # an empty formula is not a missing one
         return Source(tex, is_block="mode=display" in _script_type(formula))
     if tex := _marked_tex(formula):
-        return Source(tex, is_block=tex.startswith(r"\[") or _has_class(formula, _DISPLAY_CLASSES))
+        stands_alone = tex.startswith(r"\[") or _is_environment(formula, tex)
+        return Source(tex, is_block=stands_alone or _has_class(formula, _DISPLAY_CLASSES))
+    if tex := _drawing_tex(formula):
+        return Source(tex, is_block=formula.get("display") == "true")
     math = _find_mathml(formula)
     is_in_display = formula.parent is not None and _has_class(formula.parent, {"katex-display"})
     if math is None:
@@ -84,6 +88,24 @@ def picture_beside(formula: Tag, tex: str) -> Tag | None:
             break
         formula = formula.parent
     return None
+
+
+def equation_number(formula: Tag) -> Tag | None:
+    """Return the number that Sphinx puts into an equation's element."""
+    children = child_tags(formula)
+    if len(children) == 1 and _has_class(children[0], {"eqno"}):
+        return children[0]
+    return None
+
+
+def _drawing_tex(formula: Tag) -> str:
+    """Return the TeX that MathJax 4 keeps on its drawing. An SVG repeats it on each piece of a formula."""
+    if formula.name != "mjx-container":
+        return ""
+    drawing = formula.find("mjx-math") or formula.find("g", {"data-mml-node": "math"})
+    tex = "" if drawing is None else str(drawing.get("data-latex", ""))
+    # MathJax may replace line ends with spaces, so that the rest of the formula would pass for part of a comment.
+    return "" if has_open_comment(tex) else tex
 
 
 def _wrapper_tex(formula: Tag) -> str:
@@ -131,12 +153,20 @@ def _marked_tex(tag: Tag) -> str:
     if tag.name == "img":
         is_labelled_with_tex = is_from_pandoc or _has_class(tag, _WIKI_PICTURES)
         return str(tag.get("alt", "")).strip() if is_labelled_with_tex else ""
-    if not is_math or tag.name not in {"span", "div"} or child_tags(tag):
+    if not is_math or tag.name not in {"span", "div"}:
         return ""
-    text = tag.get_text().strip()
+    number = equation_number(tag)
+    if child_tags(tag) and number is None:
+        return ""
+    text = "".join(part.get_text() for part in tag.contents if part is not number).strip()
     is_in_brackets = text.startswith("\\") and without_delimiters(text) != text
     is_bare_tex = is_from_pandoc and _TEX_SIGN.search(text) and not _PERCENTAGE.search(text)
-    return text if is_in_brackets or is_bare_tex else ""
+    return text if is_in_brackets or is_bare_tex or _is_environment(tag, text) else ""
+
+
+def _is_environment(tag: Tag, tex: str) -> bool:
+    """Whether a block holds an environment such as ``align``, which needs no brackets around it."""
+    return tag.name == "div" and _ENVIRONMENT.fullmatch(tex) is not None
 
 
 def _find_mathml(formula: Tag) -> Tag | None:

@@ -28,6 +28,11 @@ def without_delimiters(tex: str) -> str:
     return tex
 
 
+def has_open_comment(tex: str) -> bool:
+    """Whether a formula has a comment that no line end closes."""
+    return any(token.startswith("%") and not token.endswith("\n") for token in _TOKEN.findall(tex))
+
+
 def on_one_line(tex: str) -> str:
     """Return the same formula without line ends, and without signs that would end it early in Markdown."""
     tex = without_delimiters(_NONCHARACTER.sub("", clean(tex)))

@@ -239,3 +239,39 @@ def test_a_page_that_gets_no_tree_loses_its_formulas_with_a_warning(monkeypatch,
     markdown, caveats = read(f"<p>3{formula}4 <span class=katex-html>never closed")
     assert markdown.split() == ["3", "4", "never", "closed"]
     assert caveats == [Caveat.IGNORED_STYLES, Caveat.UNREAD_EQUATION]
+
+
+def mathjax_4(tex, output, attributes=""):
+    drawings = {
+        "chtml": f'<mjx-math data-latex="{tex}"><mjx-mn data-latex="1">1</mjx-mn></mjx-math>',
+        "svg": f'<svg><g><g data-mml-node="math" data-latex="{tex}"><g data-latex="1"></g></g></g></svg>' * 2,
+    }
+    return f'<mjx-container class="MathJax" {attributes}>{drawings[output]}</mjx-container>'
+
+
+@pytest.mark.parametrize("output", ["chtml", "svg"])
+@pytest.mark.parametrize("is_large", [False, True])
+def test_mathjax_4_gives_the_tex_of_its_drawing_once(monkeypatch, output, is_large):
+    if is_large:
+        monkeypatch.setattr(reader, "SMALL_PAGE_CHARACTERS", 0)
+    inline = mathjax_4(r"n > 7\%", output)
+    block = mathjax_4(TEX, output, 'display="true"')
+    assert read(f"<p>If {inline}, take</p>{block}") == (f"If $n > 7\\%$, take\n\n$$\n{TEX}\n$$", [])
+
+
+@pytest.mark.parametrize("tex", ["", "a % this comment lost its line end + b"])
+def test_mathjax_4_without_usable_tex_gets_a_warning(tex):
+    assert read(f"<p>Take {mathjax_4(tex, 'chtml')}</p>") == ("Take", [Caveat.UNREAD_EQUATION])
+
+
+ALIGNED = r"\begin{align*} a = 1 \end{align*}"
+
+
+@pytest.mark.parametrize(
+    ("content", "tex"), [(rf"\[{TEX}\]", TEX), (ALIGNED, ALIGNED), (mathjax_4(TEX, "chtml", 'display="true"'), TEX)]
+)
+def test_a_numbered_equation_of_sphinx_keeps_its_number(content, tex):
+    markup = f'<div class="math notranslate">\n<span class="eqno">(1)</span>{content}</div>'
+    assert read(markup) == (f"(1)\n\n$$\n{tex}\n$$", [])
+    assert routing_reason(markup) == "formula"
+    assert read(f"<style>.math {{ display: none }}</style>Shown{markup}") == ("Shown", [])
