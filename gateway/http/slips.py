@@ -11,8 +11,8 @@ from pathlib import PureWindowsPath
 from typing import Final
 
 from domain.errors import RequestRejected
+from domain.job.document_extensions import has_document_extension
 from domain.job.submission import extension
-from llamaparse.file_names import has_document_extension
 
 MAX_SLIP_BYTES: Final = 2048
 """Room for a path or a signed URL that was sent in place of a file."""

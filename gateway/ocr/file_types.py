@@ -9,13 +9,14 @@ from io import BytesIO
 from typing import BinaryIO, Final
 
 from domain.ids import UUID_TEXT
+from domain.job.document_extensions import has_document_extension
 from domain.job.submission import extension, safe_filename
 from gateway.dependencies import Dependencies
 from gateway.http.threads import run_in
 from gateway.http.uploads import Upload
 from gateway.resource import Service
 from gateway.v1.money.page_counts import PageCounter
-from llamaparse.file_names import has_document_extension, with_extension
+from llamaparse.file_names import with_extension
 from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, FileKind, file_kind, is_source_name
 

@@ -11,6 +11,7 @@ from uuid import UUID
 import falcon.asgi
 
 from domain.errors import RequestRejected
+from domain.job.document_extensions import has_document_extension
 from domain.job.submission import safe_filename
 from domain.wire.charsets import stated_charset
 from gateway.dependencies import Dependencies
@@ -34,7 +35,6 @@ from gateway.ocr.users import USER_HEADERS
 from gateway.openapi.description import JSON, ResponseSpec
 from gateway.resource import Resource, operation, requires
 from gateway.uploaded_files import UploadedFiles
-from llamaparse.file_names import has_document_extension
 from models.admin.tokens import TokenScope
 from models.storage.files import get_file
 

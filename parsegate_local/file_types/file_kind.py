@@ -139,7 +139,7 @@ def may_be_text(head: bytes) -> bool:
 
 def is_source_name(filename: str) -> bool:
     """Whether a name is that of source code or a log, such as ``index.php`` or ``app.log.1``."""
-    return _source_suffix(filename) in _SOURCE_SUFFIXES | _SERVER_PAGE_SUFFIXES
+    return original_suffix(filename) in _SOURCE_SUFFIXES | _SERVER_PAGE_SUFFIXES
 
 
 def has_few_controls(raw: bytes) -> bool:
@@ -196,6 +196,11 @@ def file_suffix(filename: str) -> str:
     return PurePosixPath(filename.replace("\\", "/")).suffix.lower()
 
 
+def original_suffix(filename: str) -> str:
+    """Return the suffix that a name had before log rotation or the gateway appended another."""
+    return file_suffix(_NAME_ENDING.sub("", filename))
+
+
 def file_size(content: BinaryIO) -> int:
     """Return the size in bytes, leaving `content` positioned at its end."""
     return content.seek(0, os.SEEK_END)
@@ -217,17 +222,13 @@ def _kind_by_magic(head: bytes) -> FileKind | None:
 
 def _kind_of_markup(content: BinaryIO, filename: str, kind: FileKind) -> FileKind:
     """Return `kind` for a file that starts with HTML or SVG, unless that is part of source code or of Markdown."""
-    suffix = _source_suffix(filename)
+    suffix = original_suffix(filename)
     if suffix in _SERVER_PAGE_SUFFIXES:
         content.seek(0)
         return "text" if _SERVER_CODE.search(content.read(_SERVER_PAGE_BYTES)) else kind
     if _TEXT_SUFFIXES.get(file_suffix(filename)) == "markdown":
         return "markdown"
     return "text" if suffix in _SOURCE_SUFFIXES else kind
-
-
-def _source_suffix(filename: str) -> str:
-    return file_suffix(_NAME_ENDING.sub("", filename))
 
 
 def _is_text_with_controls(content: BinaryIO, filename: str) -> bool:

@@ -6,13 +6,24 @@ import re
 from typing import BinaryIO, Final, Literal
 
 from domain.errors import DocumentRefused
-from parsegate_local.file_types.file_kind import FileKind, detect_bomless_utf16, file_suffix, is_source_name
+from parsegate_local.file_types.file_kind import (
+    FileKind,
+    detect_bomless_utf16,
+    file_suffix,
+    is_source_name,
+    original_suffix,
+)
 
 TextKind = FileKind | Literal["mail", "xml_workbook"]
 
 _HEAD_BYTES: Final = 64 * 1024
 """The routing headers of an e-mail can be this long."""
 _MAIL_SUFFIXES: Final = frozenset({".eml", ".mht", ".mhtml", ".mbox", ".msg"})
+_MARKDOWN_DIALECTS: Final = frozenset({".mdx", ".qmd", ".rmd"})
+"""`file_kind` takes these for text, so they are uploaded as ``.txt``. Another name would pay again for a result."""
+_ENCODED_SUFFIXES: Final = _MAIL_SUFFIXES | {".emlx", ".mbx", ".ps", ".eps"}
+_POSTSCRIPT: Final = re.compile(r"\x04?%!(?:PS|\s*\n)|\x1b%-12345X")
+"""The start of a program, or of the print job around it. A TeX file may start with "%!TEX"."""
 _SHEET_SUFFIXES: Final = frozenset({".xls", ".xlsx", ".xlsm", ".xlt", ".ods"})
 _OFFICE_SUFFIXES: Final = _SHEET_SUFFIXES | {".doc", ".docx", ".rtf", ".odt", ".ppt", ".pptx"}
 _HEADER_BLOCK: Final = re.compile(r"(?:From .*\n)?(?:[!-9;-~]+:.*\n(?:[ \t].*\n)*+)++")
@@ -29,6 +40,8 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
     Raises:
         DocumentRefused: the file is named like an Office document, but is XML of an unknown kind.
     """
+    if kind == "text" and original_suffix(filename) in _MARKDOWN_DIALECTS:
+        return "markdown"
     suffix = file_suffix(filename)
     if kind not in {"text", "csv", "html", "unknown"} or is_source_name(filename):
         return kind
@@ -43,6 +56,11 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
     if kind != "text" or suffix not in _OFFICE_SUFFIXES | _MAIL_SUFFIXES:
         return kind
     return _kind_of_export(head, suffix)
+
+
+def encodes_document(content: BinaryIO, filename: str) -> bool:
+    """Whether a text only encodes a document: it is PostScript, or is named as mail, whatever its headers are."""
+    return file_suffix(filename) in _ENCODED_SUFFIXES or _POSTSCRIPT.match(_read_head(content)) is not None
 
 
 def _kind_of_export(head: str, suffix: str) -> TextKind:

@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
 
+from domain.job.document_extensions import has_document_extension
 from domain.job.duplicates import work_key
 from domain.job.page_sets import PageSet
 from domain.money.amounts import from_credits, to_usd
 from domain.money.prices import CreditRate, Prices
 from domain.money.pricing import pricing_terms
-from llamaparse.file_names import has_document_extension
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.parse.plan import Task
 from parsegate.cli.savings.estimate import TIME_LIMIT_S, estimate_inputs

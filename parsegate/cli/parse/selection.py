@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from domain.errors import RequestRejected
-from llamaparse.file_names import has_document_extension
+from domain.job.document_extensions import has_document_extension
 from parsegate.cli.formatting import pluralize
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
 from parsegate_local.pool import ParserInternalError, ParserPool

@@ -14,11 +14,12 @@ from functools import partial
 from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
+from domain.job.document_extensions import has_document_extension
 from domain.job.documents import PageCount
 from domain.job.duplicates import work_key
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
-from llamaparse.file_names import has_document_extension, upload_name
+from llamaparse.file_names import upload_name
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.savings.readers import Readers
 from parsegate_local.pool import ParserInternalError, ParserPool

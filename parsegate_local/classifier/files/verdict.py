@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import BinaryIO, Final
 
+from domain.job.document_extensions import has_document_extension
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from parsegate_local.caveats import Caveat, collect_caveats
@@ -15,8 +16,9 @@ from parsegate_local.classifier.files.web import read_checked_html
 from parsegate_local.classifier.files.word import read_checked_word
 from parsegate_local.classifier.files.workbook import read_checked_workbook
 from parsegate_local.estimates.layout import parse_number
+from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import FileKind, file_kind, file_suffix
-from parsegate_local.file_types.text_kind import text_kind
+from parsegate_local.file_types.text_kind import encodes_document, text_kind
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.package import child
 from parsegate_local.office.reader import load_package, translated_errors
@@ -93,14 +95,26 @@ def _lacks_breaks(content: BinaryIO, pages: list[ParsedPage]) -> bool:
 def _is_routed(content: BinaryIO, filename: str, kind: FileKind) -> bool:
     if kind not in _TEXT_SUFFIXES:
         return kind in _OFFICE_READERS
-    suffix = file_suffix(filename)
-    if not _EXTENSION.fullmatch(suffix):
-        content.seek(0)
-        if kind == "text" and b"<?xml" in content.read(len(b"\xef\xbb\xbf<?xml")):
-            return False
-    elif suffix not in _TEXT_SUFFIXES[kind]:
+    if not _name_fits_kind(content, filename, kind) and not _is_uploaded_as_plain_text(content, filename):
         return False
-    return text_kind(content, filename, kind) == kind
+    return text_kind(content, filename, kind) in {kind, "markdown"}
+
+
+def _name_fits_kind(content: BinaryIO, filename: str, kind: FileKind) -> bool:
+    """Whether a text has a usual extension of its kind, or gets one because it has none."""
+    suffix = file_suffix(filename)
+    if _EXTENSION.fullmatch(suffix):
+        return suffix in _TEXT_SUFFIXES[kind]
+    content.seek(0)
+    is_xml = kind == "text" and b"<?xml" in content.read(len(b"\xef\xbb\xbf<?xml"))
+    return not is_xml
+
+
+def _is_uploaded_as_plain_text(content: BinaryIO, filename: str) -> bool:
+    """Whether a file is plain text that the provider would get as ``.txt``, such as source code."""
+    if has_document_extension(filename) or encodes_document(content, filename):
+        return False
+    return detect_extension(content) == "txt"
 
 
 def _read_checked(content: BinaryIO, filename: str, kind: FileKind, charset: str | None) -> list[ParsedPage]:

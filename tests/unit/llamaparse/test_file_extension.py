@@ -4,7 +4,8 @@ from io import BytesIO
 
 import pytest
 
-from llamaparse.file_names import has_document_extension, with_extension
+from domain.job.document_extensions import has_document_extension
+from llamaparse.file_names import with_extension
 from llamaparse.simulator.api.parse_request import ParseParams
 from llamaparse.simulator.formats.documents import DocumentReader
 from llamaparse.simulator.formats.pages import UnreadableDocument

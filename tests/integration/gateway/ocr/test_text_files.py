@@ -61,3 +61,16 @@ def test_charset_of_an_earlier_upload_wins(site):
     file_id = site.http.post("/v1/files", files={"file": file}, data={"purpose": "ocr"}).json()["id"]
     for document in ({"type": "file", "file_id": file_id}, site.link(file_id)):
         assert [page["markdown"] for page in pages_of(site.ocr(document, model="local"))] == ["a и"]
+
+
+@pytest.mark.parametrize(
+    ("name", "media_type", "stored_name"),
+    [
+        ("a.mdx", "text/markdown", "a.mdx.txt"),
+        ("a.qmd", "text/plain", "a.qmd.txt"),
+        ("a.Rmd", "text/markdown", "a.Rmd.md"),
+    ],
+)
+def test_markdown_dialect_keeps_the_name_under_which_results_are_stored(site, name, media_type, stored_name):
+    assert content_of(site.process(b"# Fees", name, {"Content-Type": media_type})) == "# Fees"
+    assert Job.get().document.filename == stored_name

@@ -1,0 +1,22 @@
+"""The extensions from which the provider takes a file's type."""
+
+from __future__ import annotations
+
+from pathlib import PurePosixPath
+from typing import Final
+
+_DOCUMENTED: Final = (
+    "abw bmp cgm csv cwk dbf dif doc docm docx dot dotm epub et eth fods gif heic heif htm html hwp jpeg jpg key lwp "
+    "mcw mw numbers ods pages pbd pdf png pot potm potx ppt pptm pptx prn qpw rtf sda sdd sdp sdw sgl slk sti stw svg "
+    "sxg sxi sxw sylk tiff tsv txt uof uop uos1 uos2 uot vdx vor vsd vsdm vsdx wb1 wb2 wb3 webp wk1 wk2 wk3 wk4 wks "
+    "wpd wps wq1 wq2 xlr xls xlsb xlsm xlsx xlw xml zabw"
+)
+"""The provider's supported types, except ``123`` and ``602``: those are more often the end of a number."""
+_UNDOCUMENTED: Final = "eml fodt json markdown md msg odp odt tab tif xhtml"
+"""Not in the provider's list, but they say at least as much as the content would."""
+_EXTENSIONS: Final = frozenset(f"{_DOCUMENTED} {_UNDOCUMENTED}".split())
+
+
+def has_document_extension(filename: str) -> bool:
+    """False for names such as ``contract``, ``Report v1.2`` and ``download.bin``."""
+    return PurePosixPath(filename).suffix[1:].lower() in _EXTENSIONS
