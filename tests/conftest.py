@@ -36,6 +36,8 @@ from tests.support.system.servers import RabbitMQ
 
 # Some tests import from this module before others load it as a plugin.
 pytest.register_assert_rewrite("tests.support.provider.simulator_fixtures")
+# pytest explains a failed assertion only in the modules that it knows to hold tests.
+pytest.register_assert_rewrite("tests.support.provider.sdk_contract")
 
 ONE_SIGNAL_S = 2.0
 OBJECTS_BETWEEN_COLLECTIONS = 20_000

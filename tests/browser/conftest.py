@@ -16,13 +16,12 @@ from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
 from models.admin.tokens import TokenScope, create_token
 from tests.browser.day import NOON, seed_day
 from tests.browser.input_driver import InputDriver
+from tests.support.browser_cases import NARROW, WIDE
 from tests.support.database import state_of
 from tests.support.dead_letters import DeadLetterQueues, dead_letter_queues
 from tests.support.gateway_harness import Gateway, running_gateway, settings_of
 from tests.support.system.servers import chromium_binary
 
-WIDE: Final = {"width": 1280, "height": 900}
-NARROW: Final = {"width": 375, "height": 812}
 _VIOLATIONS: Final = """
     document.addEventListener("securitypolicyviolation", (event) =>
         console.error(`CSP: ${event.violatedDirective} ${event.blockedURI} ${event.sourceFile}`));

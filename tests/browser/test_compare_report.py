@@ -5,7 +5,7 @@ import subprocess
 import pytest
 from playwright.sync_api import expect
 
-from tests.acceptance.usage.test_parse import PARSEGATE
+from tests.support.commands.parse import PARSEGATE
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.system.processes import environment_without_settings
 

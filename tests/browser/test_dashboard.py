@@ -21,20 +21,13 @@ from gateway.dashboard.money import DRIFT_LABELS
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.jobs.listing import JobFilter, list_jobs
 from models.money import drifts
-from tests.browser.conftest import NARROW, WIDE, Visit
+from tests.browser.conftest import Visit
 from tests.browser.day import NOON, drifted, seed_activity, seed_failures, spend
 from tests.browser.forms import open_forms
+from tests.support.browser_cases import BOTH_WAYS, HOSTILE, NARROW, SOON_MS, WIDE
 from tests.support.dead_letters import DeadLetterQueues
 
 DRAWN: Final = "document.querySelector('#chart canvas').toDataURL()"
-SOON_MS: Final = 15_000
-"""The page asks again every three seconds; a busy machine may take longer."""
-HOSTILE: Final = "<img src=x onerror=alert(1)><script>alert(2)</script>"
-BOTH_WAYS: Final = pytest.mark.parametrize(
-    "visit",
-    [pytest.param({"viewport": WIDE}, id="mouse"), pytest.param({"viewport": NARROW}, id="keys-375")],
-    indirect=True,
-)
 
 
 def total(page: Page) -> str:

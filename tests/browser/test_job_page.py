@@ -12,8 +12,7 @@ from domain.job.documents import ParsedPage
 from domain.job.states import Provenance
 from models.admin.tokens import TokenScope
 from models.tables import Job
-from tests.browser.test_dashboard import BOTH_WAYS
-from tests.browser.test_look import LOOKS
+from tests.support.browser_cases import BOTH_WAYS, LOOKS
 from tests.support.gateway_harness import complete
 from tests.support.samples.hostile_markdown import hostile_markdown
 from tests.support.samples.provider_markdown import FORMULAS, PAGE

@@ -6,9 +6,8 @@ import pytest
 from playwright.sync_api import expect
 
 from models.tables import Job
-from tests.browser.conftest import NARROW
 from tests.browser.day import NOON, seed_activity
-from tests.browser.test_dashboard import BOTH_WAYS, SOON_MS
+from tests.support.browser_cases import BOTH_WAYS, NARROW, SOON_MS
 from tests.support.dead_letters import DeadLetterQueues
 from tests.support.money import create_job
 

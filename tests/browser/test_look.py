@@ -8,16 +8,11 @@ import pytest
 
 from domain.settings import Mode
 from models.admin.runtime_settings import set_mode
-from tests.browser.conftest import NARROW, WIDE
 from tests.browser.day import NOON, seed_activity, seed_failures
 from tests.browser.forms import open_forms
+from tests.support.browser_cases import LOOKS
 from tests.support.plan import DEFAULT_PLAN
 
-LOOKS: Final = [
-    pytest.param({"viewport": size, "color_scheme": scheme}, id=f"{name}-{scheme}")
-    for name, size in (("wide", WIDE), ("narrow", NARROW))
-    for scheme in ("light", "dark")
-]
 PAGES: Final = {
     "overview": "Usage",
     "budgets": "Budgets",

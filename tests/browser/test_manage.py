@@ -16,7 +16,7 @@ from models.jobs.listing import JobFilter, list_jobs
 from models.tables import Job
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON, delivery, failed_job, seed_activity
-from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE, SOON_MS
+from tests.support.browser_cases import BOTH_WAYS, HOSTILE, SOON_MS
 from tests.support.money import create_job
 
 DROP: Final = """files => {

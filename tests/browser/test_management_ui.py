@@ -5,7 +5,7 @@ import re
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.conftest import WIDE
+from tests.support.browser_cases import WIDE
 from tests.support.system.distributed_demo import TIMEOUT_S, start_demo
 from tests.support.system.processes import run_in
 

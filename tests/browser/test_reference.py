@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.test_look import LOOKS
+from tests.support.browser_cases import LOOKS
 
 
 @pytest.mark.parametrize("visit", [LOOKS[0], LOOKS[-1]], indirect=True)

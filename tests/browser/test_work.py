@@ -24,7 +24,7 @@ from models.jobs.records import get_job
 from parsegate.demo.documents import SAMPLES, sample_path
 from tests.browser.conftest import Visit
 from tests.browser.day import NOON
-from tests.browser.test_dashboard import BOTH_WAYS, HOSTILE
+from tests.support.browser_cases import BOTH_WAYS, HOSTILE
 from tests.support.database import make_submission
 from tests.support.dead_letters import DeadLetterQueues
 from tests.support.gateway_harness import complete, stop_endpoint

@@ -9,12 +9,14 @@ from zoneinfo import ZoneInfo
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import Millicredits
 from domain.money.budgets import BudgetKey, applicable_budgets
+from domain.money.settlement import DriftKind
 from gateway.dependencies import host_now
 from models.db.database import transaction
 from models.jobs import records
-from models.money import ledger
+from models.money import drifts, ledger
 from models.money.budgets import set_budget
 from models.tables import Attempt, Document, Job
+from tests.support import arrange
 from tests.support.database import make_submission
 from tests.support.samples.documents import new_pdf
 
@@ -92,3 +94,12 @@ def tomorrow() -> datetime:
     """When the day's window ends."""
     now = host_now() + timedelta(days=1)
     return now.replace(hour=0, minute=0, second=0, microsecond=0)
+
+
+def assumed(tenant: str = "default") -> Attempt:
+    """Create an attempt with an implausible bill of zero, settled at its 30-credit reservation."""
+    attempt = reserve_credits(30, tenant=tenant)
+    now = host_now()
+    arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
+    assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
+    return attempt

@@ -59,3 +59,11 @@ def retry(site, job_id):
 
 def partial_files(site):
     return [path for path in (site.folder / "store").rglob("*") if path.is_file() and "parts" in path.parts]
+
+
+def select(site, content, pages, options=None, **fields):
+    return submit(site, content, options={"page_ranges": {"target_pages": pages}, **(options or {})}, **fields)
+
+
+def billed(site):
+    return site.world.stats()["credits_billed"]

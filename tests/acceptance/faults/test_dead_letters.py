@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
-from tests.acceptance.usage.test_distributed import one_document
 from tests.support.dead_letters import dead_letter_queues
+from tests.support.samples.documents import one_document
 from tests.support.samples.fifty_documents import LIMIT_S, check_result, submit_message
 from tests.support.system.installation import Installation, Start, installation, run_to_end
 from tests.support.waiting import until

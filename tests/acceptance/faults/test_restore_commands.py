@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import os
-import re
 import shutil
 import subprocess
-import sysconfig
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,11 +12,11 @@ from uuid import UUID, uuid4
 import httpx
 import pytest
 
-from tests.acceptance.usage.test_embedded import client_of, settings_of
 from tests.conftest import fresh_database
-from tests.support.docs.markdown import examples_with
+from tests.support.docs.backup_commands import follow_manual
 from tests.support.samples.documents import TestDocument, make_documents
 from tests.support.samples.fifty_documents import stats_of, upload, wait_for_jobs
+from tests.support.system.embedded_server import client_of, settings_of
 from tests.support.system.processes import Program
 from tests.support.system.servers import postgres_binary
 
@@ -80,18 +77,6 @@ def test_documented_restore_pays_nothing_twice(
     stats = stats_of(simulator_url)
     assert stats["jobs_created"] == paid
     assert set(stats["by_parsegate_job"].values()) == {1}
-
-
-def follow_manual(folder: Path, settings: dict[str, str], words: str, backup: str) -> None:
-    """Run the manual's commands that contain `words`, without its settings or the other database's line."""
-    [block] = examples_with("bash", words)
-    other = "# SQLite" if "PARSEGATE_DATABASE_URL" in settings else "# PostgreSQL"
-    script = "\n".join(line for line in block.splitlines() if other not in line and not line.startswith("export "))
-    script = script.replace("/backup", str(folder / backup))
-    script = re.sub("db (restored|accept-store)", r"\g<0> --yes", script)
-    path = f"{sysconfig.get_path('scripts')}:{os.environ['PATH']}"
-    with Program("-ec", script, folder=folder, executable="bash", environment=settings | {"PATH": path}) as shell:
-        assert shell.wait() == 0, shell.output
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])

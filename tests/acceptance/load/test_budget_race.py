@@ -13,9 +13,9 @@ from uuid import uuid4
 import httpx
 import pytest
 
-from tests.acceptance.usage.test_embedded import client_of, settings_of
 from tests.support.samples.documents import new_pdf
 from tests.support.samples.fifty_documents import billed, stats_of
+from tests.support.system.embedded_server import client_of, settings_of
 from tests.support.system.installation import Start, installation, run_to_end
 from tests.support.system.processes import Program
 from tests.support.time_zone import noon_zone

@@ -4,9 +4,9 @@ import shutil
 
 import httpx
 
-from tests.acceptance.faults.test_restore_commands import follow_manual
 from tests.acceptance.slips.conftest import Site
 from tests.conftest import fresh_database, fresh_vhost
+from tests.support.docs.backup_commands import follow_manual
 from tests.support.provider.other_provider import serve_other_provider
 from tests.support.system.servers import free_port
 

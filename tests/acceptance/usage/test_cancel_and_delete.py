@@ -9,8 +9,8 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.acceptance.usage.test_embedded import client_of, settings_of
 from tests.support.samples.fifty_documents import stats_of
+from tests.support.system.embedded_server import client_of, settings_of
 from tests.support.system.processes import Program
 from tests.support.waiting import until
 

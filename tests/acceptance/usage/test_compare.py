@@ -10,7 +10,7 @@ import pytest
 from bs4 import BeautifulSoup
 
 from llamaparse.simulator import SimulatorSettings, serve
-from tests.acceptance.usage.test_parse import PARSEGATE, at_noon, real
+from tests.support.commands.parse import PARSEGATE, at_noon, real
 from tests.support.provider.simulator_control import QUICK
 from tests.support.samples.mixed_pdfs import marker, mixed_pdf
 from tests.support.samples.routed_files import word_pages

@@ -18,7 +18,7 @@ import pytest
 
 from domain.wire.messages import QUEUES, SUBMIT_EXCHANGE
 from tests.support.docs.markdown import examples_with
-from tests.support.samples.documents import TestDocument, make_documents
+from tests.support.samples.documents import one_document
 from tests.support.samples.fifty_documents import (
     billed,
     check_result,
@@ -114,11 +114,6 @@ def test_conflicting_reuse_of_document_id_is_dead_lettered(system: Installation,
     (reason,) = system.dead_letters("submit", 1).values()
     assert "order_conflict" in reason
     assert stats_of(system.simulator_url)["by_parsegate_job"] == {job_id: 1}
-
-
-def one_document(folder: Path) -> TestDocument:
-    (folder / "one").mkdir()
-    return next(document for document in make_documents(8, folder / "one", seed=5) if document.failure is None)
 
 
 def test_a_message_published_as_from_the_management_page(

@@ -7,13 +7,8 @@ import re
 import shlex
 import shutil
 import signal
-import sqlite3
 import subprocess
-import sys
 import threading
-from contextlib import closing
-from dataclasses import dataclass
-from datetime import UTC, datetime
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -24,110 +19,24 @@ import httpx
 import pytest
 
 from parsegate.runtime.data_folder import USERS_LOCK_FILE
+from tests.support.commands.parse import PARSEGATE, at_noon, job_states, parse, pdf, real
+from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, simulator, site
 from tests.support.provider.other_provider import serve_other_provider
-from tests.support.provider.simulator_control import API_KEY, make_pdf
+from tests.support.provider.simulator_control import make_pdf
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.system.processes import Program, environment_without_settings
 from tests.support.system.servers import free_port
 from tests.support.waiting import until
 
-PARSEGATE = str(Path(sys.executable).with_name("parsegate"))
+__all__ = ["in_tmp_path", "shared_site", "simulator", "site"]
+
 IMAGES = json.dumps({"output_options": {"images_to_save": ["layout"], "tables_as_spreadsheet": {"enable": True}}})
-
-
-@pytest.fixture(autouse=True)
-def in_tmp_path(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-
-
-def pdf(name, pages=1):
-    """Write a PDF that no other test has, and return a word in it."""
-    word, path = uuid4().hex, Path(name)
-    path.parent.mkdir(parents=True, exist_ok=True)
-    make_pdf(path, [f"{word} on page {number}" for number in range(pages)])
-    return word
-
-
-def parse(*arguments, environment=None, status=0, stdin=b""):
-    done = subprocess.run(
-        [PARSEGATE, "parse", *arguments],
-        env=environment_without_settings() | (environment or {}),
-        input=stdin,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        timeout=120,
-        check=False,
-    )
-    assert done.returncode == status, done.stdout.decode()
-    return done.stdout.decode()
 
 
 def results(folder="out"):
     """The modification time of each visible file."""
     paths = (path for path in Path(folder).rglob("*") if path.is_file() and ".parsegate" not in path.parts)
     return {str(path.relative_to(folder)): path.stat().st_mtime_ns for path in paths}
-
-
-def job_states(data_dir="parsegate-data"):
-    with closing(sqlite3.connect(Path(data_dir) / "parsegate.db")) as database:
-        return sorted(state for (state,) in database.execute("SELECT state FROM job"))
-
-
-def real(simulator, budget="10"):
-    """Settings for live work with this provider. Neither cache can hide a duplicate job."""
-    return {
-        "LLAMA_CLOUD_BASE_URL": simulator.base_url,
-        "LLAMA_CLOUD_API_KEY": API_KEY,
-        "PARSEGATE_DAILY_BUDGET_USD": budget,
-        "PARSEGATE_REUSE_SECONDS": "0",
-        "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1",
-    }
-
-
-def at_noon():
-    """Settings with which the budget's day ends in about twelve hours."""
-    return {"PARSEGATE_BUDGET_TIMEZONE": f"Etc/GMT{datetime.now(UTC).hour - 12:+}"}
-
-
-@dataclass
-class Site:
-    """A running server, and its provider."""
-
-    http: httpx.Client
-    provider: httpx.Client
-    environment: dict[str, str]
-
-    def parse(self, *arguments, **more):
-        return parse(*arguments, environment=self.environment, **more)
-
-    def jobs(self):
-        """Newest first."""
-        return self.http.get("/v1/documents", params={"limit": 1000}).json()["items"]
-
-
-@pytest.fixture(scope="module")
-def shared_site(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("server")
-    with serve_other_provider() as simulator, httpx.Client(base_url=simulator.base_url) as provider:
-        port = str(free_port())
-        environment = real(simulator) | at_noon() | {"PARSEGATE_PUBLIC_URL": f"http://127.0.0.1:{port}"}
-        with Program("up", "--port", port, folder=folder, environment=environment) as up:
-            url, token = up.ready_url(), (folder / "parsegate-data" / "admin-token").read_text().strip()
-            with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}, timeout=30) as http:
-                yield Site(http, provider, {"PARSEGATE_URL": url, "PARSEGATE_TOKEN": token})
-
-
-@pytest.fixture
-def site(shared_site):
-    yield shared_site
-    shared_site.provider.delete("/_sim/pause")
-    shared_site.http.put("/v1/mode", json={"mode": "real"}).raise_for_status()
-
-
-@pytest.fixture
-def simulator():
-    with serve_other_provider() as server:
-        yield server
 
 
 def test_a_folder_is_parsed_bad_files_are_reported_and_a_second_run_does_nothing():

@@ -8,7 +8,8 @@ from uuid import uuid4
 
 import pytest
 
-from tests.acceptance.usage.test_parse import in_tmp_path, pdf, shared_site, site
+from tests.support.commands.parse import pdf
+from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, site
 from tests.support.waiting import until
 
 __all__ = ["in_tmp_path", "shared_site", "site"]

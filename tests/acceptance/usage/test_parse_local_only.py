@@ -14,7 +14,8 @@ import pytest
 from click.testing import CliRunner
 
 from parsegate.cli.parse import command, server
-from tests.acceptance.usage.test_parse import at_noon, in_tmp_path, parse, pdf, real, shared_site, simulator, site
+from tests.support.commands.parse import at_noon, parse, pdf, real
+from tests.support.commands.parse_fixtures import in_tmp_path, shared_site, simulator, site
 
 __all__ = ["in_tmp_path", "shared_site", "simulator", "site"]
 

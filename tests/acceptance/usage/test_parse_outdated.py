@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from llamaparse.simulator import SimulatorSettings, serve
-from tests.acceptance.usage.test_parse import parse, real
+from tests.support.commands.parse import parse, real
 from tests.support.provider.simulator_control import QUICK
 from tests.support.samples.mixed_pdfs import mixed_pdf
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from domain.job.documents import UNVERIFIED_WARNING
-from tests.acceptance.usage.test_parse import PARSEGATE, job_states, pdf
+from tests.support.commands.parse import PARSEGATE, job_states, pdf
 from tests.support.samples.local_parsing import pdf_of
 from tests.support.system.processes import environment_without_settings
 

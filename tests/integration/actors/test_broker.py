@@ -7,14 +7,12 @@ import json
 import socket
 import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlsplit
 from uuid import uuid4
 
-import dramatiq
 import pika
 import pytest
 from dramatiq.errors import ConnectionClosed
@@ -22,7 +20,6 @@ from pika.exceptions import ChannelClosedByBroker
 
 from actors.broker import DeliveredMessage, EmbeddedBroker, RabbitBroker, ValidatingConsumer
 from actors.context import Context
-from actors.middleware.correlation import Correlation
 from actors.middleware.failures import MAX_DELIVERIES, FailureHandler
 from actors.registry import declare_actors
 from domain.errors import StoreRefused, StoreUnavailable
@@ -38,6 +35,7 @@ from domain.wire.messages import (
 from models.admin.dead_letters import open_dead_letters
 from models.db.database import database
 from models.trial import open_data
+from tests.support.brokers import dead_letter, never, rabbit, working
 from tests.support.system.tcp_proxy import proxy_to
 from tests.support.waiting import until
 
@@ -48,16 +46,6 @@ def job_message() -> Message:
     return Message("check_budget", {"job_id": str(uuid4())}, str(uuid4()), 1)
 
 
-@contextmanager
-def working(broker: dramatiq.Broker) -> Iterator[dramatiq.Worker]:
-    worker = dramatiq.Worker(broker, worker_threads=2, worker_timeout=100)
-    worker.start()
-    try:
-        yield worker
-    finally:
-        worker.stop(10_000)
-
-
 @pytest.fixture
 def channel(fresh_amqp_url: str) -> Iterator[Any]:
     connection = pika.BlockingConnection(pika.URLParameters(fresh_amqp_url))
@@ -65,31 +53,8 @@ def channel(fresh_amqp_url: str) -> Iterator[Any]:
     connection.close()
 
 
-def rabbit(
-    url: str, services: Callable[[], Context], probe: Callable[[], None] = lambda: None, **options: Any
-) -> RabbitBroker:
-    broker = RabbitBroker(confirm_delivery=True, middleware=[Correlation(), FailureHandler(probe)], **options)
-    broker.connect_to(url)
-    declare_actors(broker, services)
-    broker.declare_topology()
-    return broker
-
-
-def never() -> Context:
-    raise AssertionError("not to be asked for")
-
-
 def count(channel: Any, queue: str) -> int:
     return int(channel.queue_declare(queue, passive=True).method.message_count)
-
-
-def dead_letter(channel: Any, queue: str) -> tuple[bytes, str]:
-    def get() -> Any:
-        method, properties, body = channel.basic_get(f"{queue}.XQ", auto_ack=True)
-        return (body, properties.headers[REASON_HEADER]) if method is not None else None
-
-    found: tuple[bytes, str] = until(get, what=f"a dead letter in {queue}.XQ")
-    return found
 
 
 def test_every_queue_is_a_quorum_queue_and_dead_letters_stay(fresh_amqp_url: str, channel: Any) -> None:

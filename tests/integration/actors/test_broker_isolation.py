@@ -15,7 +15,7 @@ from actors.scheduler.loop import sweep
 from domain.wire.messages import EVENTS_EXCHANGE, Message
 from models.outbox.deliveries import GIVE_UP_AFTER
 from models.tables import Delivery
-from tests.integration.actors.test_broker import dead_letter, never, rabbit, working
+from tests.support.brokers import dead_letter, never, rabbit, working
 from tests.support.dead_letters import dead_letter_queues
 from tests.support.waiting import until
 from tests.support.world import World

@@ -12,7 +12,7 @@ from domain.wire.messages import SUBMIT_EXCHANGE
 from models.admin.dead_letters import open_dead_letters
 from models.jobs.records import latest_job
 from models.tables import Job
-from tests.integration.actors.test_broker import never, rabbit
+from tests.support.brokers import never, rabbit
 from tests.support.database import state_of
 from tests.support.dead_letters import dead_letter_queues
 from tests.support.provider.simulator_control import make_pdf

@@ -18,7 +18,7 @@ from domain.wire.messages import SUBMIT_EXCHANGE
 from models.admin.dead_letters import open_dead_letters
 from models.jobs.redo import create_retry
 from models.tables import Delivery, Job
-from tests.integration.actors.test_broker import working
+from tests.support.brokers import working
 from tests.support.database import state_of
 from tests.support.dead_letters import dead_letter_queues
 from tests.support.provider.simulator_control import make_pdf

@@ -18,14 +18,12 @@ from models.tables import Attempt
 from parsegate.cli.parse import records, runner
 from parsegate_client import Client, NotFound
 from tests.integration.folders.history import History, Request, start_spending
+from tests.support.commands.earlier_runs import AGENTIC_CREDITS, PAGE_CREDITS, PLAIN_CREDITS, interrupt, states
 from tests.support.samples.mixed_pdfs import mixed_pdf
 
 PLAIN = Request()
 AGENTIC = Request(tier="agentic")
 WITHOUT_B = Request(exclude="b.pdf")
-PAGE_CREDITS = 3
-PLAIN_CREDITS = 6
-AGENTIC_CREDITS = 20
 both_servers = pytest.mark.parametrize("history", ["own server", "running server"], indirect=True)
 running_server = pytest.mark.parametrize("history", ["running server"], indirect=True)
 
@@ -45,10 +43,6 @@ def defer(history, request=PLAIN):
     assert "deferred." in history.parse(request, budget=0).output
 
 
-def states(site):
-    return sorted((job["filename"], job["state"]) for job in site.jobs())
-
-
 def advance_until(history, holds):
     while not holds():
         assert history.site.world.queue
@@ -61,20 +55,6 @@ def is_in(site, state):
 
 def has_uploaded_file():
     return Attempt.select().where(Attempt.state == "open", Attempt.file_id.is_null(False)).exists()
-
-
-def interrupt(site, monkeypatch, *arguments, command="parse"):
-    """Press Ctrl-C once everything is submitted, and before any job has moved."""
-
-    def poll(self):
-        if self._running and not self._busy:
-            raise KeyboardInterrupt
-
-    with monkeypatch.context() as patch:
-        patch.setattr(runner.Runner, "_poll", poll)
-        outcome = site.run(command, *arguments)
-    assert outcome.status == 130
-    return outcome
 
 
 @both_servers

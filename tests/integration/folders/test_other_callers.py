@@ -15,7 +15,7 @@ from models.admin.tokens import TokenScope
 from parsegate.cli.parse import records
 from parsegate_client import Client
 from tests.integration.folders.history import History, start_spending
-from tests.integration.folders.test_earlier_jobs import AGENTIC_CREDITS, PAGE_CREDITS, PLAIN_CREDITS, interrupt
+from tests.support.commands.earlier_runs import AGENTIC_CREDITS, PAGE_CREDITS, PLAIN_CREDITS, interrupt
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.system.raw_server import RawServer, answering, reply
 

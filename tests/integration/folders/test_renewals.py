@@ -16,7 +16,7 @@ from parsegate.cli.parse.server import Server
 from parsegate_client import Client, ConnectionFailed
 from parsegate_local.pool import ParserPool
 from tests.integration.folders.history import History
-from tests.integration.folders.test_earlier_jobs import PAGE_CREDITS
+from tests.support.commands.earlier_runs import PAGE_CREDITS
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import word_pages
 

@@ -13,7 +13,7 @@ from llamaparse.simulator.provider.job import Job as ProviderJob
 from models.tables import Job
 from parsegate.cli.parse import runner
 from parsegate_client import Client
-from tests.integration.folders.test_earlier_jobs import PLAIN_CREDITS, interrupt, states
+from tests.support.commands.earlier_runs import PLAIN_CREDITS, interrupt, states
 
 
 @pytest.fixture

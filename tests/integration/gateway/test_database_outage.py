@@ -23,11 +23,11 @@ from models.admin.tokens import TokenScope
 from models.db.database import open_database, transaction
 from models.jobs.records import get_job
 from models.tables import Job
-from tests.integration.gateway.dashboard.test_access import Clocks
-from tests.integration.gateway.v1.test_metrics import numbers
-from tests.integration.gateway.v1.test_progress import events
+from tests.support.clocks import Clocks
 from tests.support.database import state_of
+from tests.support.event_stream import events
 from tests.support.gateway_harness import Gateway, end, running_gateway, worker_threads
+from tests.support.metrics import numbers
 from tests.support.money import create_job
 
 UNREACHABLE_URL = "postgresql://nobody:nothing@127.0.0.1:1/none"

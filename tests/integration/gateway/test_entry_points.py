@@ -8,9 +8,9 @@ from uuid import uuid4
 import pytest
 
 from models.admin.tokens import TokenScope
-from tests.integration.gateway.dashboard.test_access import table
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway
+from tests.support.route_table import table
 
 
 @pytest.fixture

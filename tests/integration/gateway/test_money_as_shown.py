@@ -18,11 +18,11 @@ from models.money.budgets import configure_daily_budget, set_budget
 from models.tables import Batch, Job
 from parsegate.cli import cli
 from tests.browser.day import NOON, spend
-from tests.integration.gateway.dashboard.test_home import free_pages, section
-from tests.support.dashboard import dashboard_page
+from tests.support.dashboard import dashboard_page, section
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway, settings_of
 from tests.support.money import ZONE
+from tests.support.savings import free_pages
 
 RATES = {"pay_as_you_go": Decimal("0.0015"), "pro": Decimal("0.00125")}
 MINUTE = timedelta(minutes=1)

@@ -14,11 +14,11 @@ from gateway.server.timeouts import ConnectionLimits
 from gateway.v1.documents.submission import form_values
 from models.admin.tokens import TokenScope
 from models.tables import Document, Job
-from tests.integration.gateway.v1.test_actions import fail_job, submit_job
 from tests.support import client_requests as clients
 from tests.support.client_requests import EIGHT_BIT, FILE, LATIN_TEXT, PDF, TAGS, TIER, form
 from tests.support.database import state_of
 from tests.support.gateway_harness import EVENT, RawConnection, running_gateway, settings_of
+from tests.support.stored_jobs import fail_job, submit_job
 
 FORM = "multipart/form-data; boundary=b"
 FORM_ROUTES = (

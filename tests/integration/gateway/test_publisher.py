@@ -7,15 +7,13 @@ import json
 import os
 import signal
 import socket
-import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from random import Random
-from typing import Any
 from urllib.parse import quote, urlsplit
 from uuid import uuid4
 
@@ -23,8 +21,6 @@ import httpx
 import pika
 import pytest
 import structlog
-import uvloop
-from pika.adapters.blocking_connection import BlockingChannel
 
 from domain.backoff import backoff_s
 from domain.errors import StoreRefused, StoreUnavailable
@@ -34,72 +30,10 @@ from gateway.publishing.amqp_session import AmqpSession, PublishResult, amqp_par
 from gateway.publishing.publisher import AmqpPublisher, EmbeddedPublisher, Publisher
 from models.db.database import open_database
 from models.jobs.records import accept_submission, get_job
+from tests.support.amqp_publisher import QUEUE, READY_S, SEED, channel, event, refused, run, started, take_all, until
 from tests.support.database import make_submission, state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway, worker_threads
 from tests.support.system.servers import RabbitMQ, start_rabbitmq
-
-READY_S = 60.0
-QUEUE = "result-ingest"
-SEED = 7
-
-
-def run(test: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """A test's coroutine, on the loop that the gateway uses; what it leaves undone is an error."""
-    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        runner.run(test())
-
-
-def event(job_id: str | None = None) -> Message:
-    return Message("ingest_result", {"job_id": job_id or str(uuid4())}, str(uuid4()), 1_763_900_000_000)
-
-
-async def until(holds: Callable[[], bool], within_s: float = READY_S) -> None:
-    """Wait until it holds."""
-    async with asyncio.timeout(within_s):
-        while not holds():
-            await asyncio.sleep(0.01)
-
-
-@asynccontextmanager
-async def started(url: str, *, ready: bool = True, **options: Any) -> AsyncIterator[AmqpPublisher]:
-    publisher = AmqpPublisher(url, random=Random(SEED), **options)
-    await publisher.start()
-    try:
-        if ready:
-            await until(lambda: publisher.ready)
-        yield publisher
-    finally:
-        await publisher.stop()
-        assert not publisher.ready
-
-
-@contextmanager
-def channel(url: str) -> Iterator[BlockingChannel]:
-    """An outside view of the broker."""
-    connection = pika.BlockingConnection(pika.URLParameters(url))
-    try:
-        yield connection.channel()
-    finally:
-        connection.close()
-
-
-def take_all(url: str, queue: str = QUEUE) -> list[tuple[Any, bytes]]:
-    """Everything that is in a queue now: (properties, body)."""
-    taken: list[tuple[Any, bytes]] = []
-    with channel(url) as outside:
-        while True:
-            method, properties, body = outside.basic_get(queue, auto_ack=True)
-            if method is None:
-                return taken
-            taken.append((properties, body))
-
-
-async def refused(sending: Awaitable[None]) -> tuple[str, float]:
-    """The words of the StoreUnavailable it must raise, and how long that took."""
-    begun = time.monotonic()
-    with pytest.raises(StoreUnavailable) as caught:
-        await sending
-    return str(caught.value), time.monotonic() - begun
 
 
 def test_sent_message_is_in_its_queue(amqp_url: str) -> None:

@@ -13,7 +13,7 @@ from domain.errors import StoreUnavailable
 from domain.wire.messages import validate_message
 from gateway.publishing.amqp_session import AmqpSession, amqp_parameters
 from gateway.publishing.publisher import AmqpPublisher
-from tests.integration.gateway.test_publisher import (
+from tests.support.amqp_publisher import (
     QUEUE,
     READY_S,
     channel,

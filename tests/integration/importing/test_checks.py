@@ -15,16 +15,10 @@ from models.migrations import migrate
 from models.trial.marker import DataSet, Marker, write_marker
 from parsegate.runtime.data_folder import lock_data_dir
 from tests.integration.importing.installations import bound_to, may_start, submit_letter
+from tests.support.failed_imports import assert_refused
 from tests.support.world import SECRET_KEY, world_of
 
 OTHER_KEY = bytes(range(100, 132)).hex()
-
-
-def assert_refused(move, reason, **environment):
-    before = move.state()
-    with pytest.raises(ParsegateError, match=reason):
-        move.run(**environment)
-    assert move.state() == before
 
 
 def test_a_running_source_is_refused(move):

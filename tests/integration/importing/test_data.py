@@ -22,7 +22,7 @@ from models.tables import Job
 from models.trial.marker import DataSet, Marker, read_marker, write_marker
 from models.trial.selection import Provider, open_data_for
 from tests.integration.importing.installations import COLUMNS, bound_to, may_start, submit_letter
-from tests.integration.lifecycle.test_upgrade_in_flight import RELEASE, SCRIPT
+from tests.support.jobs_in_flight import RELEASE, SCRIPT
 from tests.support.releases import extract_release, run_on_release
 from tests.support.system.pgbouncer import pgbouncer
 from tests.support.world import world_of

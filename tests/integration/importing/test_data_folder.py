@@ -12,7 +12,7 @@ from models.storage.mark import make_first_mark
 from models.storage.store import Store
 from parsegate.runtime.stack import ADMIN_NAME
 from tests.integration.importing.installations import bound_to
-from tests.integration.importing.test_interruptions import MARKED, kill_after
+from tests.support.failed_imports import MARKED, kill_after
 
 
 def token_in(folder):

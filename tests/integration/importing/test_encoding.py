@@ -9,8 +9,8 @@ import pytest
 
 from domain.errors import BadSetting
 from tests.conftest import server_url
-from tests.integration.importing.test_checks import assert_refused
 from tests.support.docs.markdown import manual
+from tests.support.failed_imports import assert_refused
 from tests.support.system.servers import postgres_binary
 
 CREATEDB = re.compile(r"createdb (?:--\S+ )+\w+")

@@ -1,10 +1,6 @@
 """However an import ends, at most one installation can pay, and the same command finishes the move."""
 
-import signal
-import subprocess
-import sys
 from contextlib import suppress
-from pathlib import Path
 
 import pytest
 
@@ -15,11 +11,8 @@ from models.importing.errors import CannotImport
 from models.importing.rows import RowCopy
 from tests.conftest import fresh_database
 from tests.integration.importing.installations import files_in, may_start
-from tests.support.system.processes import environment_without_settings
+from tests.support.failed_imports import MARKED, MOVE, kill_after
 
-SCRIPT = Path(__file__).with_name("killed_import.py")
-MOVE = "parsegate.runtime.db_import.move"
-MARKED = f"{MOVE}:_mark_source"
 PAYERS_AFTER = {
     "parsegate.runtime.db_import.plan:plan_files": ["source"],
     "models.migrations:_apply": ["source"],
@@ -34,12 +27,6 @@ PAYERS_AFTER = {
     MARKED: [],
     f"{MOVE}:_move_rows": ["target"],
 }
-
-
-def kill_after(step, move):
-    environment = environment_without_settings() | move.environment
-    done = subprocess.run([sys.executable, SCRIPT, step, move.old], env=environment, capture_output=True, check=False)
-    assert done.returncode == -signal.SIGKILL, done.stderr
 
 
 def payers(move):

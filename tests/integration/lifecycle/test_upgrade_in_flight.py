@@ -1,7 +1,6 @@
 """Jobs that release 0.1.0 left unfinished are finished after an upgrade, and each is paid for once."""
 
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 
@@ -12,12 +11,11 @@ from models.money import ledger_check
 from models.storage.results import read_markdown
 from models.tables import Attempt, Job
 from tests.support.database import KINDS, database_of
+from tests.support.jobs_in_flight import RELEASE, SCRIPT
 from tests.support.releases import extract_release, run_on_release
 from tests.support.waiting import until
 from tests.support.world import world_of
 
-RELEASE = "7d5b0fb"
-SCRIPT = Path(__file__).with_name("written_by_release.py")
 STATES = {name: name for name in ("completed", "received", "reserved", "submitting", "in_doubt", "parsing", "deferred")}
 
 

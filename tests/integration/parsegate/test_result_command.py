@@ -6,7 +6,7 @@ from hashlib import sha256
 import pytest
 
 from parsegate.cli.commands import result
-from tests.integration.actors.results.test_result_warnings import run
+from tests.support.commands.in_process import run
 from tests.support.serving_site import site_of
 
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.integration.parsegate.test_sandbox import attempts, home, not_refused  # noqa: F401 - fixtures
+from tests.support.sandbox_probe import attempts, home, not_refused  # noqa: F401 - fixtures
 
 LANDLOCK_CREATE_RULESET = 444
 ASK_FOR_VERSION = 1

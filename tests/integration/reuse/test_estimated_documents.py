@@ -5,10 +5,9 @@ import pytest
 from domain.job.documents import PageCount
 from models.tables import Job
 from parsegate_local.pool import ParserPool
-from tests.integration.ranges.test_provider_variations import omitting
-from tests.integration.reuse.test_reuse_by_page import select
 from tests.support.money import pdf
-from tests.support.page_ranges import daily_budget, page_numbers, run, submit
+from tests.support.page_ranges import daily_budget, page_numbers, run, select, submit
+from tests.support.provider.changed_pages import omitting
 
 WITHOUT_OFFER = {"done_pages": None, "offer": None, "offer_key": None, "newest_parse_at": None}
 """As in the rows of earlier releases."""

@@ -11,11 +11,10 @@ from models.admin.tokens import TokenScope
 from models.db.database import database
 from models.jobs import duplicates
 from models.jobs.records import get_job
-from tests.integration.ranges.test_provider_variations import number_from_one
-from tests.integration.reuse.test_reuse_by_page import select
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
-from tests.support.page_ranges import daily_budget, page_numbers, result, retry, run, submit
+from tests.support.page_ranges import daily_budget, page_numbers, result, retry, run, select, submit
+from tests.support.provider.changed_pages import number_from_one
 from tests.support.provider.simulator_control import body_of
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.serving_site import changing_results

@@ -5,9 +5,8 @@ import json
 import pytest
 
 from actors.results import fetch
-from tests.integration.reuse.test_reuse_by_page import billed, select
 from tests.support.money import pdf
-from tests.support.page_ranges import run, submit
+from tests.support.page_ranges import billed, run, select, submit
 from tests.support.provider.scenarios import advance
 
 OPTIONS = {"output_options": {"additional_outputs": ["word_bbox", "stripped_md"]}}

@@ -18,22 +18,14 @@ from models.money.budgets import set_budget
 from models.tables import Job
 from tests.support.gateway_harness import uuid_of
 from tests.support.money import pdf
-from tests.support.page_ranges import daily_budget, next_day, page_numbers, result, retry, run, submit
+from tests.support.page_ranges import billed, daily_budget, next_day, page_numbers, result, retry, run, select, submit
 from tests.support.provider.simulator_control import body_of
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.serving_site import changing_results
 
 
-def select(site, content, pages, options=None, **fields):
-    return submit(site, content, options={"page_ranges": {"target_pages": pages}, **(options or {})}, **fields)
-
-
 def provenances(site, job_id):
     return [page["provenance"] for page in result(site, job_id)["pages"]]
-
-
-def billed(site):
-    return site.world.stats()["credits_billed"]
 
 
 def test_a_retry_copies_what_a_duplicate_paid_for_meanwhile(site, asked):

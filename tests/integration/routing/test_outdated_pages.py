@@ -14,8 +14,8 @@ from domain.settings import Mode
 from models.admin.tokens import TokenScope
 from models.tables import Job
 from parsegate_local.pool import ParserPool
-from tests.integration.routing.test_routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
+from tests.support.routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import presentation, word_pages, workbook

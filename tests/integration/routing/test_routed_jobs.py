@@ -13,20 +13,8 @@ from models.jobs.duplicates import job_fingerprint
 from models.jobs.records import get_job
 from tests.support.gateway_harness import uuid_of
 from tests.support.page_ranges import daily_budget, next_day, page_numbers, partial_files, result, retry, run, submit
+from tests.support.routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.samples.mixed_pdfs import marker, mixed_pdf
-
-LOCAL, PAID = ("local", "plain_text"), ("real", "table")
-
-
-def routed(site, layout, tier="agentic", **fields):
-    return submit(site, mixed_pdf(layout), tier=tier, routing="auto", **fields)
-
-
-def origins(site, job_id):
-    """Each page's provenance and reason, after checking that it has its own text."""
-    pages = result(site, job_id)["pages"]
-    assert all(marker(page["page_number"]) in page["text"] for page in pages)
-    return [(page["provenance"], page["reason"]) for page in pages]
 
 
 def test_only_hard_pages_are_paid_for(site, asked):

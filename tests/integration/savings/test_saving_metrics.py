@@ -7,8 +7,8 @@ import pytest
 from domain.errors import StoreUnavailable
 from gateway.v1.admin import latest_saving
 from models.money.usage import usage_report
-from tests.integration.gateway.v1.test_metrics import numbers
 from tests.support.gateway_harness import running_gateway
+from tests.support.metrics import numbers
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.waiting import until
 

@@ -6,8 +6,8 @@ from domain.job.states import JobState
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.storage.placement import has_pending_writes
-from tests.integration.storage.test_placement import around_upload, delete
 from tests.support.gateway_harness import RecordingPublisher, running_gateway, uuid_of
+from tests.support.interrupted_uploads import around_upload, delete
 from tests.support.money import pdf
 
 BROKEN = b"%PDF-1.4 and no more"

@@ -10,7 +10,7 @@ from domain.money.budgets import GLOBAL_DAY
 from models.jobs.records import get_job
 from models.storage.result_archive import open_archive
 from models.storage.results import is_intact, read_pages
-from tests.integration.storage.test_placement import Crash, around_upload, crash, delete, expire_claims
+from tests.support.interrupted_uploads import Crash, around_upload, crash, delete, expire_claims
 from tests.support.money import limit, pdf
 
 

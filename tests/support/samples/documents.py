@@ -276,3 +276,8 @@ _MAKERS: Final[dict[str, tuple[str, str | None, Maker]]] = {
     "xlsx": (".xlsx", None, _xlsx),
     "scan": (".pdf", "NO_DATA_FOUND_IN_FILE", _scan),
 }
+
+
+def one_document(folder: Path) -> TestDocument:
+    (folder / "one").mkdir()
+    return next(document for document in make_documents(8, folder / "one", seed=5) if document.failure is None)

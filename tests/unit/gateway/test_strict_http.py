@@ -10,9 +10,8 @@ import uvicorn
 from uvicorn.server import ServerState
 
 from gateway.server.strict_http import MAX_HEAD_BYTES, MAX_HEADERS, StrictProtocol
+from tests.support.http_transport import GOOD, OFFER, RecordingTransport
 
-GOOD = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
-OFFER = b"POST /b HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n"
 MALFORMED_HEADS = {
     "no host": b"GET / HTTP/1.1\r\n\r\n",
     "two hosts": b"GET / HTTP/1.1\r\nHost: x\r\nHost: x\r\n\r\n",
@@ -26,32 +25,6 @@ MALFORMED_HEADS = {
     "two lengths": b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n",
     "a length and chunks": b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
 }
-
-
-class RecordingTransport(asyncio.Transport):
-    """Keeps what is written."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.written, self.closed = b"", False
-
-    def write(self, data: bytes | bytearray | memoryview) -> None:
-        self.written += bytes(data)
-
-    def close(self) -> None:
-        self.closed = True
-
-    def is_closing(self) -> bool:
-        return self.closed
-
-    def pause_reading(self) -> None:
-        """Nothing comes by itself."""
-
-    def resume_reading(self) -> None:
-        """Nothing comes by itself."""
-
-    def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return default
 
 
 class App:

@@ -12,7 +12,7 @@ from uvicorn.server import ServerState
 
 from gateway.http.middleware import MAX_DRAINED_BYTES, ON_AUTHENTICATED
 from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol
-from tests.unit.gateway.test_strict_http import GOOD, OFFER, RecordingTransport
+from tests.support.http_transport import GOOD, OFFER, RecordingTransport
 
 
 class ManualClockLoop(asyncio.SelectorEventLoop):

@@ -17,7 +17,7 @@ from gateway.dependencies import host_now
 from gateway.server.timeouts import ConnectionLimits, TimeoutProtocol
 from models.storage.store import Store
 from tests.support.gateway_harness import EVENT, settings_of, sign, worker_threads
-from tests.unit.gateway.test_strict_http import RecordingTransport
+from tests.support.http_transport import RecordingTransport
 
 JOB = "0b9f6c1e-4f3d-4b6e-9d0e-2f7a54d5c001"
 BODY = json.dumps(EVENT).encode()

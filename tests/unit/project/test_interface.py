@@ -13,8 +13,8 @@ from domain.wire.events import EventType
 from domain.wire.messages import EVENTS_EXCHANGE, QUEUES, SUBMIT_EXCHANGE
 from llamaparse.simulator import SimulatorSettings, serve
 from parsegate.cli import cli
-from tests.integration.gateway.dashboard.test_access import table
 from tests.support.docs.command_reference import commands_of
+from tests.support.route_table import table
 
 COMMANDS = """
 demo

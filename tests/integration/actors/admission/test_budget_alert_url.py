@@ -18,10 +18,10 @@ from models.admin.tokens import TokenScope
 from parsegate.cli import cli
 from parsegate.doctor.checks import check_alert_url
 from parsegate_client import InvalidSignature, verify_callback
-from tests.integration.actors.admission.test_budget_alerts import TEN, submit
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway
 from tests.support.provider.simulator_fixtures import receiver
+from tests.support.small_budget import TEN, submit
 from tests.support.world import SECRET_KEY, world_of
 
 __all__ = ["receiver"]

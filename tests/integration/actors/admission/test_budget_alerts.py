@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from datetime import timedelta
-from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
@@ -23,12 +22,9 @@ from models.money.budgets import set_budget
 from models.tables import BudgetWindow, Delivery
 from models.trial.open_data import note_trial
 from tests.support.database import KINDS, state_of
-from tests.support.samples.documents import new_pdf
+from tests.support.small_budget import TEN, submit
 from tests.support.time_zone import noon_zone
 from tests.support.world import World, world_of
-
-TEN = str(Decimal(10 * 3) * Decimal("0.00125"))
-"""Dollars for ten pages of `cost_effective`."""
 
 
 @pytest.fixture(params=KINDS)
@@ -36,17 +32,6 @@ def world(request: pytest.FixtureRequest, simulator: RunningSimulator, tmp_path:
     settings: dict[str, Any] = {"PARSEGATE_DAILY_BUDGET_USD": TEN, "PARSEGATE_BUDGET_TIMEZONE": noon_zone()}
     with state_of(request.param, tmp_path), world_of(simulator, tmp_path, **settings) as made:
         yield made
-
-
-def submit(world: World, pages: int, **fields: Any) -> Any:
-    pdf = new_pdf()
-    for number in range(pages):
-        pdf.add_page()
-        pdf.set_font("Helvetica", size=12)
-        pdf.cell(0, 10, f"Page {number} of {world.folder}, {len(list(world.folder.iterdir()))}")
-    path = world.folder / f"{len(list(world.folder.iterdir()))}.pdf"
-    path.write_bytes(bytes(pdf.output()))
-    return world.submit_file(path, **fields)
 
 
 def published(kind: str = "budget.threshold") -> list[dict[str, Any]]:

@@ -10,10 +10,9 @@ from domain.money.budgets import GLOBAL_DAY
 from models.jobs.records import get_job
 from models.storage.result_archive import open_archive
 from models.storage.results import is_intact, read_pages
-from tests.integration.actors.recovery.test_restore import restore_backup, run_to_completion
-from tests.integration.actors.recovery.test_restore_submissions import Backups, run_reconciliation
 from tests.support.database import KINDS, state_of
 from tests.support.money import limit, pdf
+from tests.support.restores import Backups, restore_backup, run_reconciliation, run_to_completion
 from tests.support.world import world_of
 
 PAGES = 8

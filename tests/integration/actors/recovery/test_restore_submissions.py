@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -24,50 +22,27 @@ from domain.money.budgets import GLOBAL_DAY
 from domain.wire.dead_letters import REASON_HEADER, read_dead_letter
 from domain.wire.messages import Message
 from llamaparse.simulator import RunningSimulator
-from models.db.database import close_connection
 from models.jobs import records
 from models.jobs.snapshot import get_snapshot
-from models.money import ledger_check
-from models.recovery.checkpoint import read_restored
 from models.storage.erasures import open_erasure
 from models.storage.store import Store
 from models.tables import Job
-from tests.integration.actors.recovery.test_restore import (
-    HOUR,
-    copy_of,
+from tests.support.database import KINDS, state_of
+from tests.support.money import limit, pdf
+from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, nothing, provider_proxy
+from tests.support.restores import (
+    Backups,
     restore_backup,
     retry,
+    run_reconciliation,
     run_to_completion,
     run_up_to,
     submit,
 )
-from tests.support.database import KINDS, state_of
-from tests.support.money import limit, pdf
-from tests.support.orphan_jobs import request_scan
-from tests.support.provider.proxy import PARSE, Exchange, ProxyHooks, nothing, provider_proxy
 from tests.support.samples.mixed_pdfs import mixed_pdf
-from tests.support.world import World, world_of
+from tests.support.world import world_of
 
 SAME = b"The same words."
-
-
-class Backups:
-    """A world whose database can be copied and put back."""
-
-    def __init__(self, world: World, kind: str, url: str) -> None:
-        self.world, self._kind, self._url = world, kind, url
-
-    @contextmanager
-    def of_now(self) -> Iterator[str]:
-        """A copy of the database, and of the store."""
-        world = self.world
-        world.queue.clear()
-        with copy_of(self._kind, self._url, world.folder) as copy:
-            (world.folder / "store").mkdir(exist_ok=True)
-            shutil.copytree(world.folder / "store", world.folder / "store-copy")
-            yield copy
-            assert ledger_check.find_ledger_inconsistencies() == []
-            close_connection()
 
 
 @pytest.fixture(params=KINDS)
@@ -80,15 +55,6 @@ def copies(
         world_of(simulator, tmp_path, LLAMA_CLOUD_BASE_URL=provider_url) as world,
     ):
         yield Backups(world, request.param, url)
-
-
-def run_reconciliation(world: World, after: timedelta = HOUR) -> None:
-    """The provider's list is compared before anything else is done."""
-    world.ahead += after
-    request_scan(world.services)
-    world.drain()
-    assert read_restored() is None
-    world.services.flags.invalidate()
 
 
 @pytest.mark.parametrize("is_priced", [True, False])

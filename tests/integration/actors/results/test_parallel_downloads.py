@@ -14,7 +14,7 @@ from domain.job.states import JobState
 from domain.ratelimit.shared_threads import MAX_THREADS, SharedThreads
 from domain.wire.messages import EventMessage
 from models.storage.store import Store
-from tests.integration.actors.results.test_result_storage import PICTURE, picture, site_of, status
+from tests.support.provider.linked_files import PICTURE, picture, site_of, status
 from tests.support.system.raw_server import RawServer, reply
 from tests.support.waiting import until
 

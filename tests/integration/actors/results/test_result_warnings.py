@@ -5,13 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 from html import unescape
 
 import pytest
-from click.testing import CliRunner
-from structlog.testing import capture_logs
 
 from domain.settings import Mode
 from models.tables import Job
-from parsegate.cli import cli
-from tests.integration.gateway.dashboard.test_access import visit
+from tests.support.commands.in_process import run
+from tests.support.dashboard_visitor import visit
 from tests.support.provider.proxy import provider_proxy
 from tests.support.provider.simulator_control import EFFECTIVE, body_of, make_pdf
 from tests.support.samples import drawn_pages
@@ -45,12 +43,6 @@ def drop_last_page(result):
 def break_image_link(result):
     image = {"filename": "a.png", "index": 0, "presigned_url": "unusable"}
     result["images_content_metadata"] = {"images": [image], "total_count": 1}
-
-
-def run(site, *arguments):
-    settings = {"PARSEGATE_URL": site.gateway.url, "PARSEGATE_TOKEN": site.sdk.api_key}
-    with capture_logs():  # the gateway in this process would log to the command's output
-        return CliRunner().invoke(cli, arguments, env=settings, catch_exceptions=False)
 
 
 @pytest.mark.parametrize(

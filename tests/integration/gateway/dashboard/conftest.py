@@ -10,7 +10,7 @@ import pytest
 
 from models.admin.tokens import TokenScope, create_token
 from tests.browser.day import NOON
-from tests.integration.gateway.dashboard.test_access import Visitor
+from tests.support.dashboard_visitor import Visitor
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import RecordingPublisher, running_gateway, settings_of
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 import socket
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from datetime import datetime, timedelta
+from datetime import timedelta
 from html import unescape
 from pathlib import Path
 from typing import Final
@@ -17,51 +17,31 @@ import httpx
 import pytest
 from structlog.testing import capture_logs
 
-from domain.errors import StoreUnavailable
 from domain.money.budgets import GLOBAL_DAY
-from gateway.app import routes
 from gateway.dashboard.assets import ASSETS
 from gateway.dashboard.frame import NOTICES
 from gateway.dashboard.session import COOKIE, FailedLogins
-from gateway.dependencies import Dependencies, host_now
+from gateway.dependencies import host_now
 from gateway.http.auth import CACHE_S
 from gateway.http.middleware import is_dashboard
-from gateway.resource import Resource
 from models.admin import audit_log
 from models.admin.tokens import TokenScope, create_token, revoke_token
 from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
-from models.storage.store import Store
 from models.tables import Attempt
-from tests.integration.gateway.v1.test_drifts import assumed
+from tests.support.clocks import Clocks
+from tests.support.dashboard import detail_of, notice_of
+from tests.support.dashboard_visitor import Visitor, visit
 from tests.support.database import KINDS, state_of
-from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, settings_of, worker_threads
-from tests.support.money import ZONE, limit
+from tests.support.gateway_harness import Gateway, running_gateway
+from tests.support.money import ZONE, assumed, limit
+from tests.support.route_table import table
 
 CSP: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 )
 HOSTILE: Final = "<script>alert(1)</script>\"'>{{ 7919 * 7927 }}<img src=x onerror=alert(2)>"
-
-
-class Clocks:
-    """Wall and monotonic clocks that a test can advance."""
-
-    def __init__(self) -> None:
-        self.now, self.seconds, self.is_away = host_now(), 1_000_000.0, False
-
-    def __call__(self) -> datetime:
-        if self.is_away:
-            raise StoreUnavailable("PostgreSQL at secret-host does not answer")
-        return self.now
-
-    def monotonic(self) -> float:
-        return self.seconds
-
-    def pass_by(self, span: timedelta) -> None:
-        self.now += span
-        self.seconds += span.total_seconds()
 
 
 @pytest.fixture
@@ -79,32 +59,6 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, clocks: Clocks) -> I
         yield running
 
 
-class Visitor:
-    """A browser stand-in that handles cookies, the Origin header and the form key."""
-
-    def __init__(self, gateway: Gateway) -> None:
-        self.url = gateway.url
-        self.http = httpx.Client(base_url=gateway.url, timeout=30)
-
-    def log_in(self, token: str, wanted: str = "/dashboard") -> httpx.Response:
-        return self.post("/dashboard/login", {"token": token, "next": wanted})
-
-    def post(self, path: str, fields: Mapping[str, str], **headers: str) -> httpx.Response:
-        return self.http.post(path, data=dict(fields), headers={"Origin": self.url, **headers})
-
-    def form_key(self) -> str:
-        found = re.search(r'name="form_key" value="([^"]+)"', self.http.get("/dashboard").text)
-        assert found is not None
-        return found[1]
-
-
-def visit(gateway: Gateway) -> Iterator[Visitor]:
-    """Yield a visitor with a separate cookie jar."""
-    made = Visitor(gateway)
-    with made.http:
-        yield made
-
-
 @pytest.fixture
 def visitor(gateway: Gateway) -> Iterator[Visitor]:
     yield from visit(gateway)
@@ -113,18 +67,6 @@ def visitor(gateway: Gateway) -> Iterator[Visitor]:
 @pytest.fixture
 def other(gateway: Gateway) -> Iterator[Visitor]:
     yield from visit(gateway)
-
-
-def detail_of(answer: httpx.Response) -> str:
-    """The message of an error page, or the error shown above a form."""
-    (detail,) = re.findall(r'<p id="(?:detail|fault)"[^>]*>([^<]+)<', answer.text)
-    return unescape(detail)
-
-
-def notice_of(page: str) -> str:
-    """The confirmation that a page shows after an action."""
-    (notice,) = re.findall(r'<p class="notice"[^>]*>([^<]+)<', page)
-    return unescape(notice)
 
 
 def is_logged_in(visitor: Visitor) -> bool:
@@ -253,16 +195,6 @@ def test_every_form_requires_its_form_key_and_the_same_origin(
                 refused = visitor.http.post(path, data=own, files=document, headers={"Origin": visitor.url})
             assert (refused.status_code, "session" in detail_of(refused)) == (403, True), path
     assert tried == 15
-
-
-def table(folder: Path) -> dict[str, Resource]:
-    with worker_threads() as pool:
-        settings = settings_of()
-        store = Store(str(folder))
-        dependencies = Dependencies(
-            settings, RecordingPublisher(), store, host_now, settings.effective_mode, pool
-        )  # fmt: skip
-        return dict(routes(dependencies))
 
 
 def test_errors_are_rendered_as_html(gateway: Gateway, visitor: Visitor) -> None:

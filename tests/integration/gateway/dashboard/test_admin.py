@@ -20,7 +20,7 @@ from models.money import ledger
 from models.money.budgets import get_balance, list_balances
 from models.tables import Delivery, Endpoint, Token
 from tests.browser.day import BERLIN, NOON, delivery
-from tests.integration.gateway.dashboard.test_access import detail_of
+from tests.support.dashboard import detail_of
 from tests.support.money import add_attempt, create_job
 
 

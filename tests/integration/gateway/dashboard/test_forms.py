@@ -9,7 +9,7 @@ from models.admin.audit_log import list_changes
 from models.money.budgets import set_budget
 from models.tables import Drift, Token
 from tests.browser.day import BERLIN, NOON
-from tests.integration.gateway.dashboard.test_joblist import send_files
+from tests.support.dashboard_visitor import send_files
 from tests.support.money import add_attempt, create_job
 
 

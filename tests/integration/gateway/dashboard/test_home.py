@@ -24,39 +24,19 @@ from models.money.budgets import set_budget
 from models.outbox.endpoints import record_failure
 from models.tables import Job
 from tests.browser.day import BERLIN, NOON, complete_job, drifted, failed_job, spend
-from tests.integration.gateway.dashboard.test_overview import credits_by
-from tests.integration.gateway.dashboard.test_pages import shown
 from tests.support import arrange
+from tests.support.dashboard import credits_by, home, items, section, shown
 from tests.support.gateway_harness import stop_endpoint
 from tests.support.money import create_job, defer
-
-
-def home(session, **params):
-    return session.http.get("/dashboard", params=params).raise_for_status().text
-
-
-def section(page, name):
-    return re.search(rf'<section id="{name}".*?</section>', page, re.DOTALL)[0]
+from tests.support.savings import free_pages
 
 
 def text_of(html):
     return " ".join(unescape(re.sub(r"<[^>]*>", "", html)).split())
 
 
-def items(session):
-    """The title and link of each item that needs attention, by its name."""
-    pattern = r'<li id="([^"]+)".*?<strong>(.*?)</strong>.*?href="([^"]+)"'
-    found = re.findall(pattern, section(home(session), "attention"), re.DOTALL)
-    return {name: (title, unescape(link)) for name, title, link in found}
-
-
 def set_limit(key, credits_amount):
     set_budget(key, credits_amount * 1000, initiator="test", now=NOON - timedelta(days=40), zone=BERLIN)
-
-
-def free_pages(now, **pages):
-    """A job on the tier that costs one credit a page, completed without buying any."""
-    complete_job(create_job(now, tier="fast"), now, **pages)
 
 
 def test_spending_is_shown_against_the_budget_and_savings_by_kind(site):

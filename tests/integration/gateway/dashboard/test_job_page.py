@@ -11,7 +11,7 @@ from domain.job.documents import ParsedPage
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
-from tests.integration.gateway.dashboard.test_access import Visitor
+from tests.support.dashboard_visitor import Visitor
 from tests.support.gateway_harness import complete, uuid_of
 from tests.support.page_ranges import run, submit
 from tests.support.samples.mixed_pdfs import mixed_pdf

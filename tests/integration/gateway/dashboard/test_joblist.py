@@ -14,8 +14,9 @@ from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
 from tests.browser.day import NOON, failed_job
-from tests.integration.gateway.dashboard.test_access import detail_of
 from tests.support import arrange
+from tests.support.dashboard import detail_of
+from tests.support.dashboard_visitor import send_files
 from tests.support.money import create_job
 
 
@@ -33,12 +34,6 @@ def heading(answer):
 
 def retries():
     return list(Job.select().where(Job.redoes.is_null(False)))
-
-
-def send_files(session, files, **fields):
-    data = {"form_key": session.key, "document_id": "form-1", "tier": "fast", **fields}
-    parts = [("file", one) for one in files]
-    return session.http.post("/dashboard/jobs", data=data, files=parts, headers={"Origin": session.url})
 
 
 def test_review_shows_the_cost_and_changes_nothing(site):

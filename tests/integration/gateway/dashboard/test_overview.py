@@ -17,19 +17,12 @@ from models.admin.tokens import TokenScope
 from models.money.budgets import set_budget
 from models.money.usage import NO_TAG, NO_TOKEN
 from tests.browser.day import BERLIN, NOON, failed_job, seed_activity, seed_day, spend
-from tests.integration.gateway.dashboard.test_access import detail_of
-from tests.integration.gateway.dashboard.test_pages import shown
+from tests.support.dashboard import credits_by, detail_of, shown
 
 
 @pytest.fixture(autouse=True)
 def daily_budget(site):
     set_budget(GLOBAL_DAY, None, initiator="test", now=datetime(2026, 1, 1, tzinfo=UTC), zone=BERLIN)
-
-
-def credits_by(page, by):
-    table = re.search(rf'<table id="by-{by}".*?</table>', page, re.DOTALL)[0]
-    rows = re.findall(r'<th scope="row">(?:<a [^>]*>)?([^<]+).*?([\d,.]+) credits?<', table, re.DOTALL)
-    return {unescape(name).strip(): float(amount.replace(",", "")) for name, amount in rows}
 
 
 def tile(page, name):

@@ -24,11 +24,12 @@ from models.admin.runtime_settings import effective_mode
 from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from models.tables import Job
-from tests.integration.gateway.dashboard.test_access import Visitor, detail_of, notice_of, visit
-from tests.integration.models.ratelimit.test_learned_limits import Installation
+from tests.support.dashboard import detail_of, notice_of, shown
+from tests.support.dashboard_visitor import Visitor, visit
 from tests.support.database import state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway, settings_of
 from tests.support.money import create_job, limit, reserve_credits
+from tests.support.provider.learned_limits import Installation
 
 JOBS: Final = "/dashboard/jobs"
 
@@ -61,11 +62,6 @@ def submit_form(visitor: Visitor, content: bytes = b"A letter", **fields: str) -
     hidden = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]+)"', page[page.index('id="order"') :]))
     request_args: Mapping[str, Any] = {"files": {"file": ("letter.txt", content)}, "headers": {"Origin": visitor.url}}
     return visitor.http.post(JOBS, data=hidden | {"tier": "fast"} | fields, **request_args)
-
-
-def shown(page: str) -> list[str]:
-    """The jobs of a list, in its order."""
-    return re.findall(r'<tr id="job-([^"]+)">', page)
 
 
 def test_resubmitted_form_creates_one_job(gateway: Gateway, visitor: Visitor, publisher: RecordingPublisher) -> None:

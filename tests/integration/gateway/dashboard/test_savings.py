@@ -10,7 +10,7 @@ import pytest
 from gateway.dashboard.home import hourly_savings
 from models.admin.tokens import TokenScope, create_token
 from models.db.database import database
-from tests.integration.gateway.dashboard.test_access import Visitor
+from tests.support.dashboard_visitor import Visitor
 from tests.support.database import KINDS
 from tests.support.page_ranges import run, submit
 from tests.support.samples.mixed_pdfs import mixed_pdf

@@ -24,9 +24,9 @@ from models.storage.store import Store
 from models.storage.write_check import find_write_problem
 from parsegate.doctor import checks
 from tests.browser.day import NOON
-from tests.integration.gateway.dashboard.test_home import home, items
-from tests.integration.gateway.v1.test_metrics import numbers
+from tests.support.dashboard import home, items
 from tests.support.gateway_harness import settings_of
+from tests.support.metrics import numbers
 from tests.support.money import create_job, defer
 
 RECEIVER = "https://acme.example/hook"

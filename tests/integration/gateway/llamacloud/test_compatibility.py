@@ -15,6 +15,7 @@ from gateway.llamacloud.reader.translation import translate
 from tests.support.database import state_of
 from tests.support.docs.compatibility_page import listed
 from tests.support.gateway_harness import running_gateway
+from tests.support.provider.sdk_methods import sdk_methods
 
 STATUSES = {Copied: "translated", Combined: "translated", Formatting: "supported", Accepted: "supported"}
 
@@ -24,16 +25,6 @@ def gateway(tmp_path):
     with state_of("sqlite", tmp_path), running_gateway(tmp_path / "store") as running:
         running.client()
         yield running
-
-
-def sdk_methods(resource, prefix=""):
-    for name in dir(type(resource)):
-        if not name.startswith(("_", "with_")):
-            member = getattr(resource, name)
-            if type(member).__module__.startswith("llama_cloud.resources"):
-                yield from sdk_methods(member, f"{prefix}{name}.")
-            elif prefix and callable(member):
-                yield prefix + name, member
 
 
 def without_parameters(path):

@@ -8,9 +8,9 @@ import pytest
 from llama_cloud import AuthenticationError, LlamaCloud, NotFoundError
 
 from models.admin.tokens import TokenScope
-from tests.integration.gateway.llamacloud.test_compatibility import sdk_methods
 from tests.support.database import state_of
 from tests.support.gateway_harness import running_gateway, settings_of
+from tests.support.provider.sdk_methods import sdk_methods
 
 
 @pytest.fixture

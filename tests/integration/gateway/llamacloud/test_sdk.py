@@ -28,7 +28,8 @@ from llamaparse.simulator import RunningSimulator, SimulatorSettings, serve
 from models.admin.tokens import TokenScope, create_token
 from models.db.database import close_connection, open_database
 from tests.conftest import fresh_database, fresh_vhost
-from tests.integration.llamaparse.simulator.test_sdk import (  # noqa: F401 - pytest runs them here
+from tests.support.decoy import SECOND_LOOPBACK, decoy_server
+from tests.support.provider.sdk_contract import (  # noqa: F401 - pytest runs them here
     test_a_file_is_uploaded_found_linked_and_deleted,
     test_content_metadata_links_to_the_content,
     test_delete_removes_a_finished_job_but_keeps_its_charge,
@@ -46,7 +47,6 @@ from tests.integration.llamaparse.simulator.test_sdk import (  # noqa: F401 - py
     test_the_list_filters_pages_and_carries_user_metadata,
     test_user_metadata_is_limited,
 )
-from tests.support.decoy import SECOND_LOOPBACK, decoy_server
 from tests.support.provider.simulator_control import QUICK, Provider, Received, Receiver, finished, parse, until, upload
 from tests.support.system.processes import Program
 

@@ -4,23 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
 
-from domain.errors import RequestRejected
 from domain.job.states import JobState
 from domain.job.transitions import JOINED
-from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope
-from models.db.database import transaction
 from models.jobs import records
 from models.jobs.records import StoredFile
 from models.tables import Job
-from tests.support import arrange
-from tests.support.database import KINDS, make_submission, state_of
+from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, RecordingPublisher, running_gateway
+from tests.support.stored_jobs import fail_job, submit_job
 
 
 @pytest.fixture
@@ -35,19 +31,6 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path, publisher: Recording
         running_gateway(tmp_path / "store", publisher=lambda pool: publisher) as running,
     ):
         yield running
-
-
-def submit_job(content: StoredFile | None = None, **fields: Any) -> str:
-    now = host_now()
-    accepted = records.accept_submission(
-        make_submission(**fields), initiator="test", now=now, due_at=now, content=content
-    )
-    return str(accepted.job.job_id)
-
-
-def fail_job(job_id: str) -> None:
-    with transaction():
-        assert arrange.fail(records.get_job(UUID(job_id)), RequestRejected("no"), initiator="t", now=host_now())
 
 
 def test_cancel_requires_submit_scope_and_is_idempotent(gateway: Gateway) -> None:

@@ -18,11 +18,10 @@ from models.jobs import attempts
 from models.money import drifts, ledger_check
 from models.money.budgets import get_balance
 from models.outbox.service_events import ServiceEvents
-from models.tables import Attempt, Delivery, LedgerEntry
-from tests.support import arrange
+from models.tables import Delivery, LedgerEntry
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, running_gateway
-from tests.support.money import ZONE, limit, reserve_credits
+from tests.support.money import ZONE, assumed, limit, reserve_credits
 
 
 @pytest.fixture(params=KINDS)
@@ -30,15 +29,6 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
     with state_of(request.param, tmp_path), running_gateway(tmp_path / "store") as running:
         limit(GLOBAL_DAY, 8000)
         yield running
-
-
-def assumed(tenant: str = "default") -> Attempt:
-    """Create an attempt with an implausible bill of zero, settled at its 30-credit reservation."""
-    attempt = reserve_credits(30, tenant=tenant)
-    now = host_now()
-    arrange.settle(attempt, Millicredits(30_000), now=now, why="assumed", assumed=True)
-    assert drifts.record_drift(attempt, DriftKind.UNEXPLAINED_ZERO, Millicredits(0), now=now)
-    return attempt
 
 
 def listed(

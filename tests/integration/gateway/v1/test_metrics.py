@@ -7,7 +7,6 @@ from uuid import UUID, uuid4
 
 import httpx
 import pytest
-from prometheus_client.parser import text_string_to_metric_families
 
 from domain.job.states import JobState
 from domain.money.amounts import Millicredits
@@ -24,20 +23,10 @@ from models.ratelimit.limiter import Granted, RateLimiter
 from models.tables import Attempt
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import Gateway, end, running_gateway, settings_of
+from tests.support.metrics import numbers
 from tests.support.money import add_attempt, create_job
 
 JOBS = 100
-
-
-def numbers(gateway: Gateway) -> dict[tuple[str, ...], float]:
-    answer = httpx.get(f"{gateway.url}/metrics")
-    assert answer.status_code == 200
-    assert answer.headers["Content-Type"].startswith("text/plain")
-    return {
-        (sample.name, *sample.labels.values()): sample.value
-        for family in text_string_to_metric_families(answer.text)
-        for sample in family.samples
-    }
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
@@ -22,6 +21,7 @@ from models.db.database import transaction
 from models.jobs import records
 from tests.support import arrange
 from tests.support.database import KINDS, make_submission, state_of
+from tests.support.event_stream import events
 from tests.support.gateway_harness import Gateway, complete, running_gateway
 
 
@@ -34,18 +34,6 @@ def gateway(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Gateway]
 def submit_job(**fields: Any) -> str:
     now = host_now()
     return str(records.accept_submission(make_submission(**fields), initiator="test", now=now, due_at=now).job.job_id)
-
-
-def events(lines: Iterator[str]) -> Iterator[dict[str, Any]]:
-    """The events of a stream, `data` as JSON."""
-    found: dict[str, Any] = {}
-    for line in lines:
-        name, _, value = line.partition(": ")
-        if not line and found:
-            yield found | {"data": json.loads(found["data"])}
-            found = {}
-        elif line and name:
-            found[name] = value
 
 
 def follow(gateway: Gateway, job_id: str, **headers: str) -> Any:

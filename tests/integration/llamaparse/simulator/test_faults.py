@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 import time
 from collections.abc import Callable
@@ -16,8 +17,6 @@ import pytest
 from llama_cloud import LlamaCloud
 
 from llamaparse.simulator import FAULTS, SimulatorSettings, serve
-from tests.integration.llamaparse.simulator import test_variants
-from tests.integration.llamaparse.simulator.test_webhooks import hook, settled, signature_of
 from tests.support.provider.simulator_control import (
     API_KEY,
     QUICK,
@@ -29,6 +28,7 @@ from tests.support.provider.simulator_control import (
     until,
     upload,
 )
+from tests.support.provider.simulator_webhooks import hook, settled, signature_of
 from tests.support.system.processes import Program
 from tests.support.waiting import poll_ticks
 
@@ -60,7 +60,8 @@ def raw_create(file_id: str) -> bytes:
 
 
 def test_every_fault_has_a_test() -> None:
-    tests = {*globals(), *vars(test_variants)}
+    variants = Path(__file__).with_name("test_variants.py").read_text()
+    tests = {*globals(), *re.findall(r"^def (test_\w+)", variants, re.MULTILINE)}
     untested = [name for name in FAULTS if f"test_{name.replace('-', '_')}" not in tests]
     assert untested == []
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 import json
 from collections.abc import Callable
 from itertools import pairwise
@@ -15,38 +13,15 @@ from llama_cloud import LlamaCloud
 
 from tests.support.provider.simulator_control import (
     Provider,
-    Received,
     Receiver,
     finished,
     make_pdf,
     parse,
-    until,
     upload,
 )
+from tests.support.provider.simulator_webhooks import hook, settled, signature_of
 
 pytest_plugins = ["tests.support.provider.simulator_fixtures"]
-
-SECRET = "0123456789abcdef" * 4
-
-
-def signature_of(received: Received) -> str:
-    return "sha256=" + hmac.new(SECRET.encode(), received.body, hashlib.sha256).hexdigest()
-
-
-def hook(receiver: Receiver, path: str = "/hook", **options: Any) -> dict[str, Any]:
-    return {"webhook_url": receiver.url + path, "webhook_signing_secret": SECRET, **options}
-
-
-def settled(provider: Provider, events: int) -> dict[str, int]:
-    """Wait until `events` events are delivered, failed or lost, and return the counters."""
-
-    def done() -> dict[str, int] | None:
-        counts: dict[str, int] = provider.stats()["webhooks"]
-        ended = counts["delivered"] + counts["failed"] + counts["lost"] - counts["doubled"]
-        return counts if counts["events"] == events and ended == events else None
-
-    counts: dict[str, int] = until(done, f"{events} events settled")
-    return counts
 
 
 @pytest.mark.parametrize(("output_format", "is_string"), [(None, True), ("string", True), ("json", False)])

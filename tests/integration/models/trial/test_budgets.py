@@ -14,7 +14,7 @@ from models.money.budgets import set_budget
 from models.trial.marker import DataSet
 from parsegate.cli.commands.run import print_mode
 from parsegate.doctor.checks import run_checks
-from tests.integration.models.trial.test_selection import LIVE, TRIAL, Installation
+from tests.support.data_sets import LIVE, TRIAL, Installation
 from tests.support.database import KINDS, state_of
 from tests.support.money import ZONE, limit, reserve_credits
 from tests.support.world import world_of

@@ -13,7 +13,7 @@ from models.db.startup import store_url
 from models.migrations import migrate
 from models.storage.store import Store
 from models.trial.open_data import is_trial
-from tests.integration.models.trial.test_selection import LIVE, TRIAL, Installation, job_ids
+from tests.support.data_sets import LIVE, TRIAL, Installation, job_ids
 from tests.support.database import state_of
 from tests.support.system.pgbouncer import pgbouncer
 from tests.support.world import world_of

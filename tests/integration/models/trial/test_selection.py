@@ -1,73 +1,28 @@
 """Choosing between trial and live data, also in databases of earlier releases and after a crash."""
 
-from hashlib import sha256
-
 import pytest
-from pydantic import SecretStr
 
 from domain.errors import BadSetting, RequestRejected, StoreUnavailable
 from domain.job.states import JobState
-from domain.settings import SIMULATOR_KEY
 from models.admin.tokens import TokenScope, create_token, find_bearer
-from models.db.database import close_connection, open_database
-from models.db.startup import database_url, store_url
 from models.jobs.records import get_job
 from models.jobs.redo import create_retry
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.storage.sources import allowed_paths
-from models.storage.store import Store
 from models.tables import Attempt, Job
 from models.trial.marker import DataSet
 from models.trial.open_data import is_simulated, is_trial
-from models.trial.selection import Provider, open_data_for, open_data_to_read
+from models.trial.selection import Provider
+from tests.support.data_sets import LIVE, SIMULATOR_KEY_ID, TRIAL, Installation, job_ids
 from tests.support.database import state_of
 from tests.support.provider.simulator_control import make_pdf
 from tests.support.world import world_of
-
-LIVE, TRIAL = Provider(DataSet.LIVE, "https://provider.test"), Provider(DataSet.TRIAL)
-SIMULATOR_KEY_ID = sha256(SIMULATOR_KEY.encode()).hexdigest()[:12]
-
-
-class Installation:
-    """A world's database and store, which servers and commands open in turn."""
-
-    def __init__(self, world, url):
-        self.world = world
-        self.settings = world.services.settings.model_copy(update={"database_url": SecretStr(url)})
-
-    def start(self, provider):
-        self._reopen()
-        open_data_for(self.settings, provider)
-
-    def read(self, wanted):
-        self._reopen()
-        return open_data_to_read(self.settings, wanted)
-
-    def _reopen(self):
-        close_connection()
-        open_database(database_url(self.settings))
-
-    def parse(self, *, simulated=False):
-        job = self.world.run_until(self.world.submit_sample(options={"disable_cache": True}))
-        if simulated:
-            Attempt.update(key_id=SIMULATOR_KEY_ID).where(Attempt.job == job.job_id).execute()
-        return job
-
-    def write_simulated_since(self):
-        (self.world.folder / "simulated-since").write_text(self.world.now().isoformat())
-
-    def has_file(self, path):
-        return Store(store_url(self.settings)).exists(path)
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 def site(request, simulator, tmp_path):
     with state_of(request.param, tmp_path) as url, world_of(simulator, tmp_path) as world:
         yield Installation(world, url)
-
-
-def job_ids():
-    return {job.job_id for job in Job.select()}
 
 
 def test_a_released_trial_moves_aside_with_its_files_and_tokens(site):

@@ -5,16 +5,15 @@ from __future__ import annotations
 import zipfile
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import pytest
 from fpdf import FPDF
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from llamaparse.simulator.api.parse_request import ParseParams
-from llamaparse.simulator.formats.documents import DocumentReader, ExtractedDocument
+from llamaparse.simulator.formats.documents import DocumentReader
 from llamaparse.simulator.formats.pages import CHARS_PER_PAGE, NO_TEXT_LAYER, UnreadableDocument
+from tests.support.provider.simulator_reader import read, reason
 
 HTML_PIECES = [
     "@",
@@ -31,21 +30,6 @@ HTML_PIECES = [
     "<!--x-->",
     "<![odd",
 ]
-READER = DocumentReader(max_pages=50, max_page_text_bytes=64 * 1024)
-
-
-def read(
-    path: Path, content: bytes | str | None = None, reader: DocumentReader = READER, **params: Any
-) -> ExtractedDocument:
-    if content is not None:
-        path.write_bytes(content.encode() if isinstance(content, str) else content)
-    return reader.read(path, path.name, ParseParams.model_validate({"tier": "fast", "version": "latest", **params}))
-
-
-def reason(path: Path, content: bytes | str) -> str:
-    with pytest.raises(UnreadableDocument) as unreadable:
-        read(path, content)
-    return unreadable.value.reason
 
 
 def test_file_type_is_detected_from_content_not_name(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import docx
 import pytest
 from docx.enum.text import WD_BREAK
 
-from tests.unit.llamaparse.simulator.test_documents import read, reason
+from tests.support.provider.simulator_reader import read, reason
 
 NAMESPACES = " ".join(
     f'xmlns:{prefix}="urn:oasis:names:tc:opendocument:xmlns:{name}:1.0"'

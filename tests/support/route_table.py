@@ -1,0 +1,21 @@
+"""The gateway's routes, without a running server."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from gateway.app import routes
+from gateway.dependencies import Dependencies, host_now
+from gateway.resource import Resource
+from models.storage.store import Store
+from tests.support.gateway_harness import RecordingPublisher, settings_of, worker_threads
+
+
+def table(folder: Path) -> dict[str, Resource]:
+    with worker_threads() as pool:
+        settings = settings_of()
+        store = Store(str(folder))
+        dependencies = Dependencies(
+            settings, RecordingPublisher(), store, host_now, settings.effective_mode, pool
+        )  # fmt: skip
+        return dict(routes(dependencies))
