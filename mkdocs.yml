@@ -53,6 +53,8 @@ nav:
   - Look-up:
       - settings.md
       - limits.md
+      - reference/file-types.md
+      - reference/repeated-runs.md
       - reference/routes.md
       - reference/request-fields.md
       - reference/states.md
@@ -62,6 +64,7 @@ nav:
       - public-interface.md
   - For contributors:
       - contributors/architecture.md
+      - contributors/terms.md
       - contributors/failure-modes.md
       - contributors/benchmarks.md
       - contributors/decisions/README.md
