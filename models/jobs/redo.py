@@ -13,7 +13,7 @@ from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
 from domain.job.local_only import has_local_only_tag
-from domain.job.local_version import has_earlier_version, has_outdated_pages
+from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
 from domain.job.page_sets import PageSet
 from domain.job.states import ATTEMPT_FINAL, JobState, Provenance
@@ -129,13 +129,13 @@ def create_retry(
             is on another tier than `tier`.
         RequestRejected: the tier is unknown, or does not offer one of the job's options.
     """
-    check_retryable(job, caller)
+    check_retryable(job)
     with transaction():
         if lock_document(job.document_id).deleted_at is not None:
             raise RequestConflict(
                 "The document was deleted. Submit it again with a new document_id.", reason="document_deleted"
             )
-        check_retryable(get_job(job.job_id), caller)  # It may have been replaced meanwhile.
+        check_retryable(get_job(job.job_id))  # It may have been replaced meanwhile.
         last = latest_job(job.document_id) or job
         if last.job_id != job.job_id and (only_once or last.state not in WITHOUT_RESULT):
             _check_same_tier(last, tier)
@@ -170,15 +170,14 @@ def create_retry(
         return get_job(retry.job_id)
 
 
-def check_retryable(job: Job, caller: Caller = Caller.OTHER) -> None:
+def check_retryable(job: Job) -> None:
     """Raise `RequestConflict` if the job is running, has every page, was refused or was replaced."""
     if job.replaced_by is not None:
         raise RequestConflict(
             f"A corrected submission replaced this job. Use its job, {job.replaced_by}.", reason="nothing_to_retry"
         )
-    # Up to 0.8.0, `parse` compares the versions itself, and fails if its renewal is refused.
-    is_renewable = has_earlier_version(job) if caller is Caller.COMMAND else has_outdated_pages(job)
-    can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or is_renewable)
+    # The result need not be outdated: callers written for 0.8.0 or earlier compare the versions, and fail if refused.
+    can_improve = job.state == JobState.COMPLETED and (retryable_pages(job) or has_earlier_version(job))
     if job.state not in WITHOUT_RESULT and not can_improve:
         problem = "already has a result" if job.state == JobState.COMPLETED else f"is still in progress ({job.state})"
         raise RequestConflict(f"The job {problem}, so there is nothing to retry.", reason="nothing_to_retry")

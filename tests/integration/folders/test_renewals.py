@@ -17,6 +17,7 @@ from parsegate_client import Client, ConnectionFailed
 from parsegate_local.pool import ParserPool
 from tests.integration.folders.history import History
 from tests.support.commands.earlier_runs import PAGE_CREDITS
+from tests.support.local_versions import WORD_CHANGED, with_older_changes
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import word_pages
 
@@ -45,12 +46,13 @@ def in_record(statement, *values):
 
 def keep_first_two_pages(parsers, content, *, pages, **_):
     classes = (PageClass(number, PageReason.PLAIN_TEXT if number <= 2 else PageReason.TABLE) for number in pages)
-    return ClassifiedPages(tuple(classes), parsers.parse(content, "a.pdf", target_pages="1,2").pages)
+    kept = ",".join(str(number) for number in pages if number <= 2)
+    return ClassifiedPages(tuple(classes), parsers.parse(content, "a.pdf", target_pages=kept).pages)
 
 
-def parse_with_earlier_release(site, kinds, arguments=ROUTED):
+def parse_with_earlier_release(site, kinds, arguments=ROUTED, *, has_logo=False):
     """Its routing keeps two pages, even if they have a table."""
-    Path("in/a.pdf").write_bytes(mixed_pdf(kinds, uuid4().hex))
+    Path("in/a.pdf").write_bytes(mixed_pdf(kinds, uuid4().hex, has_logo=has_logo))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(ParserPool, "classify", keep_first_two_pages)
         assert site.run(*arguments).status == 0
@@ -153,12 +155,13 @@ def test_an_edit_is_still_a_conflict_if_there_is_another_reason_to_parse(site, f
 
 
 @pytest.mark.parametrize("arguments", [ROUTED, RETRYING, LOCAL])
+@with_older_changes
 def test_only_the_kinds_of_file_that_are_read_differently_are_renewed(site, monkeypatch, arguments):
     Path("in/a.pdf").write_bytes(mixed_pdf("pp", uuid4().hex))
     Path("in/b.docx").write_bytes(word_pages("The rent"))
     Path("in/c.html").write_text("<html><p>The rent is due.</p></html>")
     site.run(*arguments)
-    store_as_version(7)
+    store_as_version(WORD_CHANGED)
     RESULT.write_text(EDIT)
 
     outcome = site.run(*arguments)
@@ -171,9 +174,10 @@ def test_only_the_kinds_of_file_that_are_read_differently_are_renewed(site, monk
     assert "3 unchanged." in site.run(*arguments).output
 
 
+@with_older_changes
 def test_a_current_result_stays_if_the_run_moves_to_a_scratch_server(site, monkeypatch):
     parse_with_earlier_release(site, "pp", LOCAL)
-    store_as_version(7)
+    store_as_version(WORD_CHANGED)
     monkeypatch.setattr(OwnServer, "must_stay_idle", lambda _: True)
 
     assert "1 unchanged." in site.run(*LOCAL).output
@@ -205,6 +209,19 @@ def test_a_renewal_does_not_pay_for_a_running_logo_again(site, arguments, select
     assert (site.billed(), RESULT.read_text()) == before
     assert "to renew, at no cost" in outcome.output
     assert "1 parsed." in outcome.output
+
+
+def test_a_page_that_is_hard_only_within_the_selection_is_not_renewed_as_free(site):
+    """The first selected page with a running logo is hard. In the whole document, page 2 is not that page."""
+    arguments = (*ROUTED, "--pages", "2-4")
+    parse_with_earlier_release(site, "pppp", arguments, has_logo=True)
+    before = site.billed()
+
+    outcome = site.run(*arguments)
+
+    assert (outcome.status, site.billed()) == (0, before)
+    assert "at no cost" not in outcome.output
+    assert site.run(*arguments, "--retry-failed").cost == PAGE_CREDITS
 
 
 def test_a_paid_page_that_is_now_easy_stays_and_does_not_offset_one_that_is_now_hard(site):

@@ -14,6 +14,7 @@ from domain.settings import Mode
 from models.admin.tokens import TokenScope
 from models.tables import Job
 from parsegate_local.pool import ParserPool
+from tests.support.local_versions import PDF_CHANGED, WORD_CHANGED, with_older_changes
 from tests.support.page_ranges import daily_budget, result, retry, run, submit
 from tests.support.routed_jobs import LOCAL, PAID, origins, routed
 from tests.support.samples.local_parsing import saved
@@ -133,9 +134,9 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
 @pytest.mark.parametrize(
     ("name", "make", "last_changed"),
     [
-        ("a.pdf", lambda: mixed_pdf("pp"), 5),
-        ("a.docx", lambda: word_pages("The rent"), 7),
-        ("a.pptx", lambda: saved(presentation()), 7),
+        ("a.pdf", lambda: mixed_pdf("pp"), PDF_CHANGED),
+        ("a.docx", lambda: word_pages("The rent"), WORD_CHANGED),
+        ("a.pptx", lambda: saved(presentation()), WORD_CHANGED),
         ("a.xlsx", lambda: saved(workbook([1, 2])), LOCAL_VERSION),
         ("a.html", lambda: WEB_PAGE, LOCAL_VERSION),
         ("web.xls", lambda: WEB_PAGE, LOCAL_VERSION),
@@ -143,12 +144,14 @@ def test_fallback_pages_that_a_retry_renews_without_verification_have_the_warnin
         ("web.pdf", lambda: WEB_PAGE, LOCAL_VERSION),
     ],
 )
+@with_older_changes
 def test_a_result_is_outdated_only_by_a_change_to_its_kind_of_file(site, name, make, last_changed):
     site.world.mode = Mode.MOCK
     job_id = run(site, submit(site, make(), name))["job_id"]
 
-    Job.update(local_version=last_changed).execute()
     assert site.http.post(f"/v1/documents/{job_id}/retry").status_code == 409
+
+    Job.update(local_version=last_changed).execute()
     assert run(site, job_id)["is_outdated"] is False
 
     Job.update(local_version=last_changed - 1).execute()
@@ -156,21 +159,50 @@ def test_a_result_is_outdated_only_by_a_change_to_its_kind_of_file(site, name, m
     assert run(site, retry(site, job_id))["is_outdated"] is False
 
 
-def test_an_earlier_parse_command_still_gets_the_renewal_of_a_current_result(site, asked):
-    old = run(site, routed(site, "pT"))["job_id"]
-    Job.update(local_version=7).execute()
+def test_an_unfinished_job_is_not_outdated(site):
+    daily_budget(site, 1)
+    run(site, submit(site, 1))
+    job_id = run(site, submit(site, mixed_pdf("pT"), routing="auto"))["job_id"]
+    Job.update(local_version=FIRST_LOCAL_VERSION).execute()
 
-    response = site.http.post(f"/v1/documents/{old}/retry", headers={"Correlation-ID": new_command_id()})
+    job = run(site, job_id)
+
+    assert (job["state"], job["local_version"], job["is_outdated"]) == ("deferred", FIRST_LOCAL_VERSION, False)
+
+
+@pytest.mark.parametrize("is_command", [False, True])
+@with_older_changes
+def test_every_caller_may_retry_a_current_result_of_an_earlier_version(site, asked, is_command):
+    old = run(site, routed(site, "pT"))["job_id"]
+    Job.update(local_version=PDF_CHANGED).execute()
+    assert run(site, old)["is_outdated"] is False
+
+    headers = {"Correlation-ID": new_command_id()} if is_command else {}
+    response = site.http.post(f"/v1/documents/{old}/retry", headers=headers)
     job = run(site, response.raise_for_status().json()["job_id"])
 
     assert (job["local_version"], job["credits"], asked) == (LOCAL_VERSION, 0, ["2"])
 
 
+@pytest.mark.parametrize(("tags", "provenance", "credits"), [([], "real", 2), (["local-only"], "mock", 0)])
+@with_older_changes
+def test_the_retry_of_a_local_mode_result_follows_the_mode_unless_it_is_local_only(site, tags, provenance, credits):
+    site.world.mode = Mode.MOCK
+    old = run(site, submit(site, 2))["job_id"]
+    Job.update(local_version=PDF_CHANGED, tags=tags).execute()
+    site.world.mode = Mode.REAL
+
+    job = run(site, retry(site, old))
+
+    assert (job["provenance"], job["credits"]) == (provenance, credits)
+
+
+@with_older_changes
 def test_a_current_job_that_an_earlier_release_renewed_leads_to_that_result(site, earlier_release):
     with earlier_release(1):
         old = run(site, routed(site, "pT"))["job_id"]
     run(site, retry(site, old))
-    Job.update(local_version=7).execute()
+    Job.update(local_version=PDF_CHANGED).execute()
 
     assert not is_wrong(site, old)
 
