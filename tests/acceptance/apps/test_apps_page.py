@@ -50,7 +50,7 @@ def test_the_page_has_no_other_example_and_names_the_tested_versions():
         assert f"`{package}` {version}" in (ROOT / PAGE).read_text()
 
 
-@pytest.mark.parametrize("path", [PAGE, "docs/guides/go-live.md", ".env.example"], ids=str)
+@pytest.mark.parametrize("path", [PAGE, "docs/guides/go-live.md"], ids=str)
 def test_the_setup_turns_routing_on(path):
     assert re.search(r"^(export )?PARSEGATE_ROUTING=auto\b", (ROOT / path).read_text(), re.MULTILINE)
 

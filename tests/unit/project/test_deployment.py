@@ -84,7 +84,7 @@ def test_commented_examples_come_after_their_empty_defaults() -> None:
 
 
 def test_no_secret_has_a_default() -> None:
-    assert re.findall(r"^([A-Z_]+)=.", EXAMPLE, re.MULTILINE) == ["PARSEGATE_ROUTING"]
+    assert re.findall(r"^([A-Z_]+)=.", EXAMPLE, re.MULTILINE) == []
     secrets = re.findall(r"\$\{([A-Z_]*(?:PASSWORD|SECRET)[A-Z_]*)(:.)", COMPOSE)
     assert secrets
     assert all(operator == ":?" for _, operator in secrets)
