@@ -187,7 +187,8 @@ services:
       retries: 3
 
   grafana:
-    image: grafana/grafana:11.1.0
+    # Untested: the dashboard's queries are tested against Prometheus, but Grafana itself is not started.
+    image: grafana/grafana:12.4
     profiles: ["monitoring"]
     restart: unless-stopped
     logging: *logging

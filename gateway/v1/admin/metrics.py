@@ -13,6 +13,7 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.registry import Collector
 
 from domain.errors import StoreUnavailable
+from domain.job.states import FINAL, JobState
 from domain.money.amounts import to_credits
 from domain.money.settlement import DriftKind
 from domain.ratelimit.breaker import BreakerState
@@ -82,8 +83,9 @@ class _GaugeCollector(Collector):
     def collect(self) -> Iterator[Metric]:
         gauges = self._gauges
         jobs = GaugeMetricFamily("parsegate_unfinished_jobs", "Number of unfinished jobs.", labels=["state"])
-        for state, count in gauges.unfinished.items():
-            jobs.add_metric([state], count)
+        for state in JobState:
+            if state not in FINAL:
+                jobs.add_metric([state], gauges.unfinished.get(state, 0))
         yield jobs
         drifts = GaugeMetricFamily(
             "parsegate_unexplained_drifts", "Number of unexplained billing discrepancies.", labels=["kind"]

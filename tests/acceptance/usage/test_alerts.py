@@ -114,7 +114,6 @@ def use(prometheus, url, token):
 def empty_panels(prometheus):
     """Run every query of the Grafana dashboard, and return the titles of the panels without data."""
     results = {panel["title"]: [prometheus.query(target["expr"]) for target in panel["targets"]] for panel in PANELS}
-    del results["Unfinished jobs"]  # It has no series while there are none.
     return {title for title, found in results.items() if not any(found)}
 
 

@@ -50,6 +50,8 @@ def test_metrics_reflect_current_state(kind: str, tmp_path: Path) -> None:
         limiter.finish(permit.permit_id, CallOutcome.REFUSED, error="401", key_id="key")
         found = numbers(gateway)
         assert found["parsegate_unfinished_jobs", "received"] == 1
+        assert found["parsegate_unfinished_jobs", "parsing"] == 0
+        assert ("parsegate_unfinished_jobs", "completed") not in found
         assert found["parsegate_unexplained_drifts", "wrong_tier"] == 1
         assert found["parsegate_budget_limit_credits", "global/day"] == 8000
         assert found["parsegate_budget_limit_credits", "global/month"] == float("inf")
