@@ -12,6 +12,7 @@ from demo.deployment import DAILY_BUDGET_USD
 from demo.pipeline import DemoFailed, Event, Pipeline
 from domain.wire.messages import SUBMIT_EXCHANGE
 from domain.wire.signatures import EVENT_ROUTE, lc_signature
+from parsegate.cli.tables import describe_provenance
 from parsegate.demo.documents import SAMPLES, Sample
 
 PARSED, FAILED, DEFERRED = "document.parsed", "document.failed", "document.deferred"
@@ -105,9 +106,7 @@ def print_event(event: Event, filename: str) -> None:
     job = event["data"]
     outcome = job["reason"] or job["state"]
     if event["type"] == PARSED:
-        outcome = f"{job['credits']:g} credits, {job['provenance']}"
-        if job["simulated"]:
-            outcome += " (simulated)"
+        outcome = f"{job['credits']:g} credits, {describe_provenance(job)}"
     print(f"   {event['type']:18} {filename:24} {outcome}")
 
 

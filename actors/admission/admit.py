@@ -269,7 +269,7 @@ def refuse_oversized(context: Context, snapshot: Snapshot, refusal: Refusal) -> 
     A job that is deferred, or lacks room only for the page above its estimate, waits for a higher limit.
     """
     job = snapshot.job
-    plan = page_limits_of(context, snapshot.job)
+    plan = page_limits_of(context, job)
     if job.state == JobState.RECEIVED and not may_fall_back(context, job) and plan.estimate > refusal.limit:
         apply(context, snapshot, events.Rejected(error=over_a_whole_window(context, plan, refusal.key, refusal.limit)))
     else:
@@ -308,13 +308,14 @@ def over_a_whole_window(context: Context, plan: PagePlan, key: BudgetKey, limit:
     price = context.settings.prices_at(context.clock()).usd_per_credit
     needed = format_cost(plan.estimate, price)
     whole = format_allowance(limit, price)
-    cost = f"up to {needed}"
+    pages = f"{plan.estimated:,} page{'s' * (plan.estimated != 1)}"
+    cost = f"up to {needed} for {pages}"
     smaller = "request fewer pages, set split"
     if plan.floor:
         cost = f"an estimated {needed} for its sheets and cells"
         smaller = "use a smaller spreadsheet"
     elif plan.is_estimate:
-        cost = f"an estimated {needed} for about {plan.estimated:,} page{'s' * (plan.estimated != 1)}"
+        cost = f"an estimated {needed} for about {pages}"
     budget = key.description if key.is_private else f"{key.description}, which is {whole}"
     return RequestRejected(
         f"The job costs {cost}. That exceeds {budget}. Raise the budget, {smaller} or choose a cheaper tier.",

@@ -104,7 +104,10 @@ ATTEMPT_FINAL = frozenset(state for state, following in ATTEMPT_TRANSITIONS.item
 
 
 class Provenance(StrEnum):
-    """Where a result or page came from. `mock` is a fallback, `local` was chosen by routing, and `mixed` is several."""
+    """Where a result or page came from.
+
+    `mock` is local mode or a fallback, `local` was chosen by routing, and `mixed` is several.
+    """
 
     REAL = "real"
     CACHED = "cached"

@@ -10,7 +10,8 @@ from uuid import UUID
 from domain.ids import NO_USER
 from domain.job.coverage import remaining_pages, shows_result
 from domain.job.fallback import is_fallback
-from domain.job.states import JobState, Provenance
+from domain.job.provenance_labels import provenance_label
+from domain.job.states import FROM_LOCAL_PARSER, JobState, Provenance
 from domain.job.waiting import WaitCause, wait_cause_of
 from domain.money.savings import Saving
 from domain.reach import Reach
@@ -98,18 +99,27 @@ def _describe_source(job: Job) -> str | None:
     """Say where a result came from, unless the provider parsed all of it for this job."""
     if not shows_result(job) or job.provenance is None or job.provenance == Provenance.REAL:
         return None
-    if job.provenance == Provenance.MIXED:
-        if is_fallback(job):
-            return "Partly fallback"
-        if job.local_pages or job.fallback_pages is not None:
-            return "Partly local"
-        return "Partly reused"
-    return words(shown_provenance(job.provenance, job).value, "provenance")
+    if job.provenance != Provenance.MIXED:
+        return provenance_words(job.provenance, job)
+    if job.fallback_pages is not None:
+        return f"Partly {provenance_label(Provenance.MOCK, is_fallback=is_fallback(job))}"
+    if job.local_pages:
+        return f"Partly {provenance_label(Provenance.LOCAL)}"
+    return "Partly reused"
 
 
-def shown_provenance(provenance: Provenance, job: Job) -> Provenance:
-    """The provenance to show for a job or one of its pages: `local` for the local parser, unless it was a fallback."""
-    return Provenance.LOCAL if provenance == Provenance.MOCK and not is_fallback(job) else provenance
+def provenance_words(provenance: Provenance, job: Job) -> str:
+    """Say where a job's result, or one of its pages, came from."""
+    if provenance in FROM_LOCAL_PARSER:
+        return provenance_label(provenance, is_fallback=is_fallback(job)).capitalize()
+    return words(provenance, "provenance")
+
+
+def provenance_style(provenance: Provenance, job: Job) -> str:
+    """The CSS class of a page's tag. Local mode looks like routing, because only a fallback deserves a warning."""
+    if provenance == Provenance.MOCK and not is_fallback(job):
+        return Provenance.LOCAL
+    return provenance
 
 
 def _describe_pages(job: Job) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
-from operator import itemgetter
 from typing import Any, Final
 
 from rich import box
@@ -13,6 +12,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from domain.ids import NO_USER
+from domain.job.provenance_labels import provenance_label
 from domain.money.amounts import format_usd_estimate
 from domain.money.budgets import GLOBAL_DAY
 from parsegate.cli.formatting import format_dollar_column, format_dollars, pluralize, short_name
@@ -192,8 +192,10 @@ def usage_table(report: Mapping[str, Any]) -> str:
     if any(row.get("saved_credits") for row in (report, *report["rows"])):
         headings.append("credits saved")
     *dollars, total_dollars = format_dollar_column(row["usd"] for row in (*report["rows"], report))
-    label = _user_label if report["by"] == "user" else itemgetter("key")
-    rows = [(printable(label(row)), *_usage_cells(row, usd)) for row, usd in zip(report["rows"], dollars, strict=True)]
+    rows = []
+    for row, usd in zip(report["rows"], dollars, strict=True):
+        label = printable(_usage_label(row, report["by"]))
+        rows.append((label, *_usage_cells(row, usd)))
     total = ("total", *_usage_cells(report, total_dollars))
     widths = [max(cell_len(row[index]) for row in (headings, *rows, total)) for index in range(len(headings))]
 
@@ -204,6 +206,14 @@ def usage_table(report: Mapping[str, Any]) -> str:
 
     rule = " " + "-" * (len(line(headings)) - 1)
     return "\n".join(["", line(headings), rule, *map(line, rows), "", line(total), ""])
+
+
+def _usage_label(row: Mapping[str, Any], grouped_by: str) -> str:
+    if grouped_by == "user":
+        return _user_label(row)
+    if grouped_by == "provenance":
+        return provenance_label(row["key"])
+    return str(row["key"])
 
 
 def _user_label(row: Mapping[str, Any]) -> str:

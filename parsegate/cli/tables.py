@@ -13,6 +13,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from domain.job.provenance_labels import provenance_label
 from domain.job.submission import is_displayable
 from parsegate.cli.formatting import format_dollars, short_name
 
@@ -32,7 +33,7 @@ def print_job_list(jobs: Sequence[Job]) -> None:
             "job": job["job_id"],
             "state": job["state"],
             "reason": job["reason"] or "-",
-            "provenance": _provenance(job),
+            "provenance": describe_provenance(job),
             "credits": f"{job['credits']:.15g}",
             "submitted": format_time(job["created_at"]),
             "user": short_name(job.get("user_name") or "-"),
@@ -168,12 +169,10 @@ def _job_table(jobs: Sequence[Job], headings: Sequence[str]) -> Table:
     return table
 
 
-def _provenance(job: Job) -> str:
-    """Name a result's source. The local parser is ``mock`` only in JSON."""
-    provenance = str(job["provenance"] or "-")
-    if provenance == "mock":
-        provenance = "local fallback" if job.get("is_fallback") else "local"
-    return f"{provenance} (simulated)" if job.get("simulated") else provenance
+def describe_provenance(job: Job) -> str:
+    """Say where a job's result came from, and whether that was in a trial."""
+    label = provenance_label(job["provenance"] or "-", is_fallback=job.get("is_fallback"))
+    return f"{label} (simulated)" if job.get("simulated") else label
 
 
 def _state_cell(job: Job) -> Text:
@@ -203,7 +202,7 @@ _COLUMNS: Final[Mapping[str, Callable[[Job], Text]]] = {
     "credits": lambda job: Text(f"{job['credits']:.15g}"),
     "dollars": lambda job: Text(format_dollars(job["usd"])),
     "state": _state_cell,
-    "provenance": lambda job: Text(_provenance(job)),
+    "provenance": lambda job: Text(describe_provenance(job)),
     "seconds": _seconds_cell,
 }
 

@@ -57,7 +57,7 @@ def test_a_job_without_a_problem_takes_one_line(visit, request):
     heights = page.eval_on_selector_all(".jobs tbody tr:not(:has(.note))", "rows => rows.map(row => row.offsetHeight)")
     assert len(heights) > 30
     assert max(heights) < 45
-    expect(page.get_by_role("row", name="Local fallback").first).to_be_visible()
+    expect(page.get_by_role("row", name="Fallback").first).to_be_visible()
     assert page.locator(".scroll").evaluate("table => table.scrollWidth <= table.clientWidth")
     if folder := request.config.getoption("--screenshots"):
         page.screenshot(path=folder / "jobs-with-problems.png")

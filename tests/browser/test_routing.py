@@ -14,6 +14,8 @@ __all__ = ["simulator"]
 
 [REPORT] = [sample_path(sample) for sample in SAMPLES if sample.routing == "auto"]
 
+ROUTED = "Routed (local parser)"
+
 
 @pytest.fixture
 def site(simulator, tmp_path):
@@ -42,9 +44,7 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
     page.goto(dashboard)  # The job's page would reload itself.
     run(site, address.rpartition("/")[2])
     page.goto(address)
-    expect(page.locator(".origin")).to_have_text(
-        ["Local parser", "Local parser", "Local parser", "LlamaParse", "Local parser", "Local parser"]
-    )
+    expect(page.locator(".origin")).to_have_text([ROUTED, ROUTED, ROUTED, "LlamaParse", ROUTED, ROUTED])
     expect(page.locator("#page-4 .reason")).to_have_text("Has a picture")
     expect(page.locator("#saved")).to_contain_text("15 credits")
     screenshot("job")
@@ -61,5 +61,5 @@ def test_the_dashboard_shows_routed_pages_progress_and_savings(site, visit, requ
     page.goto(f"{dashboard}/jobs/{job_id}")
     expect(page.locator("#progress")).to_contain_text("4-5")
     expect(page.locator(".summary")).to_contain_text("3 of 5")
-    expect(page.locator(".origin")).to_have_text(["LlamaParse", "Local parser", "LlamaParse"])
+    expect(page.locator(".origin")).to_have_text(["LlamaParse", ROUTED, "LlamaParse"])
     screenshot("split")

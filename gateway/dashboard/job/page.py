@@ -23,7 +23,7 @@ from gateway.dashboard.html import HEADERS
 from gateway.dashboard.job.renderer import Renderer
 from gateway.dashboard.job.timeline import load_timeline
 from gateway.dashboard.job.viewer import read_view, render_pages
-from gateway.dashboard.job_view import JOBS_PATH, JobView, shown_provenance
+from gateway.dashboard.job_view import JOBS_PATH, JobView, provenance_style, provenance_words
 from gateway.dashboard.money import Formatter, Viewer
 from gateway.dashboard.session import current_session, read_form
 from gateway.dependencies import Dependencies
@@ -124,7 +124,8 @@ class JobPage(Page):
             "is_final": state in FINAL,
             "estimate": None if job.estimate is None else formatter.priced_for(job).amount(job.estimate),
             "provenance": source.provenance if shows_result(source) else None,
-            "shown_provenance": partial(shown_provenance, job=source),
+            "provenance_words": partial(provenance_words, job=source),
+            "provenance_style": partial(provenance_style, job=source),
             "remaining": remaining_pages(job).describe() if has_readable_result(job) else "",
             "parsed_at": None if parsed_at is None else formatter.time(parsed_at),
             "before": position.jobs_ahead,

@@ -37,11 +37,10 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "cancelled": "Cancelled",
         "never_made": "Never reached LlamaParse",
     },
+    # The local parser's are in `domain.job.provenance_labels`, which the command line uses too.
     "provenance": {
         "real": "LlamaParse",
         "cached": "Reused",
-        "mock": "Local fallback",
-        "local": "Local parser",
         "mixed": "Mixed",
     },
     "page_reason": {

@@ -114,7 +114,7 @@ class Redo(Resource):
         body={JSON: RedoRequest},
     )
     async def on_post(self, req: falcon.asgi.Request, resp: falcon.asgi.Response) -> None:
-        """Re-parse fallback results with LlamaParse (billable).
+        """Re-parse local-mode and fallback results with LlamaParse (billable).
 
         Without `only_fallbacks`, this includes documents that were parsed in mode `mock` on purpose. It never includes
         one with the tag `local-only`. Returns the documents, their price and, without `dry_run`, the jobs created.

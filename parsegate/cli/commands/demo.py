@@ -14,6 +14,7 @@ import click
 from rich.console import Console
 
 from domain.errors import StoreUnavailable
+from domain.job.provenance_labels import ROUTED
 from domain.job.states import JobState
 from domain.money.amounts import format_usd, to_usd
 from domain.settings import read_settings
@@ -103,8 +104,8 @@ def _describe_routing(client: Client, jobs: Sequence[Mapping[str, Any]]) -> Iter
             cost, saved = job["credits"], job["saved_credits"]
             yield f"\n{job['filename']} with routing=auto cost {cost:.15g} credits and saved {saved:.15g}:"
             for page in client.result(job["job_id"]).pages:
-                parser = "local" if page.provenance == "local" else "provider"
-                yield f"  page {page.page_number}  {parser:8}  {page.reason}"
+                parser = f"{ROUTED} (local parser)" if page.provenance == "local" else "provider"
+                yield f"  page {page.page_number}  {parser:21}  {page.reason}"
 
 
 def _describe_scan(client: Client) -> Iterator[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 import sys
 from collections.abc import Mapping, Sequence
@@ -40,7 +39,7 @@ def jobs() -> None:
 @json_option
 @reads_data
 def show_job(job_id: str, as_json: bool) -> None:
-    """Show a job and its history.
+    """Show a job and its history. Empty fields are left out, except with --json.
 
     Example: parsegate jobs show 0b9f6c1e
     """
@@ -233,17 +232,21 @@ _REDO_HEADINGS: Final = {
 
 @jobs.command("redo")
 @click.option(
-    "--provenance", required=True, type=Choice(["mock"]), help="The results to replace. local is another name for mock."
+    "--provenance",
+    required=True,
+    type=Choice(["mock"]),
+    help="The results to replace: those of local mode and fallbacks. local is another name for mock.",
 )
 @click.option("--only-fallbacks", is_flag=True, help="Leave out documents that were parsed locally on purpose.")
 @click.option("--dry-run", is_flag=True, help="Show the documents and the cost without submitting.")
 @click.option("--yes", is_flag=True, help="Skip the confirmation.")
 @json_option
 def redo_jobs(provenance: str, only_fallbacks: bool, dry_run: bool, yes: bool, as_json: bool) -> None:
-    """Re-parse fallback results with LlamaParse.
+    """Upload local-mode and fallback documents to LlamaParse.
 
-    This uploads every document whose provenance is mock, except those with the tag local-only. Shows the documents and
-    the price first. Once the new results are ready, the original jobs return them too.
+    This includes documents that were parsed locally on purpose, unless you add --only-fallbacks. It leaves out routed
+    results, and documents with the tag local-only. Shows the documents and the price first. Once the new results are
+    ready, the original jobs return them too.
 
     Example: parsegate jobs redo --provenance local
     """
@@ -296,18 +299,7 @@ def _print_redo_files(files: Sequence[Mapping[str, Any]]) -> None:
 
 
 def _print_job(job: Mapping[str, Any]) -> None:
-    from parsegate.cli.tables import printable
+    from parsegate.cli.job_details import job_lines
 
-    width = max(len(name) for name in job)
-    for name, value in job.items():
-        if name not in ("history", "warnings"):
-            shown = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else value
-            if name == "copied_from":
-                shown = ", ".join(value)
-            click.echo(f"{name:<{width}}  {'' if value is None else printable(shown)}".rstrip())
-    click.echo("history")
-    for step in job["history"]:
-        subject = "job    " if step["attempt_id"] is None else "attempt"
-        before = f"{step['before']} to " if step["before"] is not None and step["before"] != step["after"] else ""
-        line = printable(f"{before}{step['after']}, by {step['who']}: {step['why']}")
-        click.echo(f"  {step['at'][:19].replace('T', ' ')}  {subject}  {line}")
+    for line in job_lines(job):
+        click.echo(line)

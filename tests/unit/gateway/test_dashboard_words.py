@@ -5,7 +5,7 @@ import pytest
 from domain.errors import PERMANENT_FAILURES, TRANSIENT_FAILURES
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
-from domain.job.states import AttemptState, JobState, Provenance
+from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
 from domain.money.pricing import TIERS
 from domain.money.settlement import DriftKind
 from domain.ratelimit.breaker import BreakerState
@@ -25,7 +25,7 @@ from tests.support.docs.reasons import reasons
 CODES = {
     "state": JobState,
     "attempt": AttemptState,
-    "provenance": Provenance,
+    "provenance": set(Provenance) - FROM_LOCAL_PARSER,
     "page_reason": [*PageReason, *Unrouted],
     "tier": TIERS,
     "mode": Mode,

@@ -87,7 +87,7 @@ def test_failure_reason_is_listed_below_the_table() -> None:
     assert list(job_notes([failed, job("b.pdf")])) == ["a.pdf: The PDF is broken. (PDF_IS_BROKEN)"]
 
 
-@pytest.mark.parametrize(("is_fallback", "shown"), [(False, "local"), (True, "local fallback")])
+@pytest.mark.parametrize(("is_fallback", "shown"), [(False, "local mode"), (True, "fallback")])
 def test_the_local_parser_is_not_called_mock(is_fallback: bool, shown: str, capsys: pytest.CaptureFixture[str]) -> None:
     print_job_list([job("a.pdf", job_id="0b9f6c1e", provenance="mock", is_fallback=is_fallback)])
     assert shown in re.split(r" {2,}", capsys.readouterr().out)

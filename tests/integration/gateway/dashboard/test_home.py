@@ -84,7 +84,7 @@ def test_trial_amounts_are_marked_as_simulated(site, monkeypatch):
         (False, {"provenance": "mixed", "local_pages": 1}, []),
         (True, {"simulated": True}, []),
         (False, {"simulated": True}, ["Simulated"]),
-        (True, {"provenance": "mock"}, ["Local fallback"]),
+        (True, {"provenance": "mock"}, ["Fallback"]),
         (False, {"provenance": "mixed", "fallback_pages": "1"}, ["Partly fallback"]),
         (False, {"failed_pages": [1]}, ["Incomplete"]),
     ],
@@ -104,7 +104,7 @@ def test_the_job_list_tags_only_what_is_wrong_and_not_in_the_banner(site, monkey
 def test_the_job_list_names_the_source_of_a_result(site):
     free_pages(NOON, copied=2)
     free_pages(NOON, local=2)
-    assert {"Reused", "Local parser"} <= set(re.findall(r'"source">([^<]+)', site.log_in().get("jobs").text))
+    assert {"Reused", "Routed"} <= set(re.findall(r'"source">([^<]+)', site.log_in().get("jobs").text))
 
 
 def test_spending_is_grouped_within_what_a_token_may_see(site):
@@ -234,3 +234,22 @@ def test_codes_appear_only_in_a_jobs_details(site):
     assert "<code>over_a_whole_window</code>" in details
     status = re.sub(r"<details.*?</details>|<form.*?</form>", "", admin.get("service").text, flags=re.DOTALL)
     assert re.findall(r"mock|in_flight|\d+/\d+", text_of(status)) == []
+
+
+@pytest.mark.parametrize(
+    ("columns", "label"),
+    [({"local_pages": 1}, "Partly routed"), ({"fallback_pages": "1", "in_local_mode": True}, "Partly local mode")],
+)
+def test_the_job_list_says_why_a_result_is_partly_local(site, columns, label):
+    complete_job(create_job(NOON), NOON, bought=2)
+    Job.update(provenance="mixed", **columns).execute()
+    assert re.findall(r'"source">([^<]+)', site.log_in().get("jobs").text) == [label]
+
+
+@pytest.mark.parametrize(("pages", "estimate"), [(None, None), (40, 120_000)])
+def test_a_job_page_has_pages_and_an_estimate_only_if_they_are_stored(site, pages, estimate):
+    job = create_job(NOON)
+    Job.update(state="rejected", due_at=None, finished_at=NOON, pages=pages, estimate=estimate).execute()
+    terms = re.findall("<dt>([^<]+)", site.log_in().get(f"jobs/{job.job_id}").text)
+    assert "Cost" in terms
+    assert ("Pages" in terms) == ("Estimate" in terms) == (pages is not None)

@@ -21,10 +21,10 @@ NO_MONEY = {"PARSEGATE_DAILY_BUDGET_USD": "0", "PARSEGATE_ON_BUDGET_EXHAUSTED": 
 @pytest.mark.parametrize(
     ("server_mode", "fields", "source"),
     [
-        (Mode.MOCK, {}, "Local parser"),
-        (Mode.REAL, {"mode": "mock"}, "Local parser"),
-        (Mode.REAL, {"tags": ["local-only"]}, "Local parser"),
-        (Mode.REAL, {}, "Local fallback"),
+        (Mode.MOCK, {}, "Local mode"),
+        (Mode.REAL, {"mode": "mock"}, "Local mode"),
+        (Mode.REAL, {"tags": ["local-only"]}, "Local mode"),
+        (Mode.REAL, {}, "Fallback"),
     ],
 )
 def test_only_a_job_that_was_meant_for_the_provider_is_a_fallback(simulator, tmp_path, server_mode, fields, source):
@@ -33,7 +33,7 @@ def test_only_a_job_that_was_meant_for_the_provider_is_a_fallback(simulator, tmp
         [view] = job_views([job], Formatter.at(world.now(), world.services.settings), EVERYTHING)
 
     assert (job.provenance, view.source) == ("mock", source)
-    assert is_fallback(job) == view.is_fallback == (source == "Local fallback")
+    assert is_fallback(job) == view.is_fallback == (source == "Fallback")
 
 
 @pytest.mark.parametrize(("mode", "items"), [(Mode.MOCK, []), (Mode.REAL, ["no-budget"])])

@@ -1,0 +1,28 @@
+"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has two meanings."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from domain.job.states import Provenance
+
+# Short, because a job list drops its provenance column if it does not fit the terminal.
+ROUTED: Final = "routed"
+LOCAL_MODE: Final = "local mode"
+FALLBACK: Final = "fallback"
+LOCAL_MODE_OR_FALLBACK: Final = "local mode or fallback"
+
+
+def provenance_label(provenance: str, *, is_fallback: bool | None = None) -> str:
+    """Say why the local parser made a result or a page. Any other provenance keeps its code.
+
+    Args:
+        is_fallback: None if that is unknown, as for a row of a usage report, which has both kinds.
+    """
+    if provenance == Provenance.LOCAL:
+        return ROUTED
+    if provenance != Provenance.MOCK:
+        return provenance
+    if is_fallback is None:
+        return LOCAL_MODE_OR_FALLBACK
+    return FALLBACK if is_fallback else LOCAL_MODE
