@@ -27,6 +27,9 @@ class Caveat(Enum):
     FILTERED_ROWS = auto()
     COVERED_TEXT = auto()
     UNCERTAIN_LAYOUT = auto()
+    UNCERTAIN_DIAGRAM = auto()
+    UNREAD_GRAPHIC = auto()
+    INCOMPLETE_CHART = auto()
     UNCERTAIN_COLUMNS = auto()
 
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element
 
-from parsegate_local.office.package import child, descendants
+from parsegate_local.office.package import child, descendants, local_name
+from parsegate_local.office.unread import note_equation
+from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.inline_marks import Marks
 from parsegate_local.writing.symbol_fonts import decode_mixed, is_symbol_font
 
@@ -14,6 +16,28 @@ def is_hidden(shape: Element) -> bool:
     """Whether a shape or group is marked as hidden."""
     properties = child(shape[0], "cNvPr") if len(shape) else None
     return properties is not None and properties.get("hidden") in {"1", "true"}
+
+
+def body_text(body: Element) -> str:
+    """Return the paragraphs within an element, each on a line of its own. This changes them."""
+    return "\n".join(filter(None, map(paragraph_text, descendants(body, "p"))))
+
+
+def paragraph_text(paragraph: Element) -> str:
+    """Return the text of a paragraph, with its inline marks. This changes the paragraph."""
+    if descendants(paragraph, "oMath"):
+        note_equation()
+    decode_runs(paragraph)
+    mark_scripts(paragraph)
+    pieces = []
+    for run in paragraph:
+        if local_name(run) == "br":
+            pieces.append("\n")
+        elif (text := child(run, "t")) is not None:
+            properties = child(run, "rPr")
+            is_struck = properties is not None and properties.get("strike", "noStrike") != "noStrike"
+            pieces.append(Marks(is_struck=is_struck).wrap(text.text or ""))
+    return clean("".join(pieces)).strip()
 
 
 def mark_scripts(root: Element) -> None:

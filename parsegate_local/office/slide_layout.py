@@ -94,8 +94,8 @@ class Slide:
             group = self._groups.get(group)
         return box and Box(box.left, box.top, box.right, box.bottom, placeholder_of(shape) is not None)
 
-    def sort_shapes(self) -> None:
-        """Put texts that stand below each other in that order. Any other uncertain order gets a caveat."""
+    def sort_shapes(self, *, warn: bool = True) -> None:
+        """Put texts that stand below each other in that order. Any other uncertain order gets a caveat, if `warn`."""
         for group in descendants(self.root, "spTree", "grpSp"):
             texts = (shape for shape in group if has_text(shape) and kind_of(shape) not in TITLES | FOOTERS)
             boxes = {shape: box for shape in texts if (box := self.box(shape)) and _is_placed(box)}
@@ -104,7 +104,7 @@ class Slide:
             ordered = sorted(boxes, key=lambda shape: (boxes[shape].top, boxes[shape].left))
             if is_in_order([boxes[shape] for shape in ordered]):
                 group[:] = [ordered.pop(0) if shape in boxes else shape for shape in group]
-            else:
+            elif warn:
                 note_caveat(
                     Caveat.UNCERTAIN_LAYOUT,
                     "Some slides have text boxes side by side, which may not be in their reading order.",

@@ -6,7 +6,6 @@ Anydoc joins all slides, so a separator slide is inserted after each one, and th
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from typing import Final
 from xml.etree.ElementTree import Element
 from xml.parsers.expat import ExpatError
@@ -16,6 +15,9 @@ from anydoc import Block, Document, to_document
 from domain.job.documents import ParsedPage
 from parsegate_local.office.drawing import theme_colours
 from parsegate_local.office.drawing_text import is_hidden, mark_scripts
+from parsegate_local.office.graphics.on_slides import rewrite_slide_graphics
+from parsegate_local.office.graphics.reader import GraphicReader, prefer_graphics
+from parsegate_local.office.graphics.warnings import note_damaged_document
 from parsegate_local.office.markdown import plain_text, render_page
 from parsegate_local.office.package import (
     RELATIONSHIP_TYPES,
@@ -65,13 +67,17 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
 def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     """Convert one or more slides to anydoc's model, with a separator after each. This changes `package`."""
     templates: dict[str, Element | None] = {}
+    graphics = GraphicReader(package)
     for part in dict.fromkeys(link.part for link in package.relationships(main) if link.id in slides):
-        with suppress(ExpatError):  # anydoc repairs the slide, or reports the damage
-            _arrange(package, part, templates)
+        try:
+            _arrange(package, part, templates, graphics)
+        except ExpatError:  # anydoc repairs the slide, or reports the damage
+            if package.related(part, "chart", "chartEx", "diagramData"):
+                note_damaged_document()
         note_objects_in_xml(package.parts[part])
         package.parts[part] = _FOOTER.sub(b"", package.parts[part])
-        for name in package.related(part, "notesSlide", "diagramData"):
-            _rewrite_attached(package, name)
+        for name in package.related(part, "notesSlide"):
+            _rewrite_notes(package, name)
     links, presentation = package.read(relationships_part(main)), package.read(main)
     link = {"Id": SEPARATOR, "Type": f"{RELATIONSHIP_TYPES}/slide", "Target": f"/{_SEPARATOR_PART}"}
     links.append(Element(links[0].tag, link))
@@ -87,9 +93,10 @@ def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     return to_document(package.pack(), "pptx")
 
 
-def _arrange(package: Package, part: str, templates: dict[str, Element | None]) -> None:
+def _arrange(package: Package, part: str, templates: dict[str, Element | None], graphics: GraphicReader) -> None:
     """Rewrite a slide, so that anydoc reads what it shows, and in that order."""
     slide = Slide(package, part, templates)
+    prefer_graphics(slide.root)
     _apply_formatting(slide.root)
     master = list(slide.layers)[-1]
     remove_invisible_text(slide, theme_colours(package, master))
@@ -98,6 +105,7 @@ def _arrange(package: Package, part: str, templates: dict[str, Element | None]) 
         styles = _list_styles(slide, shape)
         for body in descendants(shape, "txBody"):
             rewrite_paragraphs(body, styles)
+    rewrite_slide_graphics(slide, part, graphics)
     package.write(part, slide.root)
 
 
@@ -108,14 +116,14 @@ def _list_styles(slide: Slide, shape: Element) -> list[Element | None]:
     return styles
 
 
-def _rewrite_attached(package: Package, name: str) -> None:
-    """Rewrite a slide's notes or diagram, unless its text is plain."""
+def _rewrite_notes(package: Package, name: str) -> None:
+    """Rewrite a slide's notes, unless their text is plain."""
     fonts = (font.decode(errors="replace") for font in set(_TYPEFACE.findall(package.parts[name])))
     if not _FORMATTING.search(package.parts[name]) and not any(map(is_symbol_font, fonts)):
         return
     if (root := package.read_optional(name)) is not None:
         _apply_formatting(root)
-        for body in descendants(root, "txBody", "pt"):
+        for body in descendants(root, "txBody"):
             rewrite_paragraphs(body, [child(body, "lstStyle")])
         package.write(name, root)
 

@@ -12,6 +12,7 @@ from anydoc import Block, Document, to_document
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.computed_fields import computed_text
+from parsegate_local.office.graphics.in_word import rewrite_word_graphics
 from parsegate_local.office.markdown import TAB, plain_text, render_page
 from parsegate_local.office.numerals import mark_numerals
 from parsegate_local.office.package import (
@@ -89,6 +90,7 @@ def simplify_word(package: Package, main: str) -> list[str]:
 def convert_simplified(package: Package, main: str) -> WordContent:
     """Convert a document that `simplify_word` has prepared."""
     note_labels = label_notes(package, main)
+    rewrite_word_graphics(package, main)
     body = to_document(package.pack(), "docx")
     shown = shown_margins(package, main)
     headers = _margin_blocks(package, [name for name in package.related(main, "header") if name in shown])

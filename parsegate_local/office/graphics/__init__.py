@@ -1,0 +1,1 @@
+"""Charts and SmartArt, rewritten as ordinary tables and lists before anydoc reads a document."""
