@@ -13,7 +13,7 @@ from parsegate_local.office.package import child, descendants
 
 
 class LabelStyle(NamedTuple):
-    """What the labels of a plot, a series or a point show. `cell` is text from a range that the author chose."""
+    """What the labels of a plot, a series or a point show. A cell is one of a range that the author chose."""
 
     code: str = ""
     shows_value: bool = False

@@ -62,14 +62,15 @@ def _read_axis(axis: Element) -> Axis:
     if children(axis, "dispUnits", "units"):
         note_incomplete_chart("its numbers in thousands or another unit")
     title = read_text(child(axis, "title"))
-    return Axis(setting(axis, "axId"), title, own_code(axis), is_scale=local_name(axis) in {"valAx", "dateAx"})
+    kind = local_name(axis)
+    return Axis(setting(axis, "axId") or kind, title, own_code(axis), is_scale=kind in {"valAx", "dateAx"})
 
 
 def _plot_series(plot: Element, axes: dict[str, Axis]) -> Iterator[Series]:
     """Yield the series of one type, such as the lines of a chart that has bars too."""
     used_axes = (axes.get(reference.get("val", ""), Axis()) for reference in children(plot, "axId"))
-    category_axis = next(used_axes, axes.get("", Axis()))
-    value_axis = next(used_axes, Axis())
+    category_axis = next(used_axes, axes.get("catAx", Axis()))
+    value_axis = next(used_axes, axes.get("valAx", Axis()))
     if local_name(plot) in _XY_PLOTS:
         category_axis = category_axis._replace(title=category_axis.title or "X", is_scale=True)
     if setting(plot, "grouping") == "percentStacked":  # the axis shows shares, which the values need not be
