@@ -190,7 +190,8 @@ class _PooledCursor:
         return getattr(self._result, name)
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(self._result)
+        rows: Iterator[Any] = iter(self._result)
+        return rows
 
 
 @dataclass(frozen=True)

@@ -180,7 +180,7 @@ def _probe(content: BinaryIO) -> object:
 
 
 def _digest(content: BinaryIO) -> object:
-    return hashlib.file_digest(content, "sha256").digest()  # type: ignore[arg-type]
+    return hashlib.file_digest(content, "sha256").digest()  # type: ignore[call-overload]
 
 
 def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> CountedFile | str:
