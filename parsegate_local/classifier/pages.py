@@ -23,7 +23,7 @@ from parsegate_local.pdf.draft import Draft, draft_page, set_running_lines_apart
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.stamps import Artwork, read_stamp
-from parsegate_local.pdf.layout.headings.levels import Outline
+from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.placeholders import find_placeholder
 from parsegate_local.process.steps import Steps
@@ -116,8 +116,7 @@ class _Classifier:
                 self._steps.report_error(f"page {number}", error)
                 continue
             words.learn(draft.lines)
-            if draft.is_typeset:
-                outline.learn(draft.parts)
+            draft.add_to(outline)
             self._reasons[number] = _reason(evidence, draft, graphics)
             is_easy = PageClass(number, self._reasons[number]).is_easy
             artwork.add(number, evidence, is_easy=is_easy)
@@ -160,8 +159,7 @@ class _Classifier:
                 reasons[number] = PageReason.PICTURE
                 continue
             draft.notes += dict.fromkeys(filter(None, stamps))
-            self._outline.set_levels(draft.parts)
-            page = draft.write(number, self._vocabulary)
+            page = draft.write(number, self._vocabulary, self._outline)
             if draft.doubts:
                 reasons[number] = PageReason.LAYOUT
             elif self._with_text:

@@ -19,6 +19,7 @@ from parsegate_local.pdf.layout.arrange import Arrangement, arrange
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.drawn_signs import with_drawn_signs
 from parsegate_local.pdf.layout.grids import Grid, find_grids
+from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.running import find_bodies
@@ -106,16 +107,33 @@ class Draft:
             self.doubts.add(Doubt.TABLE)
         self.arrange()
 
-    def write(self, number: int, vocabulary: Vocabulary) -> ParsedPage:
-        """Return the page of the result. This may add a doubt."""
+    def add_to(self, outline: Outline) -> None:
+        """Count the page's headings. OCR does not give the same sizes twice, so its pages are left out."""
+        if self.is_typeset and self.arrangement.cut_page:
+            outline.learn(self.arrangement.cut_page, self.parts)
+
+    def write(self, number: int, vocabulary: Vocabulary, outline: Outline | None = None) -> ParsedPage:
+        """Return the page of the result. This may add a doubt.
+
+        The doubts are those of the page without the headings that `outline` adds, so these never change its price.
+        """
+        parts = self.parts
+        if outline and self.is_typeset and self.arrangement.cut_page:
+            parts = outline.complete(self.arrangement.cut_page, self.parts)
         joiner = Joiner(vocabulary, Habits(self.parts))
-        page = write_page(number, self.parts, self.page, joiner, list(filter(None, [*self.notes, self.watermark])))
+        notes = list(filter(None, [*self.notes, self.watermark]))
+        page = write_page(number, self.parts, self.page, joiner, notes)
+        self._add_writing_doubts(joiner)
+        if parts is self.parts:
+            return page
+        return write_page(number, parts, self.page, joiner, notes)
+
+    def _add_writing_doubts(self, joiner: Joiner) -> None:
         if joiner.has_guessed or has_unsure_break(self.parts, self.body or self.page):
             self.doubts.add(Doubt.LINE_END)
         code = [line for block in self.blocks(Kind.CODE) for line in block.lines]
         if any(word.is_struck for line in code for word in line.words):
             self.doubts.add(Doubt.STRUCK_CODE)
-        return page
 
 
 def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:

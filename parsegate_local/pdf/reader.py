@@ -31,7 +31,7 @@ from parsegate_local.pdf.ink.examine import Evidence, examine_page
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
-from parsegate_local.pdf.layout.headings.levels import Outline
+from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable, with_pages
 from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
@@ -232,7 +232,7 @@ class _Batches:
         set_running_lines_apart(typeset)
         outline = Outline()
         for draft in typeset.values():
-            outline.learn(draft.parts)
+            draft.add_to(outline)
         return {"words": words.export(), "outline": outline.export()}
 
     def learn(self, findings: dict[str, Any]) -> None:
@@ -244,9 +244,7 @@ class _Batches:
         doubts = []
         for number, draft in self._drafts.items():
             self._reader.steps.begin([number])
-            if draft.is_typeset:
-                self._outline.set_levels(draft.parts)
-            pages.append(draft.write(number, self._vocabulary))
+            pages.append(draft.write(number, self._vocabulary, self._outline))
             doubts += [(number, doubt.name) for doubt in draft.doubts - {Doubt.LINE_END}]  # too slight for a warning
         self._drafts = {}
         self._failed = []

@@ -9,17 +9,17 @@ from typing import Final
 from parsegate_local.pdf.bookmarks import Bookmark
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.geometry import Box
-from parsegate_local.pdf.layout.blocks import Block, Table
+from parsegate_local.pdf.layout.blocks import Block, Table, blocks_of
 from parsegate_local.pdf.layout.columns import Column, reading_order
 from parsegate_local.pdf.layout.contents import contents_blocks, contents_titles, is_contents
 from parsegate_local.pdf.layout.drop_caps import attach_drop_caps
 from parsegate_local.pdf.layout.headings.bookmarks import tag_bookmarked
 from parsegate_local.pdf.layout.headings.looks import find_main_text
-from parsegate_local.pdf.layout.headings.margins import possible_titles, unmark_stationery
-from parsegate_local.pdf.layout.headings.rules import with_headings
-from parsegate_local.pdf.layout.headings.runs import settle_heading_runs
+from parsegate_local.pdf.layout.headings.margins import nearest_to_text, possible_titles
+from parsegate_local.pdf.layout.headings.page import CutPage
+from parsegate_local.pdf.layout.headings.pieces import cut_blocks
+from parsegate_local.pdf.layout.headings.rules import mark_headings
 from parsegate_local.pdf.layout.lines import Line, attach_markers, build_lines, join_scattered, rows_of
-from parsegate_local.pdf.layout.list_depths import mark_list_depths
 from parsegate_local.pdf.layout.margin_columns import margin_columns
 from parsegate_local.pdf.layout.margins import possible_column_ends, split_margins, without_line_numbers
 from parsegate_local.pdf.layout.paragraphs import column_blocks, continues, runs_into
@@ -36,12 +36,14 @@ class Arrangement:
     Args:
         lines: before they were joined across gaps, also those in tables.
         body: the lines and the places of tables that were not surely read as a header or footer.
+        cut_page: what `parts` were made from. Other pages may show more headings in it.
     """
 
     parts: list[Block | Table] = field(default_factory=list)
     doubts: set[Doubt] = field(default_factory=set)
     lines: list[Line] = field(default_factory=list)
     body: list[Line] = field(default_factory=list)
+    cut_page: CutPage | None = None
 
 
 def arrange(
@@ -75,22 +77,19 @@ def arrange(
 
     top = _parts(margin_columns(header), stand_ins, is_typewritten=True)
     bottom = _parts(margin_columns(footer), stand_ins, is_typewritten=True)
-    text = find_main_text(every_line, _blocks(main))
-    tag_bookmarked(_blocks([*top, *main]), bookmarks)
-    titles = possible_titles(_blocks(top), body, page, text.size)
-    candidates = _blocks(main)
+    text = find_main_text(every_line, blocks_of(main))
+    tag_bookmarked(blocks_of([*top, *main]), bookmarks)
+    titles = possible_titles(blocks_of(top), body, page, text.size)
+    candidates = blocks_of(main)
     if has_contents:
         candidates = contents_titles(candidates)
-    parts = with_headings([*top, *main], text, in_margin=titles, in_text=candidates)
-    parts += bottom
-    unmark_stationery(_blocks(parts), page, within)
-    result.parts = settle_heading_runs(parts)
-    mark_list_depths(_blocks(result.parts))
+    row = cut_blocks([*top, *main], {*titles, *candidates}, text)
+    mark_headings(row, text, in_margin=titles)
+    # Only the styles of the document can make headings of these, so they are cut after the others were judged.
+    row = cut_blocks([*row, *bottom], nearest_to_text(blocks_of(top), blocks_of(bottom), body), text)
+    result.cut_page = CutPage(row, text, page, within)
+    result.parts = result.cut_page.parts()
     return result
-
-
-def _blocks(parts: list[Block | Table]) -> list[Block]:
-    return [part for part in parts if isinstance(part, Block)]
 
 
 def _with_whole_sentences(

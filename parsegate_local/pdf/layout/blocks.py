@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
@@ -47,3 +48,8 @@ class Table(Box):
     @property
     def lines(self) -> list[Line]:
         return [line for row in self.rows for cell in row for line in cell]
+
+
+def blocks_of(parts: Iterable[Block | Table]) -> list[Block]:
+    """Return the parts that are not tables."""
+    return [part for part in parts if isinstance(part, Block)]

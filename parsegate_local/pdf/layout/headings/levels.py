@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from operator import eq
 from typing import Any, Final, NamedTuple
 
 from parsegate_local.pdf.geometry import Box
-from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table, blocks_of
 from parsegate_local.pdf.layout.headings.looks import is_in_capitals, tag_of
 from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted, numbering_of
 from parsegate_local.pdf.layout.lines import Line
@@ -40,12 +41,12 @@ class _Style(NamedTuple):
     is_off_centre: bool = True
     is_lower_case: bool = False
     is_light: bool = False
-    numbering: int = Numbering.ARABIC
     is_uncoloured: bool = True
+    numbering: int = Numbering.ARABIC
     is_italic: bool = False
 
 
-class Outline:
+class Levels:
     """The styles of the headings that have been seen in one document."""
 
     def __init__(self) -> None:
@@ -62,7 +63,7 @@ class Outline:
         return [[list(style), level, count] for (style, level), count in self._uses.items()]
 
     def merge(self, exported: list[Any]) -> None:
-        """Add what another outline has learned."""
+        """Add what was learned from other pages."""
         for style, level, count in exported:
             self._uses[_Style(*style), level] += count
         self._levels = None
@@ -71,7 +72,9 @@ class Outline:
         """Put each heading of a page below those in more prominent styles."""
         if self._levels is None:
             self._levels = self._find_levels()
-        levels = {heading: self._levels.get(style, heading.level) for heading, style in _styles(parts).items()}
+        levels = {
+            heading: _nearest_level(style, self._levels) or heading.level for heading, style in _styles(parts).items()
+        }
         # In a document with more styles than levels, those on one page still stay apart.
         deepest_first = sorted(set(levels.values()), reverse=True)
         for heading, level in levels.items():
@@ -82,9 +85,8 @@ class Outline:
         for style, _ in self._uses:
             by_size[style.negated_size].add(style)
         completed = {style: _completed(style, styles) for styles in by_size.values() for style in styles}
-        # Numbers of one depth are one rank, although an author set some of them in another size.
-        usual = {style.number_depth: completed[style] for (style, _), _ in self._uses.most_common()[::-1]}
-        completed |= {style: usual[style.number_depth] for style in completed if style.number_depth}
+        usual = {_series(style): completed[style] for (style, _), _ in self._uses.most_common()[::-1]}
+        completed = {style: usual[_series(style)] for style in completed}
         suggested: defaultdict[_Style, Counter[int]] = defaultdict(Counter)
         for (style, level), count in self._uses.items():
             suggested[completed[style]][level] += count
@@ -95,6 +97,25 @@ class Outline:
         if max(levels.values(), default=0) > MAX_LEVEL:
             levels = _levels_in_order(ordered, outlined, heeds_sizes=False)
         return {style: levels[whole] for style, whole in completed.items()}
+
+
+def _nearest_level(style: _Style, levels: Mapping[_Style, int]) -> int | None:
+    """Return the level of a style. One that was not counted gets that of the most similar style of its size."""
+    if style in levels:
+        return levels[style]
+    same_size = [other for other in levels if other.negated_size == style.negated_size]
+    if not same_size:
+        return None
+    return levels[max(sorted(same_size), key=lambda other: sum(map(eq, style, other)))]
+
+
+def _series(style: _Style) -> _Style | int:
+    """Return a key that the numbered headings of one rank share, although an author sized or tagged some otherwise."""
+    if style.number_depth:
+        return style.number_depth
+    if style.numbering in {Numbering.NONE, Numbering.ROMAN}:
+        return style  # only a tag may tell "Part 1" from "Chapter 1"
+    return style._replace(tag_level=_UNTAGGED)
 
 
 def _completed(style: _Style, same_size: set[_Style]) -> _Style:
@@ -144,7 +165,7 @@ def _levels_in_order(
 
 def _styles(parts: Sequence[Block | Table]) -> dict[Block, _Style]:
     """Return the style of each heading on a page."""
-    blocks = [part for part in parts if isinstance(part, Block)]
+    blocks = blocks_of(parts)
     headings = [block for block in blocks if block.kind is Kind.HEADING]
     if not headings:
         return {}

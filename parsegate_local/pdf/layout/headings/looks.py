@@ -57,7 +57,7 @@ class MainText:
 
     def look_of(self, line: Line) -> Look:
         """Return what sets a line apart. Its marker and its punctuation do not count."""
-        words = _worded(line)
+        words = worded(line)
         if not words:
             return Look.PLAIN
         look = Look.PLAIN
@@ -85,7 +85,7 @@ class MainText:
 
     def _is_in_other_font(self, word: Word) -> bool:
         style = word.style
-        return not (style.is_bold or style.is_italic or style.font.is_monospaced) and _font_name(word) != self.font
+        return not (style.is_bold or style.is_italic or style.font.is_monospaced) and font_name(word) != self.font
 
 
 def find_main_text(lines: list[Line], blocks: list[Block]) -> MainText:
@@ -95,7 +95,7 @@ def find_main_text(lines: list[Line], blocks: list[Block]) -> MainText:
     for line in lines:
         word = line.words[len(line.words) // 2]
         colours[word.colour] += len(line.text) if word.colour else 0
-        fonts[_font_name(word)] += len(line.text)
+        fonts[font_name(word)] += len(line.text)
     bold_count = sum(len(line.text) for line in lines if line.words[-1].style.is_bold and line.is_bold)
     prose = [line for block in blocks if _is_prose(block) for line in block.lines]
     return MainText(
@@ -110,7 +110,7 @@ def tag_of(line: Line) -> HeadingTag | None:
     """Return the tag of a line, if the file calls all of it a heading."""
     if not line.words[len(line.words) // 2].heading_tag:
         return None
-    tags = [word.heading_tag for word in _worded(line)]
+    tags = [word.heading_tag for word in worded(line)]
     return tags[0] if tags and all(tags) else None
 
 
@@ -119,7 +119,8 @@ def is_in_capitals(text: str) -> bool:
     return text.isupper() and sum(map(str.isupper, text)) >= _MIN_CAPITALS
 
 
-def _worded(line: Line) -> list[Word]:
+def worded(line: Line) -> list[Word]:
+    """Return the words of a line without its marker, figures and punctuation."""
     words = line.words
     if len(words) > 1 and is_number(words[0].text):
         words = words[1:]
@@ -144,7 +145,8 @@ def _usual_size(lines: list[Line]) -> float:
     return max((size for size, count in letters.items() if count >= max_count / 2), default=0.0)
 
 
-def _font_name(word: Word) -> str:
+def font_name(word: Word) -> str:
+    """Return the name of a word's font, which is the same on every page."""
     return _SUBSET_PREFIX.sub("", word.style.font.name)
 
 

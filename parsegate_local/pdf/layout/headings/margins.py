@@ -9,7 +9,7 @@ from typing import Final
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.headings.looks import tag_of
-from parsegate_local.pdf.layout.lines import Line, rows_of
+from parsegate_local.pdf.layout.lines import Line, are_level, rows_of
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import ends_sentence, list_marker
 
@@ -48,6 +48,21 @@ def possible_titles(header: list[Block], body: list[Line], page: Box, size: floa
     return [block for block in header if _is_unlike_header(block.lines[0], text_baseline, page, size)]
 
 
+def nearest_to_text(header: list[Block], footer: list[Block], body: list[Line]) -> list[Block]:
+    """Return the innermost block of each margin, if it may be the first or the last one of the text instead."""
+    nearest = footer[:1]
+    if header and body:
+        last = header[-1].lines[-1]
+        if min(line.baseline for line in body) - last.baseline < _MAX_TITLE_PITCH_EM * last.size:
+            nearest.append(header[-1])
+    lines = [line for block in (*header, *footer) for line in block.lines]
+    return [block for block in nearest if _is_alone_in_row(block.lines[0], lines)]
+
+
+def _is_alone_in_row(line: Line, lines: list[Line]) -> bool:
+    return not any(are_level(line, other) for other in lines if other is not line)
+
+
 def _is_unlike_header(line: Line, text_baseline: float, page: Box, size: float) -> bool:
     is_larger = line.size > _MIN_MARGIN_TITLE_RATIO * size
     is_low = line.top > _MAX_HEADER_TOP_SHARE * page.height
@@ -56,8 +71,12 @@ def _is_unlike_header(line: Line, text_baseline: float, page: Box, size: float) 
     return is_larger or is_low or is_bold_above_text or is_tagged_or_numbered
 
 
-def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:
-    """Make paragraphs of the headings that are letterheads, signatures or footers, or lie outside `body`."""
+def unmark_stationery(blocks: list[Block], page: Box, body: Box, *, title_lines: list[Line]) -> None:
+    """Make paragraphs of the headings that are letterheads, signatures or footers, or lie outside `body`.
+
+    Args:
+        title_lines: those of a slide's title, which may lie outside.
+    """
     lowest = max((block.lines[-1].bottom for block in blocks), default=0.0)
     for index, (block, following) in enumerate(zip_longest(blocks, blocks[1:])):
         if block.kind is not Kind.HEADING:
@@ -67,7 +86,8 @@ def unmark_stationery(blocks: list[Block], page: Box, body: Box) -> None:
         is_letterhead = block is blocks[0] and following is not None and _is_letterhead(following, page)
         is_page_number = _PAGE_NUMBER.fullmatch(line.text) is not None
         is_signature = index > 0 and _is_signature(blocks[index - 1], blocks[index + 1 :])
-        is_running = is_footer or is_page_number or not body.holds(line)
+        is_outside = not body.holds(line) and line not in title_lines
+        is_running = is_footer or is_page_number or is_outside
         if is_running or is_letterhead or is_signature:
             block.kind = Kind.LIST_ITEM if list_marker(block.lines[0]) else Kind.PARAGRAPH
             block.level = 0

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass
 from functools import reduce
 from itertools import pairwise
 from operator import and_
 from typing import Final
 
-from parsegate_local.pdf.layout.blocks import Block
+from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.contents import page_number
 from parsegate_local.pdf.layout.headings.looks import Look, MainText, tag_of
 from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted, numbering_of
@@ -100,7 +101,29 @@ class Piece:
         return not self.text.isupper() or len(self.text.split()) <= MAX_SENTENCE_WORDS
 
 
-def cut_block(block: Block, main: MainText) -> list[Piece]:
+Neighbour = Piece | Block | Table | None
+
+
+def cut_blocks(
+    parts: list[Piece | Block | Table], candidates: Collection[Block], main: MainText
+) -> list[Piece | Block | Table]:
+    """Return the parts of a page, with the pieces of each candidate in its place."""
+    row: list[Piece | Block | Table] = []
+    for part in parts:
+        if isinstance(part, Block) and part in candidates and part.kind is not Kind.CODE:
+            row += _cut_block(part, main)
+        else:
+            row.append(part)
+    return row
+
+
+def with_neighbours(row: list[Piece | Block | Table]) -> list[tuple[Neighbour, Piece, Neighbour]]:
+    """Return each piece between what comes before it and what comes after it."""
+    padded: list[Neighbour] = [None, *row, None]
+    return [(padded[index], piece, padded[index + 2]) for index, piece in enumerate(row) if isinstance(piece, Piece)]
+
+
+def _cut_block(block: Block, main: MainText) -> list[Piece]:
     """Return the pieces of a block, which is mostly one."""
     right = max(line.right for line in block.lines)
     groups = [[block.lines[0]]]

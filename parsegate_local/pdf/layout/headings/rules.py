@@ -7,19 +7,24 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from dataclasses import replace
-from itertools import groupby, pairwise
+from itertools import pairwise
 from typing import Final
 
-from parsegate_local.pdf.layout.blocks import Block, Kind, Table
+from parsegate_local.pdf.layout.blocks import Block, Table
 from parsegate_local.pdf.layout.headings.levels import MAX_LEVEL
 from parsegate_local.pdf.layout.headings.looks import Look, MainText
 from parsegate_local.pdf.layout.headings.numbers import Numbering, is_dotted
-from parsegate_local.pdf.layout.headings.pieces import MAX_NAMED_LINES, MAX_SENTENCE_WORDS, Piece, cut_block
+from parsegate_local.pdf.layout.headings.pieces import (
+    MAX_NAMED_LINES,
+    MAX_SENTENCE_WORDS,
+    Neighbour,
+    Piece,
+    with_neighbours,
+)
 from parsegate_local.pdf.layout.markers import is_number
 from parsegate_local.pdf.layout.paragraphs import ends_clause, ends_sentence, have_one_size, list_marker
 
-_MIN_SIZE_RATIO: Final = 1.15
+MIN_SIZE_RATIO: Final = 1.15
 """To the main text. Type this much larger is a heading even if it is not bold: 14 points on 12."""
 _MIN_TITLE_RATIO: Final = 1.6
 """To the main text. Type this much larger starts at the first level."""
@@ -53,55 +58,31 @@ _PLAIN_TITLE: Final = re.compile(r"(?!Dear )[^\d.:]+")
 _ADDRESS_OR_VALUE: Final = re.compile(r"://|www\.|\w@\w|^[^:]+: .*\d")
 """A web or email address, or a label with its figure."""
 
-_Neighbour = Piece | Block | Table | None
 
-
-def with_headings(
-    parts: list[Block | Table], main: MainText, *, in_text: Collection[Block], in_margin: Collection[Block]
-) -> list[Block | Table]:
-    """Return the parts with their headings marked. A heading that is set close to its text is cut from that block.
-
-    Args:
-        in_text, in_margin: the blocks that may be headings. Those in the margin may be running headers instead.
-    """
-    pieces_of: dict[Block | Table, list[Piece]] = {
-        block: cut_block(block, main) for block in (*in_margin, *in_text) if block.kind is not Kind.CODE
-    }
-    row = [piece for part in parts for piece in pieces_of.get(part, [part])]
-    padded: list[_Neighbour] = [None, *row, None]
+def mark_headings(row: list[Piece | Block | Table], main: MainText, *, in_margin: Collection[Block]) -> None:
+    """Set `is_heading` of a page's pieces. Those of the blocks `in_margin` may be running headers instead."""
     # From the end, because a heading may head a lower one.
-    for index in range(len(row), 0, -1):
-        before, piece, after = padded[index - 1 : index + 2]
-        if isinstance(piece, Piece) and _may_be_title(piece):
+    for before, piece, after in reversed(with_neighbours(row)):
+        if may_be_title(piece):
             is_in_text = piece.block not in in_margin
             piece.is_heading = _stands_out(piece, main) or _heads(piece, before, after, main, is_in_text=is_in_text)
     theses = [piece for piece, after in pairwise(row) if isinstance(piece, Piece) and _is_thesis(piece, after)]
     for piece in theses:
         # One alone may be a warning, or a clause that is stressed.
         piece.is_heading |= len(theses) > 1 or piece.numbering < Numbering.ARABIC
-    return [block for part in parts for block in _blocks(part, pieces_of.get(part, []), main)]
 
 
-def _blocks(part: Block | Table, pieces: list[Piece], main: MainText) -> list[Block | Table]:
-    """Return a block for each heading among a part's pieces, and one for the text between them."""
-    if isinstance(part, Table) or not any(piece.is_heading for piece in pieces):
-        return [part]
-    blocks: list[Block | Table] = []
-    for is_heading, group in groupby(pieces, key=lambda piece: piece.is_heading):
-        if is_heading:
-            blocks += (Block(Kind.HEADING, piece.lines, _level(piece, main), part.breaks.copy()) for piece in group)
-        else:
-            lines = [line for piece in group for line in piece.lines]
-            kind = Kind.LIST_ITEM if list_marker(lines[0]) else Kind.PARAGRAPH
-            blocks.append(replace(part, kind=kind, lines=lines, breaks=part.breaks & set(lines[:-1])))
-    return blocks
-
-
-def _may_be_title(piece: Piece) -> bool:
-    text = piece.text
+def may_be_title(piece: Piece) -> bool:
+    """Whether its length and its words are those of a title."""
     max_lines = MAX_NAMED_LINES if piece.is_named else _MAX_LINES
-    is_too_long = len(piece.lines) > max_lines or len(text) > _MAX_CHARACTERS
-    if is_too_long or sum(map(str.isalpha, text)) < 2:
+    is_short = len(piece.lines) <= max_lines and len(piece.text) <= _MAX_CHARACTERS
+    return is_short and has_title_words(piece)
+
+
+def has_title_words(piece: Piece) -> bool:
+    """Whether it is no caption, bulleted item or part of a paragraph."""
+    text = piece.text
+    if sum(map(str.isalpha, text)) < 2:
         return False
     marker = list_marker(piece.lines[0])
     has_bullet = marker and not is_number(marker)
@@ -124,7 +105,7 @@ def _stands_out(piece: Piece, main: MainText) -> bool:
     is_short = len(text) <= _MAX_SAME_SIZE_CHARACTERS
     has_few_words = len(text.split()) <= MAX_SENTENCE_WORDS
     is_bold = Look.BOLD in piece.look
-    if first.size >= _MIN_SIZE_RATIO * main.size:
+    if first.size >= MIN_SIZE_RATIO * main.size:
         # Where notes or a table fill the page, its own sentences are larger than the main text.
         is_display = is_short and (is_bold or first.size >= _MIN_TITLE_RATIO * main.size)
         is_sentence = text.endswith((".", ":")) and not has_few_words
@@ -142,10 +123,10 @@ def _stands_out(piece: Piece, main: MainText) -> bool:
     return piece.is_named and is_set_apart and not ends_clause(piece.lines[-1])
 
 
-def _heads(piece: Piece, before: _Neighbour, after: _Neighbour, main: MainText, *, is_in_text: bool) -> bool:
+def _heads(piece: Piece, before: Neighbour, after: Neighbour, main: MainText, *, is_in_text: bool) -> bool:
     """Whether a title that does not stand out is a heading, because it differs from the text that it introduces."""
-    is_unlike_neighbours = not _are_alike(piece, before) and not _are_alike(piece, after)
-    if not is_unlike_neighbours or not _introduces(piece, after):
+    is_unlike_neighbours = not are_alike(piece, before) and not are_alike(piece, after)
+    if not is_unlike_neighbours or not introduces(piece, after):
         return False
     if len(piece.text) > _MAX_SAME_SIZE_CHARACTERS or piece.is_contents_entry or _is_clause(piece):
         return False
@@ -155,12 +136,9 @@ def _heads(piece: Piece, before: _Neighbour, after: _Neighbour, main: MainText, 
     return not is_note and not piece.runs_in and _looks_like_heading(piece, before, after, is_in_text=is_in_text)
 
 
-def _looks_like_heading(piece: Piece, before: _Neighbour, after: _Neighbour, *, is_in_text: bool) -> bool:
+def _looks_like_heading(piece: Piece, before: Neighbour, after: Neighbour, *, is_in_text: bool) -> bool:
     """Whether the look or the number of an untagged title is that of a heading. A fainter one takes more signs."""
-    first = piece.lines[0]
-    is_row = len(first.parts) > 1 + piece.is_numbered
-    is_link = _LINK_LOOK in piece.look and not (piece.is_named or list_marker(first))
-    if is_row or is_link or _ADDRESS_OR_VALUE.search(piece.text):
+    if is_data(piece):
         return False
     if piece.look & _CLEAR_LOOKS:
         return is_in_text or Look.UNDERLINED in piece.look or piece.is_numbered
@@ -174,17 +152,25 @@ def _looks_like_heading(piece: Piece, before: _Neighbour, after: _Neighbour, *, 
     return has_faint_sign and is_after_text and piece.text[0].isupper()
 
 
-def _is_thesis(piece: Piece, after: _Neighbour) -> bool:
+def is_data(piece: Piece) -> bool:
+    """Whether it is a row of cells, a link, an address, or a label with its figure."""
+    first = piece.lines[0]
+    is_row = len(first.parts) > 1 + piece.is_numbered
+    is_link = _LINK_LOOK in piece.look and not (piece.is_named or list_marker(first))
+    return is_row or is_link or _ADDRESS_OR_VALUE.search(piece.text) is not None
+
+
+def _is_thesis(piece: Piece, after: Neighbour) -> bool:
     """Whether a bold sentence heads the paragraph that explains it, as in a court's opinion or a list of risks."""
     if Look.BOLD not in piece.look or Look.CAPITALS in piece.look:
         return False
     has_inner_stop = ":" in piece.text or ". " in piece.title
     is_one_sentence = piece.text.endswith(".") and not has_inner_stop and len(piece.lines) == len(piece.block.lines)
-    heads_prose = _is_prose(after) and _introduces(piece, after)
-    return is_one_sentence and heads_prose and _may_be_title(piece)
+    heads_prose = _is_prose(after) and introduces(piece, after)
+    return is_one_sentence and heads_prose and may_be_title(piece)
 
 
-def _is_plain_title(piece: Piece, after: _Neighbour) -> bool:
+def _is_plain_title(piece: Piece, after: Neighbour) -> bool:
     """Whether a line in the type of the text is a title, and no item of a list, date or salutation."""
     if not piece.is_in_title_case:
         return False
@@ -195,7 +181,7 @@ def _is_plain_title(piece: Piece, after: _Neighbour) -> bool:
     return _is_prose(after) and len(piece.block.lines) == 1 and _PLAIN_TITLE.fullmatch(piece.text) is not None
 
 
-def _is_prose(part: _Neighbour) -> bool:
+def _is_prose(part: Neighbour) -> bool:
     return isinstance(part, Piece) and len(part.lines) > 1 and not part.look and not list_marker(part.lines[0])
 
 
@@ -213,7 +199,7 @@ def _is_clause(piece: Piece) -> bool:
     return not (piece.is_in_title_case and (piece.is_tagged or has_section_number))
 
 
-def _are_alike(piece: Piece, other: _Neighbour) -> bool:
+def are_alike(piece: Piece, other: Neighbour) -> bool:
     """Whether two neighbours are set alike, as the items of a list or a run of clauses are."""
     if not isinstance(other, Piece) or (piece.look, piece.tag_level) != (other.look, other.tag_level):
         return False
@@ -222,7 +208,7 @@ def _are_alike(piece: Piece, other: _Neighbour) -> bool:
     return piece.numbering == other.numbering and have_one_size(piece.lines[0], other.lines[0])
 
 
-def _introduces(piece: Piece, after: _Neighbour) -> bool:
+def introduces(piece: Piece, after: Neighbour) -> bool:
     """Whether text, a list, a table or a lower heading follows closely."""
     if after is None or not after.lines:
         return False
@@ -241,11 +227,11 @@ def _introduces(piece: Piece, after: _Neighbour) -> bool:
     return is_text and not following.text[0].islower()
 
 
-def _level(piece: Piece, main: MainText) -> int:
-    """Return the highest level that a heading can have. `Outline` may lower it."""
+def highest_level(piece: Piece, main: MainText) -> int:
+    """Return the highest level that a heading can have. `Levels` may lower it."""
     if piece.tag_level:
         return min(piece.tag_level, MAX_LEVEL)
     size_ratio = piece.lines[0].size / main.size
     if size_ratio >= _MIN_TITLE_RATIO:
         return 1
-    return 2 if size_ratio >= _MIN_SIZE_RATIO else 3
+    return 2 if size_ratio >= MIN_SIZE_RATIO else 3

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
+from dataclasses import replace
 from itertools import groupby
 from typing import Final, TypeGuard
 
@@ -27,17 +29,20 @@ _DIVISION: Final = re.compile(r"[^\W\d_]+ (?:\d{1,2}|[IVX]+|[A-Z])\b[.:]?")
 """Such as "Chapter 3", "PART II" or "Annex B"."""
 
 
-def settle_heading_runs(parts: list[Block | Table]) -> list[Block | Table]:
-    """Join the pieces of each title, and make paragraphs of the names and dates that only stand under a heading."""
+def settle_heading_runs(parts: list[Block | Table], whole_titles: Collection[Line]) -> list[Block | Table]:
+    """Join the pieces of each title, and make paragraphs of the names and dates that only stand under a heading.
+
+    Args:
+        whole_titles: the first lines of headings that are known not to continue the one above them.
+    """
     _unmark_labels(parts)
     settled: list[Block | Table] = []
     for index, part in enumerate(parts):
         if _is_heading(part) and settled and _is_heading(last := settled[-1]):
             is_spaced = _is_spaced(last) and _is_spaced(part)
             is_one_title = is_spaced and (_is_division_of(last, part) or _wraps_into(last, part))
-            if is_one_title or _is_number(last):
-                last.lines += part.lines
-                last.level = min(last.level, part.level)
+            if (is_one_title and part.lines[0] not in whole_titles) or _is_number(last):
+                settled[-1] = replace(last, lines=last.lines + part.lines, level=min(last.level, part.level))
                 continue
             heads_nothing = any(map(_is_heading, parts[index + 1 : index + 2]))
             is_detail = _is_dateline(last, part) or (heads_nothing and _is_value(last, part))
