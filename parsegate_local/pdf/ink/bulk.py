@@ -1,4 +1,4 @@
-"""Call one PDFium function for every character or object of a page.
+"""Call one PDFium function for every character, object or path segment of a page.
 
 pypdfium2's bindings convert and check each argument, which takes longer than the call itself. These take addresses
 as plain integers. Those for characters convert nothing, and write into one buffer, so hold `PDFIUM_LOCK`.
@@ -7,8 +7,8 @@ as plain integers. Those for characters convert nothing, and write into one buff
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Sequence
-from ctypes import PYFUNCTYPE, byref, c_char, c_double, c_int, c_ulong, c_void_p, cast
+from collections.abc import Callable, Iterator, Sequence
+from ctypes import PYFUNCTYPE, addressof, byref, c_char, c_double, c_float, c_int, c_ulong, c_void_p, cast
 from itertools import count, repeat
 from typing import Any, Final
 
@@ -58,6 +58,31 @@ _loose_box: Final = _bind_unchecked(pdfium_c.FPDFText_GetLooseCharBox, None)
 _matrix: Final = _bind_unchecked(pdfium_c.FPDFText_GetMatrix, None)
 _bounds: Final = _bind(pdfium_c.FPDFPageObj_GetBounds, c_int, *[c_void_p] * 5)
 _fill_colour: Final = _bind(pdfium_c.FPDFPageObj_GetFillColor, c_int, *[c_void_p] * 5)
+_path_segment: Final = _bind(pdfium_c.FPDFPath_GetPathSegment, c_void_p, c_void_p, c_int)
+_glyph_segment: Final = _bind(pdfium_c.FPDFGlyphPath_GetGlyphPathSegment, c_void_p, c_void_p, c_int)
+_segment_type: Final = _bind(pdfium_c.FPDFPathSegment_GetType, c_int, c_void_p)
+_segment_point: Final = _bind(pdfium_c.FPDFPathSegment_GetPoint, c_int, *[c_void_p] * 3)
+
+Segment = tuple[int, tuple[float, float]]
+"""One of PDFium's `FPDF_SEGMENT_` types, and a point."""
+
+
+def path_segments(path: int, segment_count: int) -> Iterator[Segment]:
+    """Yield the first segments of a path object."""
+    return _segments(map(_path_segment, repeat(path), range(segment_count)))
+
+
+def glyph_segments(outline: int, segment_count: int) -> Iterator[Segment]:
+    """Yield the first segments of a glyph's outline."""
+    return _segments(map(_glyph_segment, repeat(outline), range(segment_count)))
+
+
+def _segments(handles: Iterator[int]) -> Iterator[Segment]:
+    x, y = c_float(), c_float()
+    x_address, y_address = addressof(x), addressof(y)
+    for handle in handles:
+        _segment_point(handle, x_address, y_address)
+        yield _segment_type(handle), (x.value, y.value)
 
 
 def object_bounds(handle: int) -> Sequence[float]:

@@ -171,7 +171,7 @@ def _compare_with_picture(
     if not text.is_ocr_layer and (wrong := fonts.find_wrong(text.glyphs, picture)):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
         evidence.wrong_share = len(wrong) / len(text.glyphs)
-    if any(len(glyph.text) > 1 and _REPLACEMENT_TEXT.search(glyph.text) for glyph in text.glyphs):
+    if any(map(_REPLACEMENT_TEXT.search, {glyph.text for glyph in text.glyphs})):
         evidence.doubts.add(Doubt.WRONG_CHARACTERS)
 
 

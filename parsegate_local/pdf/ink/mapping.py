@@ -247,9 +247,11 @@ def _is_plausible(glyph: Glyph, shapes: list[Shape], *, is_text_font: bool) -> b
     if claimed > _MAX_DISTANCE:
         return False
     alike = [_distance(shapes, other) for group in _LOOK_ALIKES if text in group for other in group]
-    rival = min(shapes[-1].distance(known) for known in known_shapes())
-    lead = min([claimed, *alike]) - rival
-    return lead < (_OTHER_TYPEFACE if is_text_font else _MATCH)
+    nearest = min([claimed, *alike])
+    max_lead = _OTHER_TYPEFACE if is_text_font else _MATCH
+    if nearest < max_lead:
+        return True  # not even a perfect rival would lead by enough
+    return all(nearest - shapes[-1].distance(rival) < max_lead for rival in known_shapes())
 
 
 def _correct(samples: list[Glyph], text: str) -> None:

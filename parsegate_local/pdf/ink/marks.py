@@ -204,13 +204,10 @@ def _tone(red: int, green: int, blue: int, opacity: int) -> int:
 def _subpaths(path: Any, view: pdfium.PdfMatrix) -> list[list[_Point]]:
     """The points of each part, including the control points of curves."""
     parts: list[list[_Point]] = []
-    x, y = c_float(), c_float()
-    for index in range(pdfium_c.FPDFPath_CountSegments(path)):
-        segment = pdfium_c.FPDFPath_GetPathSegment(path, index)
-        pdfium_c.FPDFPathSegment_GetPoint(segment, x, y)
-        if not parts or pdfium_c.FPDFPathSegment_GetType(segment) == pdfium_c.FPDF_SEGMENT_MOVETO:
+    for kind, (x, y) in bulk.path_segments(bulk.address(path), pdfium_c.FPDFPath_CountSegments(path)):
+        if not parts or kind == pdfium_c.FPDF_SEGMENT_MOVETO:
             parts.append([])
-        parts[-1].append(view.on_point(x.value, y.value))
+        parts[-1].append(view.on_point(x, y))
     return parts
 
 

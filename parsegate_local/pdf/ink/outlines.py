@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ctypes import c_float, cast
+from ctypes import cast
 from typing import Any, Final
 
 import pypdfium2.raw as pdfium_c
@@ -49,12 +49,8 @@ def _contours(path: Any) -> list[list[_Point]]:
     """A glyph's contours, in ems upwards from the baseline. Each curve becomes three straight lines."""
     contours: list[list[_Point]] = []
     controls: list[_Point] = []
-    x, y = c_float(), c_float()
-    for index in range(min(pdfium_c.FPDFGlyphPath_CountGlyphSegments(path), _MAX_SEGMENTS)):
-        segment = pdfium_c.FPDFGlyphPath_GetGlyphPathSegment(path, index)
-        pdfium_c.FPDFPathSegment_GetPoint(segment, x, y)
-        point = (x.value, y.value)
-        kind = pdfium_c.FPDFPathSegment_GetType(segment)
+    count = min(pdfium_c.FPDFGlyphPath_CountGlyphSegments(path), _MAX_SEGMENTS)
+    for kind, point in bulk.glyph_segments(bulk.address(path), count):
         if kind == pdfium_c.FPDF_SEGMENT_MOVETO or not contours:
             contours.append([point])
         elif kind != pdfium_c.FPDF_SEGMENT_BEZIERTO:

@@ -46,14 +46,14 @@ class Shape:
     """A glyph's ink on a small square of bits, and where it stands.
 
     Args:
-        near, around: the bits within one step, and within two steps, of the ink.
+        clear, far: the bits more than one step, and more than two steps, from the ink.
         top, bottom: above the baseline, in ems.
         aspect: width by height.
     """
 
     ink: int
-    near: int
-    around: int
+    clear: int
+    far: int
     count: int
     top: float
     bottom: float
@@ -67,8 +67,8 @@ class Shape:
 
     def unlikeness(self, other: Shape) -> float:
         """Return how much of each one's ink the other lacks, whatever their sizes and places."""
-        missing = (self.ink & ~other.near).bit_count() + 2 * (self.ink & ~other.around).bit_count()
-        extra = (other.ink & ~self.near).bit_count() + 2 * (other.ink & ~self.around).bit_count()
+        missing = (self.ink & other.clear).bit_count() + 2 * (self.ink & other.far).bit_count()
+        extra = (other.ink & self.clear).bit_count() + 2 * (other.ink & self.far).bit_count()
         return missing / self.count + extra / other.count
 
     def distance(self, other: Shape) -> float:
@@ -91,8 +91,8 @@ def shape_of(ink: Image.Image, *, em_px: float, baseline_px: float) -> Shape | N
         return None
     return Shape(
         ink=unplaced.ink,
-        near=unplaced.near,
-        around=unplaced.around,
+        clear=unplaced.clear,
+        far=unplaced.far,
         count=unplaced.count,
         top=(baseline_px - unplaced.top) / em_px,
         bottom=(baseline_px - unplaced.bottom) / em_px,
@@ -122,7 +122,7 @@ def _measure(size: tuple[int, int], pixels: bytes, min_side_px: int) -> Shape | 
 
 def _shape(ink: int, top: float, bottom: float, aspect: float) -> Shape:
     near = _spread(ink)
-    return Shape(ink, near, _spread(near), ink.bit_count(), top, bottom, aspect)
+    return Shape(ink, ~near & _ALL, ~_spread(near) & _ALL, ink.bit_count(), top, bottom, aspect)
 
 
 _measure_cached: Final = lru_cache(maxsize=_MAX_CACHED_INKS)(_measure)

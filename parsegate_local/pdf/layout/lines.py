@@ -114,6 +114,8 @@ def _main_word(words: list[Word]) -> Word:
     """The longest word in the largest size that a fair share of the letters have."""
     if len(words) == 1:
         return words[0]
+    if len({word.style.size for word in words}) == 1:
+        return max(words, key=lambda word: len(word.text))
     letters: Counter[float] = Counter()
     for word in words:
         letters[word.style.size] += len(word.text) if word.text[0].isalnum() or len(word.text) > 1 else 0

@@ -220,9 +220,12 @@ def _hyphen_form(glyphs: list[Glyph]) -> str:
 
 def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
     """TeX and others print an accent as a glyph of its own, which PDFium lists somewhere in the same line."""
+    accents = set(filter(_is_accent, {glyph.text for glyph in glyphs}))
+    if not accents:
+        return glyphs
     combined = set()
     for index, accent in enumerate(glyphs):
-        if accent.text not in _ACCENTS and not "\u0300" <= accent.text <= "\u036f":
+        if accent.text not in accents:
             continue
         nearby = glyphs[max(index - _ACCENT_REACH, 0) : index + _ACCENT_REACH]
         letter = next((glyph for glyph in nearby if _carries(glyph, accent)), None)
@@ -235,6 +238,10 @@ def _with_accents_combined(glyphs: list[Glyph]) -> list[Glyph]:
             letter.precedes_space |= accent.precedes_space and index > 0 and glyphs[index - 1] is letter
             combined.add(accent)
     return [glyph for glyph in glyphs if glyph not in combined] if combined else glyphs
+
+
+def _is_accent(text: str) -> bool:
+    return text in _ACCENTS or "\u0300" <= text <= "\u036f"
 
 
 def _carries(letter: Glyph, accent: Glyph) -> bool:
