@@ -11,17 +11,18 @@ from parsegate_local.pdf.ink.glyphs import Glyph
 _MAX_BLANK_WIDTH: Final = 0.01
 """In the object's own units. PDFium skips an object whose ink is narrower."""
 _MIN_SPACE_EM: Final = 0.1
-"""A space is wider, even where it is kerned."""
+"""A wider gap is surely a space. In a narrower one, the words around it decide."""
 _MIN_SPACE_AFTER_LIGATURE_EM: Final = 0.16
 """A ligature's room may end with its ink, which leaves a narrower gap."""
 
 
 def mark_unlisted_spaces(glyphs: list[Glyph], text_objects: list[int]) -> None:
-    """Set `precedes_space` on the last glyph of each object that is followed by one without ink."""
+    """Set `precedes_blank` on each glyph before an object without ink, and `precedes_space` if a gap follows too."""
     last_indexes = {glyph.source: index for index, glyph in enumerate(glyphs)}
     for before, skipped in pairwise(text_objects):
         if skipped not in last_indexes and before in last_indexes and _is_space_after(before, skipped):
             last, *following = glyphs[last_indexes[before] : last_indexes[before] + 2]
+            last.precedes_blank = True
             if all(_are_apart(last, glyph) for glyph in following):
                 last.precedes_space = True
 

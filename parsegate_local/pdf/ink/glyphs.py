@@ -60,6 +60,7 @@ class Glyph(Box):
         source: PDFium's handle of the object that draws it.
         follows_space: PDFium has white space before it, which may be a guess.
         precedes_space: the file itself has a space character after it.
+        precedes_blank: the file has a character without ink after it, which may be a space or a soft hyphen.
     """
 
     text: str
@@ -71,6 +72,7 @@ class Glyph(Box):
     follows_space: bool
     is_struck: bool = False
     precedes_space: bool = False
+    precedes_blank: bool = False
 
     @property
     def is_raised(self) -> bool:

@@ -56,6 +56,7 @@ class Line(Box):
         marker: the bullet or number that stands apart before it, which is also in `words`.
         text_left: where the text begins after that marker.
         parts: the lines that it was joined from, across wide gaps.
+        is_beside_page_number: it is part of a header or footer that wraps close to the page's number.
     """
 
     words: list[Word]
@@ -65,6 +66,7 @@ class Line(Box):
     text_left: float
     marker: str = ""
     parts: list[Line] = field(default_factory=list)
+    is_beside_page_number: bool = False
 
     @property
     def first_drawn(self) -> int:

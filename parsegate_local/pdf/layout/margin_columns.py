@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from itertools import groupby
+from itertools import chain, groupby, pairwise
 from typing import Final
 
 from parsegate_local.pdf.geometry import around
@@ -20,6 +20,14 @@ _LABEL: Final = re.compile(r"[^\d,/@|]+")
 """The lines of an address have numbers, commas or slashes."""
 _PAGE_NUMBER: Final = re.compile(r"\W*(?:[^\W\d]{1,7}\.? )?\d{1,4}(?: ?(?:/|[^\W\d]{1,3}) ?\d{1,4})?\W*(?:Page)?")
 """Such as "3", "- 3 -", "3/9" and "Page 3 of 9"."""
+_MAX_PAGE_NUMBER_WORDS: Final = 4
+_WRAPPED_PAGE_NUMBER: Final = re.compile(r"(?:[^\W\d]{1,7}\.? )?\d{1,4} ?(?:/|[^\W\d]{1,3})")
+"""Such as "Page 3 of", whose total is in the next line."""
+_PAGE_WORDS: Final = frozenset({"Page", "Seite", "Página", "Pagina"})
+_OPEN_WORD: Final = re.compile(r"[^\W\d][-/_]$")
+"""The end of a line in which a word or an address wraps."""
+_MIN_WIDE_SPACE_RATIO: Final = 1.4
+"""The spaces of one line differ by less, also in another font."""
 
 Column = list[Line]
 
@@ -29,8 +37,44 @@ def margin_columns(lines: list[Line]) -> list[Column]:
 
     Texts side by side are read one after the other, since either may wrap. Only labels are read across.
     """
-    sections = _sections(_with_page_number_apart(lines))
-    return [rows_of(part) for section in sections for part in _with_labels_joined(_columns(section))]
+    pieces = [piece for line in lines for piece in _split_off_page_number(line, lines)]
+    sections = _sections(_with_page_number_apart(pieces))
+    columns = [rows_of(part) for section in sections for part in _with_labels_joined(_columns(section))]
+    if len(pieces) > len(lines):
+        for row in chain.from_iterable(columns):
+            row.is_beside_page_number = True
+    return columns
+
+
+def _split_off_page_number(line: Line, lines: list[Line]) -> list[Line]:
+    """Free a page number that was taken for the end of a line, although that line's text goes on in the next."""
+    if line.marker or len(lines) == 1:
+        return [line]
+    for index in range(max(len(line.words) - _MAX_PAGE_NUMBER_WORDS, 1), len(line.words)):
+        number = line_of(line.words[index:])
+        if _PAGE_NUMBER.fullmatch(number.text) or _WRAPPED_PAGE_NUMBER.fullmatch(number.text):
+            text = line_of(line.words[:index])
+            if _is_separate(text, number) and _wraps_beside(text, number, lines):
+                return [text, number]
+    return [line]
+
+
+def _wraps_beside(text: Line, number: Line, lines: list[Line]) -> bool:
+    """Whether a text has more lines, and none of them reaches below the number."""
+    below = [line for line in lines if line.top > text.middle and not _PAGE_NUMBER.fullmatch(line.text)]
+    return any(map(text.shares_column, below)) and not any(map(number.shares_column, below))
+
+
+def _is_separate(text: Line, number: Line) -> bool:
+    """Whether a number is no part of the text before it. It takes two signs, as a date or a field may show one."""
+    if number.words[0].is_attached or text.words[-1].text in _PAGE_WORDS:
+        return False
+    widest_space = max((word.left - last.right for last, word in pairwise(text.words)), default=0.0)
+    stands_apart = number.left - text.right > _MIN_WIDE_SPACE_RATIO * widest_space
+    is_drawn_apart = number.first_drawn != text.last_drawn + 1
+    is_named = number.words[0].text in _PAGE_WORDS
+    interrupts_word = _OPEN_WORD.search(text.text) is not None
+    return sum([stands_apart, is_drawn_apart, is_named, interrupts_word]) >= 2
 
 
 def _with_page_number_apart(lines: list[Line]) -> list[Line]:

@@ -17,6 +17,8 @@ _CLAUSE_END: Final = re.compile(r"(?:[;,—；]|[;,] (?:and|or|und|oder|et|ou|y|
 _END_CHARACTERS: Final = 12
 """The longest end of a sentence or clause. Searching only these keeps a long line cheap."""
 _INITIAL: Final = re.compile(r"[A-Z]\.")
+_LABEL: Final = re.compile(r"(?:[^\s.,;:]+ ){0,4}[^\s.,;:]+ ?:(?: |$)")
+"""Up to five words, and a colon."""
 _CODE: Final = re.compile(r"[;{}(\[]$|^[#$>}/<]|\w\(|[=_]|^\w+:$|\w\": ")
 _FIRST_WORD: Final = re.compile(rf"(?:[{UNSPACED}].?)?[^ {UNSPACED}]*")
 """What has to fit on a line. Chinese and Japanese break anywhere, except before punctuation."""
@@ -105,6 +107,9 @@ def column_blocks(rows: list[Line], *, is_typewritten: bool) -> list[Block]:
     Args:
         is_typewritten: most of the page is in a monospaced font, which is then no sign of code.
     """
+    for row in filter(_has_letter_as_bullet, rows):
+        row.marker = "o"
+        row.text_left = row.parts[1].left
     blocks: list[Block] = []
     for is_code, lines in _code_and_prose(rows, is_typewritten=is_typewritten):
         if is_code:
@@ -113,6 +118,17 @@ def column_blocks(rows: list[Line], *, is_typewritten: bool) -> list[Block]:
             for group in _spaced_groups(lines, rows):
                 blocks += _divide_group(group, rows)
     return blocks
+
+
+def _has_letter_as_bullet(row: Line) -> bool:
+    """Whether a row begins with Word's "o" bullet, and is not a loose line that begins with the Spanish word.
+
+    Before words it is a marker already. Before a figure it could be a table's cell, until the columns are known.
+    """
+    if not row.parts or row.parts[0].text != "o":
+        return False
+    has_own_font = row.words[0].style.font.name != row.words[1].style.font.name
+    return has_own_font or len(row.parts) == 2
 
 
 def _code_and_prose(rows: list[Line], *, is_typewritten: bool) -> list[tuple[bool, list[Line]]]:
@@ -408,7 +424,7 @@ def _begins_item(block: Block, line: Line, *, is_short: bool) -> bool:
 
 
 def _closes_list(block: Block, line: Line, *, is_short: bool) -> bool:
-    """Whether a line leaves a list's last item, to end the sentence that all the items are part of."""
+    """Whether a line leaves a list's last item: as a label, or to end the sentence that the items are part of."""
     if block.kind is not Kind.LIST_ITEM:
         return False
     first, last = block.lines[0], block.lines[-1]
@@ -416,7 +432,26 @@ def _closes_list(block: Block, line: Line, *, is_short: bool) -> bool:
     if line.left > first.left + indent or _is_centred(last, line):
         return False
     has_hanging_lines = last.left > first.left + indent
-    return has_hanging_lines or (is_short and (ends_clause(last) or line.left < first.left - indent))
+    if has_hanging_lines or _is_label_after_item(block, line):
+        return True
+    return is_short and (ends_clause(last) or line.left < first.left - indent)
+
+
+def _is_label_after_item(item: Block, line: Line) -> bool:
+    """Whether a line begins with a label like "Next steps:", and does not hang under the text of the item above.
+
+    Some items wrap to below their marker, or to the margin, so the place alone does not show it.
+    """
+    first, last = item.lines[0], item.lines[-1]
+    if len(item.lines) > 1 or not line.text[0].isupper() or is_unspaced(last.text[-1]):
+        return False
+    has_bullet = not is_number(list_marker(first))
+    turns_bold = line.words[0].style.is_bold and not last.words[-1].style.is_bold
+    is_outdented = first.left - line.left > _MAX_MISALIGNMENT_EM * line.size
+    would_hang = has_bullet and (is_outdented or bool(first.marker))
+    if _LABEL.match(line.text):
+        return turns_bold or would_hang
+    return would_hang and turns_bold and line.is_bold and not ends_sentence(line)
 
 
 def _is_title_and_text(block: Block, line: Line, *, is_short: bool) -> bool:

@@ -22,7 +22,7 @@ _MIN_TIGHT_SPACE_EM: Final = 0.105
 """A tightly justified line shrinks its spaces to about this."""
 _MAX_KERN_EM: Final = 0.07
 """Kerning seldom moves two letters further apart."""
-_MAX_ROUNDING_EM: Final = 0.03
+MAX_ROUNDING_EM: Final = 0.03
 """Programs round the places of glyphs by up to this."""
 _MAX_UNEVEN_SHARE: Final = 0.15
 """If more of a line's letters are off by more than rounding, a narrow gap in it says nothing."""
@@ -58,10 +58,12 @@ class Spacing:
 
     Args:
         spaces: the indexes of the glyphs that have a space before them.
+        overruled: the indexes at which the file has a space character, but with too little room.
         is_unsure: some gap between letters or digits could be read in both ways.
     """
 
     spaces: set[int] = field(default_factory=set)
+    overruled: set[int] = field(default_factory=set)
     is_unsure: bool = False
 
 
@@ -97,7 +99,7 @@ def find_spaces(run: list[Glyph], *, has_only_gaps: bool) -> Spacing:
     uneven = 0
     for index, (last, glyph) in enumerate(pairwise(run), 1):
         gap = (glyph.start - last.end) / last.style.size - tracking
-        if gap <= _MAX_ROUNDING_EM and not glyph.follows_space and not last.precedes_space:
+        if gap <= MAX_ROUNDING_EM and not glyph.follows_space and not last.precedes_space:
             continue
         if (last.text > _LAST_ALPHABETIC or glyph.text > _LAST_ALPHABETIC) and _has_east_asian(last, glyph):
             east_asian.append(index)
@@ -107,7 +109,10 @@ def find_spaces(run: list[Glyph], *, has_only_gaps: bool) -> Spacing:
         if last.precedes_space and _has_room(last, glyph, gap, tracking):
             spacing.spaces.add(index)
             written.append(gap)
-        elif gap > MIN_SPACE_EM or (has_space and _has_room(last, glyph, gap, tracking)):
+            continue
+        if last.precedes_space or last.precedes_blank:
+            spacing.overruled.add(index)
+        if gap > MIN_SPACE_EM or (has_space and _has_room(last, glyph, gap, tracking)):
             unwritten[index] = gap
         elif has_space or (gap > _MAX_KERN_EM and not _is_ligature_in_word(last, written)):
             narrow[index] = gap
@@ -120,6 +125,7 @@ def find_spaces(run: list[Glyph], *, has_only_gaps: bool) -> Spacing:
         is_even = uneven <= _MAX_UNEVEN_SHARE * len(run) and not tracking
         likely = disputed | {index for index, gap in narrow.items() if is_even and gap >= _MIN_TIGHT_SPACE_EM}
         _judge_by_words(run, disputed | narrow.keys(), likely, spacing)
+    spacing.overruled -= spacing.spaces
     return spacing
 
 
@@ -131,7 +137,8 @@ def _is_ligature_in_word(glyph: Glyph, written: list[float]) -> bool:
     return len(glyph.text) > 1 and bool(written)
 
 
-def _gap_em(last: Glyph, glyph: Glyph) -> float:
+def gap_em(last: Glyph, glyph: Glyph) -> float:
+    """Return the room between two glyphs, in ems of the first."""
     return (glyph.start - last.end) / last.style.size
 
 
@@ -142,7 +149,7 @@ def _has_east_asian(last: Glyph, glyph: Glyph) -> bool:
 def _tracking(run: list[Glyph]) -> float:
     """Return the extra room between all alphabetic letters, in ems. Titles are often set that way."""
     return _usual_gap([
-        _gap_em(first, second)
+        gap_em(first, second)
         for first, second in pairwise(run[:_TRACKING_SAMPLE_GLYPHS])
         if first.text <= _LAST_ALPHABETIC >= second.text and (first.text + second.text).isalpha()
     ])  # fmt: skip
@@ -171,8 +178,8 @@ def _has_room(last: Glyph, glyph: Glyph, gap: float, tracking: float) -> bool:
 def _judge_east_asian(run: list[Glyph], indexes: list[int], spacing: Spacing, *, has_only_gaps: bool) -> None:
     """Judge the gaps beside East Asian characters. Justification widens all of them, so the file's spaces decide."""
     pairs = (pair for pair in pairwise(run) if _has_east_asian(*pair) and not pair[0].precedes_space)
-    tracking = _usual_gap([_gap_em(*pair) for pair in pairs])
-    gaps = {index: _gap_em(run[index - 1], run[index]) - tracking for index in indexes}
+    tracking = _usual_gap([gap_em(*pair) for pair in pairs])
+    gaps = {index: gap_em(run[index - 1], run[index]) - tracking for index in indexes}
     bare_spaces = [
         gap
         for index, gap in gaps.items()
@@ -255,9 +262,9 @@ def _judge_by_words(run: list[Glyph], indexes: set[int], likely: set[int], spaci
             spacing.spaces.add(index)
         if not glyph.text.isalpha() or last.text.isdecimal():
             continue
-        if last.text.isalpha() and is_word("".join(_letters_around(run, index, clear)), "en"):
+        if last.text.isalpha() and is_word("".join(letters_around(run, index, clear)), "en"):
             continue
-        parts = _letters_around(run, index, bounds)
+        parts = letters_around(run, index, bounds)
         if all(len(part) == 1 for part in parts):
             continue  # variables, or initials
         are_words = all(is_word(part, "en") and (len(part) > 1 or part in "aAI") for part in parts)
@@ -272,7 +279,7 @@ def _judge_by_words(run: list[Glyph], indexes: set[int], likely: set[int], spaci
 
 def _ends_clause_number(run: list[Glyph], index: int) -> bool:
     """Whether a gap stands between a clause's number and its text. A number that fills its tab stop leaves little."""
-    is_apart = _gap_em(run[index - 1], run[index]) > _MAX_KERN_EM
+    is_apart = gap_em(run[index - 1], run[index]) > _MAX_KERN_EM
     return is_apart and run[index].text.isupper() and _follows_marker(run, index)
 
 
@@ -282,7 +289,7 @@ def _follows_marker(run: list[Glyph], index: int) -> bool:
     return is_number(before) or is_bullet(before)
 
 
-def _letters_around(run: list[Glyph], index: int, bounds: set[int]) -> tuple[str, str]:
+def letters_around(run: list[Glyph], index: int, bounds: set[int]) -> tuple[str, str]:
     """Return the letters before and after a gap, up to the nearest bounds or punctuation."""
     start = end = index
     while start > max(index - _MAX_WORD_LETTERS, 0) and run[start - 1].text.isalpha():

@@ -13,7 +13,8 @@ from typing import Final
 
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph
-from parsegate_local.pdf.layout.spaces import find_spaces, omits_space_characters
+from parsegate_local.pdf.layout.narrow_spaces import find_narrow_spaces
+from parsegate_local.pdf.layout.spaces import Spacing, find_spaces, omits_space_characters
 from parsegate_local.pdf.style import Colour, Font, HeadingTag, Style
 from parsegate_local.pdf.writing_systems import is_east_asian, is_unspaced, without_radicals
 from parsegate_local.writing.clean_text import clean
@@ -78,6 +79,7 @@ class Word(Box):
         hyphen_form: how its last hyphen is drawn, if it has one: `PLAIN_HYPHEN`, or a name for another way.
         is_unsure: it begins a line in which some gap may or may not be a space.
         source: that of its first glyph.
+        narrow_parts: its text, divided at narrow spaces. The first part is empty if one stands before the word.
     """
 
     text: str
@@ -93,10 +95,18 @@ class Word(Box):
     colour: Colour | None = None
     is_underlined: bool = False
     heading_tag: HeadingTag | None = None
+    narrow_parts: tuple[str, ...] = ()
 
     @property
     def size(self) -> float:
         return self.style.size
+
+    @property
+    def written_parts(self) -> tuple[str, ...]:
+        """Its `narrow_parts`, or its whole text if it has none or was given another text since."""
+        if self.narrow_parts and "".join(self.narrow_parts) == self.text:
+            return self.narrow_parts
+        return (self.text,)
 
 
 def build_words(glyphs: list[Glyph]) -> list[Word]:
@@ -106,23 +116,39 @@ def build_words(glyphs: list[Glyph]) -> list[Word]:
     _find_monospaced_fonts(glyphs)
     _remove_slant(glyphs)
     has_only_gaps = omits_space_characters(glyphs)
-    for run in _runs(glyphs):
-        spacing = find_spaces(run, has_only_gaps=has_only_gaps)
+    runs = [(run, find_spaces(run, has_only_gaps=has_only_gaps)) for run in _runs(glyphs)]
+    narrow_spaces = find_narrow_spaces(runs)
+    for run, spacing in runs:
         first_word = len(words)
-        start = 0
-        is_attached = False
-        for index, (last, glyph) in enumerate(pairwise(run), 1):
-            is_space = index in spacing.spaces
-            if is_space or not _look_alike(last, glyph):
-                words.append(_word(run[start:index], len(words), is_attached=is_attached))
-                start = index
-                is_attached = not is_space
-        words.append(_word(run[start:], len(words), is_attached=is_attached))
+        for start, end in pairwise(_word_bounds(run, spacing)):
+            is_attached = start > 0 and start not in spacing.spaces
+            word = _word(run[start:end], len(words), is_attached=is_attached)
+            if spacing.overruled:
+                word.narrow_parts = _divide_text(run[start:end], narrow_spaces)
+            words.append(word)
         words[first_word].is_unsure = spacing.is_unsure
     _join_spread_letters(words)
     for word, text in zip(words, without_radicals([word.text for word in words]), strict=True):
         word.text = text
     return [word for word in words if word.text]
+
+
+def _word_bounds(run: list[Glyph], spacing: Spacing) -> list[int]:
+    """Return the index at which each word of a run begins, and then the run's length."""
+    bounds = [0]
+    for index, (last, glyph) in enumerate(pairwise(run), 1):
+        if index in spacing.spaces or not _look_alike(last, glyph):
+            bounds.append(index)
+    return [*bounds, len(run)]
+
+
+def _divide_text(glyphs: list[Glyph], narrow_spaces: set[Glyph]) -> tuple[str, ...]:
+    parts = [""]
+    for glyph in glyphs:
+        if glyph in narrow_spaces:
+            parts.append("")
+        parts[-1] += glyph.text
+    return tuple(map(clean, parts))
 
 
 def _join_spread_letters(words: list[Word]) -> None:

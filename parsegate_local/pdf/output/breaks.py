@@ -25,11 +25,11 @@ _SENTENCE_MARKS: Final = frozenset("。．！？，、")
 
 
 def has_unsure_break(parts: Sequence[Block | Table], body: Box) -> bool:
-    """Whether a break may lie inside a word, or a join between two. Lines outside `body` are not judged."""
+    """Whether a break may lie inside a word, or a join between two. Running lines are not judged."""
     if any(_may_divide_number(part) for part in parts if isinstance(part, Table)):
         return True
     blocks = [part for part in parts if isinstance(part, Block) and part.kind is not Kind.CODE]
-    blocks = [block for block in blocks if body.holds(block.lines[0])]
+    blocks = [block for block in blocks if body.holds(block.lines[0]) and not block.lines[0].is_beside_page_number]
     lines = [line for block in blocks for line in block.lines]
     for block, following in pairwise(blocks):
         upper, lower = block.lines[-1], following.lines[0]

@@ -18,6 +18,8 @@ _WRAP: Final = "\r"
 """A line end that only wraps: a space in running text."""
 _CLOSE_WRAP: Final = "\v"
 """The same in a script without spaces."""
+_NARROW_SPACE: Final = "\u200a"
+"""It is written as a space, but plays no part in judging a line's end."""
 _SEPARATORS: Final = {Joint.SPACE: _WRAP, Joint.UNSPACED: _CLOSE_WRAP, Joint.NOTHING: "", Joint.SPLIT_WORD: ""}
 _MAX_FULL_SLACK: Final = 0.15
 """As a share of a line's width. A line that is cut inside a word leaves less room."""
@@ -60,7 +62,7 @@ class RunningText:
                 following[0].separator = _WRAP
             else:
                 is_full = right - upper.right < _MAX_FULL_SLACK * upper.width
-                joint = joiner.judge(LineEnd(self._last_word(), lower.text.partition(" ")[0], upper, is_full))
+                joint = joiner.judge(LineEnd(self._last_word(), lower.text.partition(" ")[0], upper, lower, is_full))
                 following[0].separator = _SEPARATORS[joint]
                 if joint is Joint.SPLIT_WORD:
                     self._pieces[-1].text = self._pieces[-1].text[:-1]
@@ -71,7 +73,7 @@ class RunningText:
         word = ""
         for piece in reversed(self._pieces[-_MAX_WORD_PIECES:]):
             word = piece.text + word
-            if piece.separator:
+            if piece.separator not in {"", _NARROW_SPACE}:
                 break
         return word
 
@@ -79,7 +81,7 @@ class RunningText:
         """Return it without markup. With `keep_lines`, lines end where they do on the page, but split no word."""
         text = marks_to_plain(_written(self._pieces))
         if keep_lines:
-            return text.replace(_WRAP, "\n").replace(_CLOSE_WRAP, "\n")
+            text = text.replace(_WRAP, "\n").replace(_CLOSE_WRAP, "\n")
         return _unwrapped(text)
 
     def marked(self, *, with_emphasis: bool = True) -> str:
@@ -96,11 +98,11 @@ def _is_cut_off(word: str, following: Line) -> bool:
 
 
 def _unwrapped(text: str) -> str:
-    return text.replace(_WRAP, " ").replace(_CLOSE_WRAP, "")
+    return text.replace(_WRAP, " ").replace(_CLOSE_WRAP, "").replace(_NARROW_SPACE, " ")
 
 
 def _pieces_of(line: Line) -> list[_Piece]:
-    pieces = []
+    pieces: list[_Piece] = []
     last = None
     part_of = {word: part for part in line.parts if len(part.text) > _MAX_MARK_CHARACTERS for word in part.words}
     for word in line.words:
@@ -109,7 +111,12 @@ def _pieces_of(line: Line) -> list[_Piece]:
             separator = ""  # LaTeX stretches an address there
         marks = Marks(_script(word, part_of.get(word, line)), word.is_struck)
         emphasis = _Emphasis(word.style.is_bold, word.style.is_italic)
-        pieces.append(_Piece(separator, word.text, marks, emphasis))
+        for text in word.written_parts:
+            if text:
+                pieces.append(_Piece(separator, text, marks, emphasis))
+                separator = _NARROW_SPACE
+            elif pieces:
+                separator = separator or _NARROW_SPACE
         last = word
     return pieces
 

@@ -37,6 +37,10 @@ _SIGN: Final = re.compile(rf"(?:^|[^\d\s] |[(\[{UNSPACED}])[-−–]$")
 """A dash that neither ends a word nor follows a number, and so may be the sign of the next one."""
 _CLOSES_PHRASE: Final = frozenset(",.;:?!")
 _PLAIN_WORD: Final = re.compile(r"“?[\w,.;:?!-]+")
+_OPEN_NAME: Final = re.compile(r"[^\W_]__?$")
+"""As in "total_". More underscores are a blank to fill in."""
+_TYPED_EMPHASIS: Final = re.compile(r"(?<!\w)_+[^\W_][^_]*_+$")
+"""As in "_not at all_", whose last underscore closes the first."""
 
 
 class Joint(Enum):
@@ -64,6 +68,7 @@ class LineEnd:
     before: str
     after: str
     line: Line
+    next_line: Line
     is_full: bool
 
 
@@ -77,6 +82,13 @@ class Joiner:
 
     def judge(self, end: LineEnd) -> Joint:
         """Return what the end of a line stands for."""
+        had_guessed = self.has_guessed
+        joint = self._judge(end)
+        if end.line.is_beside_page_number:
+            self.has_guessed = had_guessed  # such a footer is on every page, and is not worth paying for all of them
+        return joint
+
+    def _judge(self, end: LineEnd) -> Joint:
         before, after = end.before, end.after
         if after[0].isdecimal() and _SIGN.search(end.line.text[-3:]):
             return self._ask_file(end, guess=Joint.SPACE if before.endswith("–") else Joint.NOTHING)
@@ -93,9 +105,12 @@ class Joiner:
         # Some programs end every line with a space character, so one after these signs says nothing.
         if (len(before) > 1 and before[-1] in "–—/@") or (len(after) > 1 and after[0] == "—"):
             return Joint.NOTHING
-        if end.line.ends_with_space:
-            return Joint.SPACE
-        if end.is_full and self.habits.may_be_dotted_name(before, after):
+        return Joint.SPACE if end.line.ends_with_space else self._judge_without_space(end)
+
+    def _judge_without_space(self, end: LineEnd) -> Joint:
+        if _is_wrapped_name(end):
+            return Joint.NOTHING
+        if end.is_full and self.habits.may_be_dotted_name(end.before, end.after):
             return self._guess(Joint.NOTHING)
         return self._judge_cut(end) if self._may_be_cut(end) else Joint.SPACE
 
@@ -172,3 +187,14 @@ class Joiner:
         if are_words and not (is_whole and " " not in end.line.text):
             return Joint.SPACE
         return self._guess(Joint.NOTHING if is_whole else Joint.SPACE)
+
+
+def _is_wrapped_name(end: LineEnd) -> bool:
+    """Whether a name like "total_amount" wraps after an underscore. Where the font changes, the name has ended."""
+    if not end.before.endswith("_") or not end.after[0].isalnum():
+        return False
+    if not _OPEN_NAME.search(end.before) or _TYPED_EMPHASIS.search(end.line.text):
+        return False
+    # TeX takes the underscore from another font than the letters.
+    name = next((word for word in reversed(end.line.words) if word.text.strip("_")), end.line.words[-1])
+    return name.style.font.name == end.next_line.words[0].style.font.name
