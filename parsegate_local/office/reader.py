@@ -42,6 +42,7 @@ from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
 from parsegate_local.office.rtf import mark_rtf
 from parsegate_local.office.slides import read_slides, visible_slides
+from parsegate_local.office.unread import note_private_characters
 from parsegate_local.office.word import read_word
 from parsegate_local.office.word_ruby import restore_rtf_ruby
 from parsegate_local.office.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
@@ -71,7 +72,10 @@ def read_office(content: BinaryIO, kind: FileKind, select_pages: PageSelector) -
     with translated_errors():
         if head.startswith(b"PK"):
             package = load_package(content, kind)
-            return _read_package(package, detect_format(package, kind), select_pages)
+            pages = _read_package(package, detect_format(package, kind), select_pages)
+            for page in pages:
+                note_private_characters(page.text)
+            return pages
         if kind != "old_office" and head != b"{\\rtf":
             raise _unsupported_error()
         if file_size(content) > MAX_UNPACKED_BYTES:

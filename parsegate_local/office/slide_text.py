@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing_text import decode_runs
 from parsegate_local.office.markdown import number_mark
 from parsegate_local.office.package import child, descendants, local_name
@@ -15,6 +16,8 @@ from parsegate_local.writing.symbol_fonts import tick
 _LEVELS: Final = {str(level): level for level in range(9)}
 _BULLETS: Final = frozenset({"buChar", "buNone", "buAutoNum", "buBlip"})
 _BULLET_FONTS: Final = frozenset({"buFont", "buFontTx"})
+_WRITTEN_NUMERALS: Final = ("arabicP", "arabicDb", "alpha", "roman")
+"""How the names of the numberings begin that anydoc writes. It counts all others as 1, 2, 3."""
 _MAX_START: Final = 32_767
 
 
@@ -36,6 +39,8 @@ def rewrite_paragraphs(body: Element, styles: Sequence[Element | None]) -> None:
         font = next((found.get("typeface", "") for found in settings if local_name(found) in _BULLET_FONTS), "")
         if number := counter.count(level, bullet):
             _prepend_run(paragraph, number_mark(number))
+            if not bullet.get("type", "arabicPeriod").startswith(_WRITTEN_NUMERALS):
+                note_caveat(Caveat.UNKNOWN_NUMBER_FORMAT, "Some lists have 1, 2, 3 in place of their own numerals.")
         elif sign := tick(font, bullet.get("char", "")):  # anydoc drops all bullets
             text = descendants(paragraph, "t")[0]
             text.text = f"{sign} {text.text or ''}"

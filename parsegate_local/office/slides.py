@@ -29,6 +29,7 @@ from parsegate_local.office.package import (
     relationships_part,
 )
 from parsegate_local.office.slide_layout import Slide, kind_of
+from parsegate_local.office.slide_omissions import note_omissions
 from parsegate_local.office.slide_text import rewrite_paragraphs
 from parsegate_local.office.slide_visibility import remove_invisible_text
 from parsegate_local.office.unread import note_objects_in_xml
@@ -98,6 +99,7 @@ def _arrange(package: Package, part: str, templates: dict[str, Element | None], 
     slide = Slide(package, part, templates)
     prefer_graphics(slide.root)
     _apply_formatting(slide.root)
+    note_omissions(slide)
     master = list(slide.layers)[-1]
     remove_invisible_text(slide, theme_colours(package, master))
     slide.sort_shapes()

@@ -12,6 +12,7 @@ from parsegate_local.caveats import Caveat, note_caveat
 _ADVICE: Final = "Convert the file to PDF, or send it to the provider."
 _EQUATION_PROGRAM: Final = re.compile(r"Equation\b|MathType|\w+\.MathDocument", re.I)
 _DOCUMENT_PROGRAM: Final = re.compile(r"Excel\.Sheet|Word\.Document|\w+\.(?:Calc|Writer)Document", re.I)
+_PRIVATE_CHARACTER: Final = re.compile("[\ue000-\uf8ff]")
 _PROGRAM_ATTRIBUTE: Final = re.compile(rb"""rogI[Dd]=["']([^"'<>]*)""")
 """Word writes ``ProgID``, and the others write ``progId``. A pattern with a fixed start is much faster."""
 _PROGRAM_NAME: Final = re.compile(rb"\0([A-Za-z]{4,12}\.[\w.]{1,26})")
@@ -58,6 +59,36 @@ def note_stored_objects(ole: olefile.OleFileIO, storage_prefix: str) -> None:
 def note_text_box(better_format: str) -> None:
     """Note that the text of a text box is missing from the result, and name a format in which it is read."""
     note_caveat(Caveat.UNREAD_TEXT_BOX, f"The text in text boxes and shapes was left out. {_save_as(better_format)}")
+
+
+def note_word_art() -> None:
+    """Note that the words of WordArt are missing from the result."""
+    note_caveat(Caveat.UNREAD_TEXT_BOX, f"The text of WordArt was left out. {_ADVICE}")
+
+
+def note_controls() -> None:
+    """Note that the labels and values of controls are missing from the result."""
+    note_caveat(Caveat.UNREAD_CONTROL, f"Controls, such as check boxes, were left out with their labels. {_ADVICE}")
+
+
+def note_computed_field() -> None:
+    """Note that the text of a field without a stored result is missing from the result."""
+    note_caveat(Caveat.UNREAD_FIELD, f"Fields that Word computes, such as automatic numbers, were left out. {_ADVICE}")
+
+
+def note_rich_value() -> None:
+    """Note that a cell has the error that Excel stores for programs that cannot read its content."""
+    note_caveat(
+        Caveat.UNREAD_CELL,
+        "Cells with a picture or a linked data type, such as a stock or a place, read #VALUE!. "
+        "Convert the file to PDF in Excel.",
+    )
+
+
+def note_private_characters(text: str) -> None:
+    """Note a caveat if a result has characters that mean something only in their font."""
+    if _PRIVATE_CHARACTER.search(text):
+        note_caveat(Caveat.SYMBOL_FONT, "Some signs may be unreadable, because they exist only in the file's font.")
 
 
 def note_filtered_rows() -> None:

@@ -10,7 +10,6 @@ from xml.etree.ElementTree import Element
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
-from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.computed_fields import computed_text
 from parsegate_local.office.graphics.in_word import rewrite_word_graphics
 from parsegate_local.office.markdown import TAB, plain_text, render_page
@@ -27,14 +26,16 @@ from parsegate_local.office.package import (
     sibling,
 )
 from parsegate_local.office.unread import note_objects_in_xml
+from parsegate_local.office.word_changes import join_paragraphs, remove_deletions
 from parsegate_local.office.word_headers import shown_margins
 from parsegate_local.office.word_lists import check_clauses, join_lists
 from parsegate_local.office.word_notes import label_notes
+from parsegate_local.office.word_omissions import may_have_omissions, note_omissions
 from parsegate_local.office.word_runs import RunFormatter, literal_text, symbol_text
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(
-    rb"[<:](?:sdt|ins|del|moveTo|customXml|ffData|noBreakHyphen|sym|ruby|altChunk)[\s/>]"
+    rb"[<:](?:sdt|ins|del|cellDel|moveFrom|moveTo|framePr|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]"
 )
 """Most parts have none of these, and need not be parsed twice."""
 _COMPUTED_FIELD: Final = re.compile(rb"""instr(?:Text[^<>]*>|=["'])\s*(?i:SYM|EQ)""")
@@ -74,13 +75,16 @@ def simplify_word(package: Package, main: str) -> list[str]:
         check_element_count(package.parts[name])
     formatter = RunFormatter(package, main)
     for name in names:
-        note_objects_in_xml(package.parts[name])
         if _needs_simplifying(package.parts[name]) or formatter.may_change(package.parts[name]):
             root = package.read(name)
+            remove_deletions(root)
+            note_omissions(package, root)
             _fill_computed_fields(root)
             _simplify(root)
+            join_paragraphs(root)
             formatter.apply(root)
             package.write(name, root)
+        note_objects_in_xml(package.parts[name])
         package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])
     clause_openings = join_lists(package, main)
     mark_numerals(package, main)
@@ -120,7 +124,9 @@ def _margin_blocks(package: Package, parts: list[str]) -> list[Block]:
 def _needs_simplifying(part: bytes) -> bool:
     is_utf16 = b"\0" in part
     may_have_ruby = b"\\o" in part
-    return is_utf16 or may_have_ruby or bool(_NEEDS_SIMPLIFYING.search(part) or _COMPUTED_FIELD.search(part))
+    if is_utf16 or may_have_ruby or may_have_omissions(part):
+        return True
+    return bool(_NEEDS_SIMPLIFYING.search(part) or _COMPUTED_FIELD.search(part))
 
 
 def _fill_computed_fields(root: Element) -> None:
@@ -147,33 +153,20 @@ def _fill_computed_fields(root: Element) -> None:
 
 
 def _simplify(element: Element) -> None:
-    """Accept tracked changes, unwrap content controls, and turn form values and special characters into text."""
+    """Unwrap insertions and content controls, and turn form values and special characters into text."""
     element[:] = [simple for original in element for simple in _simplified(original)]
 
 
 def _simplified(element: Element) -> Iterator[Element]:
     name = local_name(element)
-    if name in {"sdtPr", "sdtEndPr"} or _is_deleted(element, name):
+    if name in {"sdtPr", "sdtEndPr"}:
         return
-    if name == "altChunk":
-        note_caveat(Caveat.UNREAD_PART, "Content that a program inserted was not read. Save the file again in Word.")
     if text := _text_of(element, name):
         yield literal_text(element, text)
     if name == "ruby":  # its text is complete, with that of any ruby inside it
         return
     _simplify(element)
     yield from element if name in _WRAPPERS else [element]
-
-
-def _is_deleted(element: Element, name: str) -> bool:
-    """Whether a row or paragraph is a tracked deletion. An empty paragraph would still take a clause number."""
-    if name == "tr":
-        return child(element, "trPr", "del") is not None
-    return name == "p" and child(element, "pPr", "rPr", "del") is not None and not _has_text(element)
-
-
-def _has_text(element: Element) -> bool:
-    return next(element.iter(sibling(element, "t").tag), None) is not None
 
 
 def _text_of(element: Element, name: str) -> str:

@@ -29,7 +29,6 @@ _KEPT_WHEN_HIDDEN: Final = frozenset({"rPr", "fldChar", "instrText"})
 _FONTS: Final = re.compile(rb"rFonts\s[^<>]*")
 _QUOTE: Final = re.compile("[\"']")
 _LITERAL: Final = "literal"
-_DELETIONS: Final = frozenset({"del", "moveFrom"})
 
 _Properties = dict[str, Element]
 
@@ -120,8 +119,6 @@ class RunFormatter:
         while stack:
             element, inherited, background = stack.pop()
             name = local_name(element)
-            if name in _DELETIONS:
-                continue
             if name == "p":
                 own = _children(child(element, "pPr"))
                 inherited = self._paragraph_font(_value(own, "pStyle"))

@@ -20,9 +20,11 @@ from parsegate_local.file_types.archives import xml_parser
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
+from parsegate_local.office.sheet_formats import LostFormats
+from parsegate_local.office.sheet_links import SheetLinks
 from parsegate_local.office.sheet_text_boxes import text_boxes
 from parsegate_local.office.sheet_visibility import SheetVisibility, column_number
-from parsegate_local.office.unread import note_objects_in_xml
+from parsegate_local.office.unread import note_controls, note_objects_in_xml, note_rich_value
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean, plain_table
 from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
@@ -39,6 +41,8 @@ _ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
 
 _SCRIPTS: Final[dict[str, Script]] = {"superscript": "sup", "subscript": "sub"}
 _RANGE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7}):([A-Z]{1,3})([0-9]{1,7})")
+_FORM_CONTROL: Final = re.compile(rb"""ObjectType=["'](?:Checkbox|Radio|Drop|List|Edit|Label)""")
+"""These show a label or a value. The same part also has the buttons for macros, and the boxes of comments."""
 
 
 class _Font(NamedTuple):
@@ -75,25 +79,39 @@ def visible_sheets(package: Package, main: str, *, include_hidden: bool = False)
 
 def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]]) -> list[ParsedPage]:
     """Read sheets from `visible_sheets`, given by page number."""
-    all_rows = read_rows(package, main, [part for _, part in sheets.values()])
+    links = SheetLinks()
+    all_rows = read_rows(package, main, [part for _, part in sheets.values()], links)
     pages = []
     for (number, (name, part)), rows in zip(sheets.items(), all_rows, strict=True):
         note_objects_in_xml(package.parts[part])
+        if _has_controls(package, part):
+            note_controls()
+        links.add_sheet(package, part)
         pages.append(sheet_page(number, name, rows, text_boxes(package, part)))
+    links.note_missing(pages)
     return pages
 
 
-def read_rows(package: Package, main: str, parts: Iterable[str]) -> Iterator[list[list[str]]]:
+def _has_controls(package: Package, sheet: str) -> bool:
+    if package.related(sheet, "control"):  # ActiveX
+        return True
+    return any(_FORM_CONTROL.search(package.parts[name]) for name in package.related(sheet, "vmlDrawing"))
+
+
+def read_rows(
+    package: Package, main: str, parts: Iterable[str], links: SheetLinks | None = None
+) -> Iterator[list[list[str]]]:
     """Yield the rows of each worksheet part: every cell as Excel shows it, with its inline marks.
 
-    One empty row stands for any number of them.
+    One empty row stands for any number of them. The links that formulas make are added to `links`.
     """
     workbook = package.read(main)
     styles = next(map(package.read, package.related(main, "styles")), Element("styleSheet"))
     formats = NumberFormats.of_styles(styles, date1904=_is_set(workbook, "workbookPr", "date1904"))
     fonts = _cell_fonts(styles)
     visibility = SheetVisibility(package, main, styles)
-    reader = _CellReader(fonts, visibility, is_stale=_is_set(workbook, "calcPr", "fullCalcOnLoad"))
+    is_stale = _is_set(workbook, "calcPr", "fullCalcOnLoad")
+    reader = _CellReader(fonts, visibility, LostFormats(styles), links or SheetLinks(), is_stale=is_stale)
     for part in package.related(main, "sharedStrings"):
         reader.read(package.parts[part])
     for part in parts:
@@ -176,9 +194,19 @@ def _with_property(font: _Font, name: str, attributes: dict[str, str]) -> _Font:
 class _CellReader:
     """Reads the shared strings first, and then any number of sheets."""
 
-    def __init__(self, fonts: dict[int, _Font], visibility: SheetVisibility, *, is_stale: bool) -> None:
+    def __init__(
+        self,
+        fonts: dict[int, _Font],
+        visibility: SheetVisibility,
+        lost_formats: LostFormats,
+        links: SheetLinks,
+        *,
+        is_stale: bool,
+    ) -> None:
         self._fonts = fonts
         self._visibility = visibility
+        self._lost_formats = lost_formats
+        self._links = links
         self._is_stale = is_stale
         self._cells_left = MAX_CELLS
         self._merged_left = MAX_CELLS
@@ -220,6 +248,8 @@ class _CellReader:
                 self._run_font = _with_property(self._run_font or _PLAIN, name, attributes)
             case "r":
                 self._run_font = None
+            case "cfRule":
+                self._lost_formats.check_rule(attributes.get("dxfId", ""))
             case "mergeCell":
                 self._clear_covered(attributes.get("ref", ""))
 
@@ -261,6 +291,7 @@ class _CellReader:
                 letters = self._attributes.get("r", "").rstrip("0123456789")
                 self._column = column_number(letters) if letters else self._column + 1
                 if (cell := self._cell()) and self._is_shown():
+                    self._note_losses(cell)
                     self._place(cell)
             case "si":
                 self._strings.append(self._string())
@@ -297,6 +328,16 @@ class _CellReader:
             case "d":
                 return value.removesuffix("Z").replace("T", " ").removesuffix(" 00:00:00").strip()
         return self._marked(self._string())
+
+    def _note_losses(self, cell: Cell) -> None:
+        """Note what Excel shows for the current cell beyond its value."""
+        value = cell if isinstance(cell, str) else cell[1]
+        self._lost_formats.check_cell(self._attributes.get("s", "0"), value, is_number=isinstance(cell, tuple))
+        if "vm" in self._attributes and "#VALUE!" in value:  # newer errors, such as #SPILL!, have metadata too
+            note_rich_value()
+        is_formula_shown = value.startswith("=")
+        if self._formula and not is_formula_shown:
+            self._links.add_formula("".join(self._formula), value)
 
     def _is_shown(self) -> bool:
         if not self._visibility.may_hide:

@@ -7,10 +7,10 @@ import unicodedata
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
-from urllib.parse import unquote
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
+from parsegate_local.office.addresses import lacks_address
 from parsegate_local.office.package import Package
 from parsegate_local.writing.symbol_fonts import is_symbol_font
 
@@ -21,9 +21,6 @@ MAX_WORDLESS_SHAPES: Final = 3
 
 _NOT_COMPARED: Final = re.compile(r"[\s~^_*()\\\u00ad\u200b\u2060\ufeff]+")
 """Spacing, and the signs that the readers add to mark or escape text."""
-_POSSIBLE_ADDRESS: Final = re.compile(r"[^\s()<>]+")
-_NOT_IN_ADDRESS: Final = re.compile(r"^(?:https?://|mailto:|tel:)|/?(?:#.*)?$")
-"""What people leave out when they write an address."""
 _PACKAGE_LINKS: Final = frozenset(
     {
         *("officeDocument", "core-properties", "extended-properties", "extendedProperties", "custom-properties"),
@@ -109,17 +106,9 @@ def check_nothing_lost(stories: Iterable[Sequence[str]], result: str) -> None:
 
 def check_addresses(package: Package, parts: Iterable[str], pages: Iterable[ParsedPage]) -> None:
     """Raise `NeedsProvider` unless the pages have the address of each hyperlink in these parts, linked or as text."""
-    missing = {_comparable_address(address) for part in parts for address in package.link_addresses(part)}
-    if not missing:
-        return
-    for page in pages:
-        missing.difference_update(_comparable_address(word[0]) for word in _POSSIBLE_ADDRESS.finditer(page.markdown))
-    if missing:
+    addresses = (address for part in parts for address in package.link_addresses(part))
+    if lacks_address(addresses, pages):
         raise NeedsProvider(PageReason.OMITTED_CONTENT)
-
-
-def _comparable_address(address: str) -> str:
-    return unquote(_NOT_IN_ADDRESS.sub("", address.lower())).replace("\\", "")
 
 
 def _comparable(text: str) -> str:

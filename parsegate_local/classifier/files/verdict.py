@@ -43,6 +43,9 @@ _EXTENSION: Final = re.compile(r"\.[a-z][a-z0-9]{1,7}")
 _CAVEAT_REASONS: Final = {
     Caveat.GUESSED_ENCODING: PageReason.GARBLED,
     Caveat.UNKNOWN_NUMBER_FORMAT: PageReason.NUMBER_FORMAT,
+    Caveat.UNSIGNED_NUMBER: PageReason.NUMBER_FORMAT,
+    Caveat.UNAPPLIED_FORMAT: PageReason.NUMBER_FORMAT,
+    Caveat.UNREAD_ADDRESS: PageReason.OMITTED_CONTENT,
     Caveat.SYMBOL_FONT: PageReason.GARBLED,
     Caveat.HIDDEN_TEXT: PageReason.OMITTED_CONTENT,
     Caveat.COVERED_TEXT: PageReason.LAYOUT,

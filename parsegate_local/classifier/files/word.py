@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
@@ -24,6 +23,7 @@ from parsegate_local.office.package import Package, attribute, child, descendant
 from parsegate_local.office.word_fields import fields_in
 from parsegate_local.office.word_headers import enabled_types, margins_of, shown_margins
 from parsegate_local.office.word_numbers import ClauseNumbers, read_styles, style_chain
+from parsegate_local.office.word_omissions import controls_unlike_their_data
 from parsegate_local.office.word_pages import read_word_pages
 from parsegate_local.office.word_runs import symbol_text
 
@@ -56,8 +56,6 @@ _FIELDS: Final = names(
 """Word stores the text that these show. It computes others, such as EQ, SYMBOL and LISTNUM, whenever it draws them."""
 _FIELDS_WITHOUT_TEXT: Final = names("PAGE NUMPAGES XE TC TA")
 """Page numbers and the marks for an index, which need no stored text."""
-_DATA_STORE: Final = re.compile(r"docProps/\w+\.xml|customXml/item\d*\.xml", re.I)
-_LAST_STEP: Final = re.compile(r"([\w.-]+)(?:\[\d+\])?$")
 _DRAWINGS: Final = ("drawing", "pict", "background")
 _STORIES: Final = ("txbxContent", "footnote", "endnote")
 
@@ -79,7 +77,8 @@ def read_checked_word(package: Package, main: str) -> list[ParsedPage]:
         if descendants(root, *_TRACKED_CHANGES):
             raise NeedsProvider(PageReason.COMMENT)
         _check_fields(root)
-        _check_bound_texts(package, root)
+        if list(controls_unlike_their_data(package, root)):
+            raise NeedsProvider(PageReason.OMITTED_CONTENT)
         drawings = Drawings(may_have_logo=name in running)
         part = _Part(root, styles, ClauseNumbers(numbering, styles), drawings, is_margin=name in margins)
         if name not in unshown:
@@ -178,20 +177,3 @@ def _check_fields(root: Element) -> None:
             raise NeedsProvider(PageReason.FORM)
         if field.name not in _FIELDS_WITHOUT_TEXT and not (field.name in _FIELDS and field.result):
             raise NeedsProvider(PageReason.UNKNOWN_CONTENT)
-
-
-def _check_bound_texts(package: Package, root: Element) -> None:
-    """Raise `NeedsProvider` if a content control's text may differ from its data.
-
-    A content control that is bound to stored data shows that data, although a program may have left its text.
-    """
-    for control in descendants(root, "sdt"):
-        path = attribute(child(control, "sdtPr", "dataBinding"), "xpath")
-        name = _LAST_STEP.search(path)
-        if name is None or child(control, "sdtPr", "date") is not None:
-            continue
-        stores = (package.read(part) for part in package.parts if _DATA_STORE.fullmatch(part))
-        values = {"".join((found.text or "").split()) for store in stores for found in descendants(store, name[1])}
-        shown = "".join("".join(text.text or "" for text in descendants(control, "t")).split())
-        if any(values) and shown not in values:
-            raise NeedsProvider(PageReason.OMITTED_CONTENT)

@@ -10,7 +10,7 @@ from xml.etree.ElementTree import Element
 
 from domain.job.documents import ParsedPage
 from domain.job.page_classes import PageReason
-from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_addresses, check_links, names
+from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_links, names
 from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 from parsegate_local.office.package import Package, child, descendants
 from parsegate_local.office.sheet_visibility import style_entries
@@ -41,8 +41,6 @@ _ELEMENTS: Final = Elements(
 )
 _MARGIN_CODE: Final = re.compile(r'&"[^"]*"|&K[0-9A-F+-]{6}|&\d+|&[A-FH-Z]|\b(?:Page|of)\b', re.I)
 """The codes for fonts, colours, places, and the page number, date and name. They leave the words that someone typed."""
-_TEXT_FORMAT: Final = re.compile(r"[^;]*@[^;]*$")
-_PADDING: Final = re.compile(r'[_*].|\[[^]]*\]|[@\s"\\]')
 _ROWS: Final = re.compile(r"[A-Z]+([0-9]+):[A-Z]+([0-9]+)")
 
 
@@ -53,7 +51,7 @@ def read_checked_workbook(package: Package, main: str) -> list[ParsedPage]:
     sheets = visible_sheets(package, main)
     if len(sheets) != len(descendants(workbook, "sheet")):
         raise NeedsProvider(PageReason.OMITTED_CONTENT)
-    styles = _Styles(next(map(package.read, package.related(main, "styles")), Element("styleSheet")))
+    symbol_styles = _symbol_styles(next(map(package.read, package.related(main, "styles")), Element("styleSheet")))
     calculation = child(workbook, "calcPr")
     is_stale = calculation is not None and calculation.get("fullCalcOnLoad") in {"1", "true"}
     for _, part in sheets:
@@ -61,48 +59,22 @@ def read_checked_workbook(package: Package, main: str) -> list[ParsedPage]:
         if any(len(package.read(drawing)) for drawing in package.related(part, "drawing")):
             raise NeedsProvider(PageReason.PICTURE)
     for part in (*package.related(main, "sharedStrings"), *(part for _, part in sheets)):
-        read_xml(io.BytesIO(package.parts[part]), _SheetChecker(styles, is_stale=is_stale))
-    pages = read_sheets(package, main, dict(enumerate(sheets, start=1)))
-    check_addresses(package, (part for _, part in sheets), pages)
-    return pages
+        read_xml(io.BytesIO(package.parts[part]), _SheetChecker(symbol_styles, is_stale=is_stale))
+    return read_sheets(package, main, dict(enumerate(sheets, start=1)))
 
 
-class _Styles:
-    """The styles that make a cell show something else than the reader returns, by their indexes.
-
-    Attributes:
-        symbols: cell styles with a symbol font.
-        worded: cell styles whose number format adds words to a text.
-        unsigned: cell styles that tell a negative number from a positive one only by its colour.
-        conditional: conditional styles that strike out a cell or give it another number format.
-    """
-
-    def __init__(self, root: Element) -> None:
-        fonts = [child(font, "name") for font in style_entries(root, "fonts")]
-        symbols = {str(i) for i, font in enumerate(fonts) if font is not None and is_symbol_font(font.get("val", ""))}
-        codes = {entry.get("numFmtId"): entry.get("formatCode", "") for entry in style_entries(root, "numFmts")}
-        self.symbols: set[str] = set()
-        self.worded: set[str] = set()
-        self.unsigned: set[str] = set()
-        for index, style in enumerate(style_entries(root, "cellXfs")):
-            if style.get("fontId") in symbols:
-                self.symbols.add(str(index))
-            code = codes.get(style.get("numFmtId"), "")
-            if _hides_sign(code):
-                self.unsigned.add(str(index))
-            section = _TEXT_FORMAT.search(code)
-            if section and _PADDING.sub("", section[0]):
-                self.worded.add(str(index))
-        self.conditional = {
-            str(index) for index, style in enumerate(style_entries(root, "dxfs")) if _changes_text(style)
-        }
+def _symbol_styles(styles: Element) -> set[str]:
+    """Return the indexes of the cell styles with a symbol font."""
+    fonts = [child(font, "name") for font in style_entries(styles, "fonts")]
+    symbols = {str(i) for i, font in enumerate(fonts) if font is not None and is_symbol_font(font.get("val", ""))}
+    return {str(i) for i, style in enumerate(style_entries(styles, "cellXfs")) if style.get("fontId") in symbols}
 
 
 class _SheetChecker(XmlReader):
     """Checks a sheet or the shared strings as a stream, because they can have millions of cells."""
 
-    def __init__(self, styles: _Styles, *, is_stale: bool) -> None:
-        self._styles = styles
+    def __init__(self, symbol_styles: set[str], *, is_stale: bool) -> None:
+        self._symbol_styles = symbol_styles
         self._is_stale = is_stale
         self._formatting_depth = 0
         self._element = ""
@@ -132,8 +104,6 @@ class _SheetChecker(XmlReader):
                 self._check_merge(attributes.get("ref", ""))
             case "rFont" if is_symbol_font(attributes.get("val", "")):
                 raise NeedsProvider(PageReason.GARBLED)
-            case "cfRule" if attributes.get("dxfId") in self._styles.conditional:
-                raise NeedsProvider(PageReason.NUMBER_FORMAT)
 
     def text(self, text: str) -> None:
         if self._element in {"v", "t"}:
@@ -159,11 +129,8 @@ class _SheetChecker(XmlReader):
         if not self._value:
             return
         self._row_of_each_value.append(self._row)
-        if style in self._styles.symbols:
+        if style in self._symbol_styles:
             raise NeedsProvider(PageReason.GARBLED)
-        is_unsigned = kind == "n" and self._value.startswith("-") and style in self._styles.unsigned
-        if is_unsigned or (kind != "n" and style in self._styles.worded):
-            raise NeedsProvider(PageReason.NUMBER_FORMAT)
 
     def _check_merge(self, reference: str) -> None:
         """Raise `NeedsProvider` for a merged cell beside other values.
@@ -174,14 +141,3 @@ class _SheetChecker(XmlReader):
             values = self._row_of_each_value
             if bisect_right(values, int(rows[2])) - bisect_left(values, int(rows[1])) > 1:
                 raise NeedsProvider(PageReason.TABLE)
-
-
-def _hides_sign(code: str) -> bool:
-    """Whether a format's section for negative numbers prints no sign of its own, such as a minus or brackets."""
-    positive, *others = (set(_PADDING.sub("", section)) - set("#0?,.") for section in code.split(";"))
-    return bool(others) and others[0] <= positive and "@" not in code.split(";")[1]
-
-
-def _changes_text(style: Element) -> bool:
-    is_struck = any(strike.get("val", "1") in {"1", "true"} for strike in descendants(style, "strike"))
-    return is_struck or child(style, "numFmt") is not None

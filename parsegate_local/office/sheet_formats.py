@@ -1,0 +1,65 @@
+"""Warns of the formats that make a cell say something else in Excel than in the result."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.office.package import child, descendants
+from parsegate_local.office.sheet_visibility import style_entries
+
+_PADDING: Final = re.compile(r'[_*].|\[[^]]*\]|[@\s"\\]')
+
+
+class LostFormats:
+    """The styles of one workbook whose meaning the reader does not keep."""
+
+    def __init__(self, styles: Element) -> None:
+        codes = {entry.get("numFmtId"): entry.get("formatCode", "") for entry in style_entries(styles, "numFmts")}
+        self._unsigned: set[str] = set()
+        self._worded: set[str] = set()
+        for index, style in enumerate(style_entries(styles, "cellXfs")):
+            code = codes.get(style.get("numFmtId"), "")
+            if _hides_sign(code):
+                self._unsigned.add(str(index))
+            if _adds_words(code):
+                self._worded.add(str(index))
+        conditional = enumerate(style_entries(styles, "dxfs"))
+        self._conditional = {str(index) for index, style in conditional if _changes_text(style)}
+
+    def check_cell(self, style: str, value: str, *, is_number: bool) -> None:
+        """Note a caveat if a cell loses its sign, or words that its format adds."""
+        if is_number and style in self._unsigned and value.startswith("-"):
+            note_caveat(
+                Caveat.UNSIGNED_NUMBER,
+                "Some negative numbers may read as positive, because their format has a colour or nothing for a sign.",
+            )
+        elif not is_number and style in self._worded:
+            note_caveat(Caveat.UNAPPLIED_FORMAT, "Some cells lack the words or signs that their format adds to a text.")
+
+    def check_rule(self, style: str) -> None:
+        """Note a caveat if a rule of conditional formatting, given by its style, changes what a cell says."""
+        if style in self._conditional:
+            note_caveat(
+                Caveat.UNAPPLIED_FORMAT,
+                "Conditional formatting was not applied. In Excel, it may strike out cells or change their numbers' "
+                "format.",
+            )
+
+
+def _hides_sign(code: str) -> bool:
+    """Whether a format's section for negative numbers prints no sign of its own, such as a minus or brackets."""
+    positive, *others = (set(_PADDING.sub("", section)) - set("#0?,.") for section in code.split(";"))
+    return bool(others) and others[0] <= positive and "@" not in code.split(";")[1]
+
+
+def _adds_words(code: str) -> bool:
+    text_section = code.rpartition(";")[2]
+    return "@" in text_section and bool(_PADDING.sub("", text_section))
+
+
+def _changes_text(style: Element) -> bool:
+    is_struck = any(strike.get("val", "1") in {"1", "true"} for strike in descendants(style, "strike"))
+    return is_struck or child(style, "numFmt") is not None
