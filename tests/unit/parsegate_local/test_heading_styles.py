@@ -118,6 +118,17 @@ def test_coloured_headings_rank_above_lettered_ones_of_their_size():
     assert headings(content) == [["### Duties", "#### A. The tenant", "#### B. The owner"]]
 
 
+def test_a_roman_numeral_ranks_above_colour():
+    coloured = b"q 0.1 0.3 0.7 rg %b Q\n" % text(60, 330, "1. The tenant", font="B")
+    content = pdf(section(230, "II. Duties") + coloured + paragraph(60, 352, RENT))
+    assert headings(content) == [["### II. Duties", "#### 1. The tenant"]]
+
+
+def test_a_long_numbered_lead_in_stays_text_beside_headings_with_a_colon():
+    lead_in = f"3. {LONG_RISK.removesuffix('.')}:"
+    assert headings(pdf(bold_passage(lead_in), sections("1. Repairs:", "2. Access:")))[0] == []
+
+
 def test_a_page_is_kept_although_an_added_heading_joins_its_lines_otherwise():
     """As a paragraph, the title keeps its line break. As a heading, it takes a guess whether the dash is a sign."""
     title = lines(60, 300, ["Budget -", "2031 and the years after it"], size=28, pitch=34)

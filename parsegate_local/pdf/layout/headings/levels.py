@@ -138,10 +138,12 @@ def _with_numbering(style: _Style, same_size: set[_Style]) -> _Style:
     return style._replace(numbering=min([Numbering.ARABIC, *(other.numbering for other in alike)]))
 
 
-def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style]:
-    """Return a key for sorting. "2.1" comes after "2", even if it is set larger."""
+def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style, bool]:
+    """Return a key for sorting. "2.1" comes after "2", even if it is set larger, and "2" after "II", even in colour."""
     parents = (other.negated_size for other in numbered if other.number_depth < style.number_depth < _BELOW_NUMBERS)
-    return max(style.negated_size, min(parents, default=style.negated_size)), style.number_depth, style
+    negated_size = max(style.negated_size, min(parents, default=style.negated_size))
+    ranked = style._replace(is_uncoloured=False) if style.numbering == Numbering.ROMAN else style
+    return negated_size, style.number_depth, ranked, style.is_uncoloured
 
 
 def _levels_in_order(

@@ -11,7 +11,13 @@ from parsegate_local.pdf.layout.blocks import Block, Kind, Table, blocks_of
 from parsegate_local.pdf.layout.headings.looks import Look, font_name, worded
 from parsegate_local.pdf.layout.headings.numbers import is_dotted
 from parsegate_local.pdf.layout.headings.page import CutPage
-from parsegate_local.pdf.layout.headings.pieces import MAX_NAMED_LINES, Neighbour, Piece, with_neighbours
+from parsegate_local.pdf.layout.headings.pieces import (
+    MAX_NAMED_LINES,
+    MAX_SENTENCE_WORDS,
+    Neighbour,
+    Piece,
+    with_neighbours,
+)
 from parsegate_local.pdf.layout.headings.rules import are_alike, has_title_words, introduces, is_data
 from parsegate_local.pdf.layout.paragraphs import ends_clause
 
@@ -126,7 +132,8 @@ def _reads_as_heading(piece: Piece) -> bool:
     if len(piece.lines) > MAX_NAMED_LINES or not has_title_words(piece):
         return False
     begins_with_sign = not piece.title.lstrip(_OPENING_MARKS)[:1].isalnum()
-    is_lead_in = piece.text.endswith(":") and piece.leads_in
+    has_many_words = len(piece.text.split()) > MAX_SENTENCE_WORDS
+    is_lead_in = piece.text.endswith(":") and (has_many_words or piece.leads_in)
     if begins_with_sign or is_lead_in or piece.runs_in:
         return False
     has_cells = any(line.parts for line in piece.lines[1:])
