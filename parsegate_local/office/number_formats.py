@@ -54,6 +54,7 @@ class NumberFormats:
         """Take the id of each style's format, and the codes that the workbook defines for ids."""
         codes = _BUILT_IN_DATES | _BUILT_IN_BARE | dict(custom)
         self._names = [codes.get(id_, f"built-in format {id_}") for id_ in ids]
+        self._missing_style = len(ids)  # it shows a bare number, whereas any other style may hide one
         sections = [first_section(codes.get(id_, "")) for id_ in ids]
         self._dates = {style: section for style, section in enumerate(sections) if is_plain_date(section)}
         self._clocks = {style: section for style, section in enumerate(sections) if is_clock(section)}
@@ -117,8 +118,8 @@ class NumberFormats:
         self._unchecked -= styles
         if not unchecked:
             return
-        missing_style = len(self._names)
-        columns = [self._convert([(style, probe) for style in (missing_style, *unchecked)]) for probe in _PROBES]
+        probed = (self._missing_style, *unchecked)
+        columns = [self._convert([(style, probe) for style in probed]) for probe in _PROBES]
         bare, *results = zip(*columns, strict=True)
         for style, result in zip(unchecked, results, strict=True):
             if result == bare:
@@ -130,9 +131,9 @@ class NumberFormats:
 
     def _convert(self, numbers: list[tuple[int, str]]) -> list[str]:
         """Have anydoc read the numbers as one column, between two cells that keep it from trimming empty ones."""
-        rows = "".join(
-            f'<row><c s="{style}"><v>{escape(value)}</v></c></row>' for style, value in [(-1, "0"), *numbers, (-1, "0")]
-        )
+        edge = (self._missing_style, "0")
+        cells = [edge, *numbers, edge]
+        rows = "".join(f'<row><c s="{style}"><v>{escape(value)}</v></c></row>' for style, value in cells)
         sheet = f"<worksheet {_NAMESPACE}><sheetData>{rows}</sheetData></worksheet>".encode()
         blocks = to_document(Package(self._parts | {"sheet.xml": sheet}).pack(), "xlsx").blocks
         return [row[0] for block in blocks if (table := block.table) for row in table_rows(table)][1:-1]

@@ -24,6 +24,8 @@ _LITERAL: Final = r'"[^"]*"|\[[^]]*\]|[\\_*].'
 _LAST_DIGITS: Final = re.compile(rf"({_LITERAL})|[0#](?:\.([0#]*))?(?![0#,.])")
 _SCALED: Final = re.compile(r",(?![0#])|[Ee][+-]|/")
 """In thousands, with an exponent, or as a fraction."""
+_COLOUR_FOR_SIGN: Final = re.compile(r"(?:\[\w+\])?([^;]+?)(?:_.)?;\[\w+\]\1(?:_.)?(?:;|$)")
+"""Such as ``0.0;[Red]0.0``. Without a colour, the sign is dropped on purpose, as in a population pyramid."""
 
 
 def own_code(owner: Element | None) -> str:
@@ -79,7 +81,7 @@ class PointTexts:
         numbers = {point for points in columns for point in points.values() if isinstance(point, Number)}
         codes = sorted({_checked(number.code) for number in numbers})
         styles = {code: style for style, code in enumerate(codes)}
-        by_id = {str(_FIRST_CUSTOM_ID + style): _LOCALIZED_CODES.get(code, code) for code, style in styles.items()}
+        by_id = {str(_FIRST_CUSTOM_ID + style): _code_for_text(code) for code, style in styles.items()}
         cells = {number: (styles[number.code], number.stored) for number in numbers}
         shown = NumberFormats(list(by_id), by_id, date1904=date1904).apply(set(cells.values()))
         self._texts = {number: shown[cell] for number, cell in cells.items()}
@@ -87,6 +89,13 @@ class PointTexts:
     def of(self, points: Points) -> dict[int, str]:
         """Return the text of each point, by its index."""
         return {index: point if isinstance(point, str) else self._texts[point] for index, point in points.items()}
+
+
+def _code_for_text(code: str) -> str:
+    """Return a format that depends neither on the reader's locale nor on colours."""
+    if _COLOUR_FOR_SIGN.match(code):
+        return first_section(code)
+    return _LOCALIZED_CODES.get(code, code)
 
 
 def _checked(code: str) -> str:

@@ -256,3 +256,19 @@ def test_a_diagram_on_a_sheet_gets_a_warning():
     with collect_caveats() as caveats:
         parse(archive(parts), "a.xlsx")
     assert [caveat.name for caveat in caveats] == ["UNREAD_GRAPHIC"]
+
+
+@pytest.mark.parametrize(
+    ("code", "shown"),
+    [
+        ("#,###", ["-1,200", "0"]),
+        ("0;-0;;", ["-1200", "0"]),
+        (";;;", ["-1200", "0"]),
+        ("#,##0;[Red]#,##0", ["-1,200", "0"]),
+        ("#,##0;[Red](#,##0)", ["(1,200)", "0"]),
+        ("#,##0;#,##0", ["1,200", "0"]),
+    ],
+)
+def test_a_value_stays_if_its_format_hides_it_or_has_a_colour_for_its_sign(read, code, shown):
+    balances = series(MONTHS, numbers(-1200, 0, code=code))
+    assert read(chart(balances))[1:] == [f"Jan|{shown[0]}", f"Feb|{shown[1]}"]
