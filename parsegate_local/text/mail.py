@@ -21,11 +21,16 @@ from parsegate_local.writing.clean_text import clean, text_page
 
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
+_SENDER_AND_TIME: Final = (
+    rb"\S++(?: at \S++)? ++"  # the sender, whose "@" a list's archive spells out
+    rb"(?=.*\d{4})\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*"  # a date with its year and time of day
+)
+_ADDRESS_AND_DAY: Final = rb"(?:-|[^\s@]++@\S++) ++(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? .*"
+"""No sentence starts like this, so the rest of the date may have any form."""
+_NO_SENDER: Final = rb"-? *+\r?"
+_FIRST_HEADER: Final = rb">From |[!-9;-~]++:"
 _MAILBOX_SEPARATOR: Final = re.compile(
-    rb"^From \S++(?: at \S++)? ++"  # the sender, whose "@" a list's archive spells out
-    rb"(?=.*\d{4})\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*\n"  # a date with its year and time of day
-    rb"(?=>From |[!-9;-~]++:)",  # the first header
-    re.M,
+    rb"^From (?:%s|%s|%s)\n(?=%s)" % (_SENDER_AND_TIME, _ADDRESS_AND_DAY, _NO_SENDER, _FIRST_HEADER), re.M
 )
 """The line before each message. Many programs do not escape a sentence that starts with "From"."""
 _BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)

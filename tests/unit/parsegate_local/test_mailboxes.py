@@ -16,6 +16,7 @@ def mailbox(body, separator="From a@example.org Mon Mar  2 08:00:00 2026", line_
         "From Monday the new fee is 14 euros.",
         "From Monday the gym opens at 08:30 in 2027.\nNote: bring a key.",
         "From Berlin Mon Mar 2 08:00 by train\nArrival: 10:00",
+        "From a@example.org you get 2 keys.\nNote: bring both.",
         "From next Mon Mar 2 2026 08:00 the hall is closed.",
     ],
 )
@@ -30,6 +31,11 @@ def test_a_sentence_that_starts_with_from_stays(body):
         "From 1545668983@xxx Mon Mar 02 08:00:00 +0000 2026",
         "From - Mon Mar 02 2026 08:00:00 GMT+0100",
         "From MAILER-DAEMON Mon Mar  2 8:00 CET 2026",
+        "From a@example.org Mon Mar  2 08:00:00 26",
+        "From a@example.org Mon, 2 Mar 2026 08:00:00 +0000",
+        "From - Mon Mar 2 2026",
+        "From - ",
+        "From ",
         "From a at example.org  Mon Mar  2 08:00:00 2026",
     ],
 )
