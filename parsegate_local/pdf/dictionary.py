@@ -18,6 +18,7 @@ _COMMON_WORDS: Final = {
     "it": ("il", "di", "che", "per", "della", "sono", "gli"),
     "de": ("der", "die", "und", "das", "nicht", "ist", "mit"),
 }
+LANGUAGES: Final = frozenset(_COMMON_WORDS)
 _MIN_COMMON_SHARE: Final = 0.03
 """A language's common words are about a tenth of its prose. With far fewer, the text is in another language."""
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 
-from parsegate_local.pdf.dictionary import is_word
+from parsegate_local.pdf.dictionary import LANGUAGES, is_word
 from parsegate_local.web.css.declarations import UNKNOWN, length_em
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS, FIELD_TAGS, child_tags, local_name
 
@@ -23,6 +23,8 @@ _UNCLIPPED: Final = frozenset({"auto", "none", "initial", "unset"})
 _WORD: Final = re.compile(r"[^\W\d_]+")
 _LAST_WORD: Final = re.compile(_WORD.pattern + r"\Z")
 _MAX_WORD_LETTERS: Final = 30
+_MAX_ABBREVIATION_LETTERS: Final = 3
+"""As for months and weekdays. A longer text is more often a whole word, such as the label of a button."""
 _MIN_OWN_WORD_LETTERS: Final = 4
 """Many shorter endings of other languages are English words by chance, such as "tag" in "Montag"."""
 
@@ -88,11 +90,18 @@ class Gaps:
 
     def _has_gap_before(self, tag: Tag, text_before: str) -> bool:
         if id(tag) in self._read_aloud:
-            return not _completes_word(text_before, next(iter(tag.strings), ""))
+            return not _completes_word(text_before, next(iter(tag.strings), ""), _page_language(tag))
         return id(tag) in self._before
 
 
-def _completes_word(text_before: str, read_aloud: str) -> bool:
+def _page_language(tag: Tag) -> str:
+    """Return the language that a page declares, or "" if it has no word list."""
+    page = tag.find_parent("html")
+    language = "" if page is None else str(page.get("lang", "")).lower().partition("-")[0]
+    return language if language in LANGUAGES else ""
+
+
+def _completes_word(text_before: str, read_aloud: str, language: str) -> bool:
     """Whether text for screen readers ends an abbreviation, as "ruary" ends "Feb"."""
     stem = _LAST_WORD.search(text_before)
     ending = _WORD.match(read_aloud)
@@ -101,8 +110,11 @@ def _completes_word(text_before: str, read_aloud: str) -> bool:
     word = stem[0] + ending[0]
     if not ending[0].islower() and not word.isupper():
         return False
-    if is_word(word, "en"):
+    if is_word(word, "en") or is_word(word, language):
         return True
+    # Without a word list, only a short text passes for an abbreviation.
+    if language or len(stem[0]) > _MAX_ABBREVIATION_LETTERS:
+        return False
     is_copy = ending[0].lower().startswith(stem[0].lower())
     is_phrase = len(_WORD.findall(read_aloud)) > 1
     is_own_word = len(ending[0]) >= _MIN_OWN_WORD_LETTERS and is_word(ending[0], "en")

@@ -58,6 +58,9 @@ def test_an_inline_block_is_set_apart_only_if_it_has_a_width(style, expected):
         ("févr<span>février</span>", "févr février"),
         ("Edit<span>profile</span>", "Edit profile"),
         ("Read more<span>on the fees</span>", "Read more on the fees"),
+        ("Delete<span>row</span>", "Delete row"),
+        ("Toggle<span>dropdown</span>", "Toggle dropdown"),
+        ("Menü<span>öffnen</span>", "Menü öffnen"),
         ("5<span>stars</span>", "5 stars"),
         ("Inbox<span>12</span>", "Inbox 12"),
         ("IV<span>IV</span>", "IV IV"),
@@ -65,3 +68,12 @@ def test_an_inline_block_is_set_apart_only_if_it_has_a_width(style, expected):
 )
 def test_text_for_screen_readers_joins_only_the_word_that_it_ends(markup, expected):
     assert text_of("<style>span { position: absolute; width: 1px }</style>" + markup) == expected
+
+
+@pytest.mark.parametrize(
+    ("language", "stem", "ending", "expected"),
+    [("fr-CA", "févr", "ier", "février"), ("en", "Add", "tag", "Add tag"), ("sv", "mån", "dag", "måndag")],
+)
+def test_the_language_of_a_page_decides_which_words_are_completed(language, stem, ending, expected):
+    markup = f"<html lang={language}><p>{stem}<span style='position: absolute; width: 1px'>{ending}</span>"
+    assert one_page(markup, "a.html").text == expected
