@@ -33,6 +33,7 @@ class Caveat(Enum):
     UNREAD_TEXT_BOX = auto()
     FILTERED_ROWS = auto()
     COVERED_TEXT = auto()
+    UNCERTAIN_ORDER = auto()
     UNCERTAIN_LAYOUT = auto()
     UNCERTAIN_DIAGRAM = auto()
     UNREAD_GRAPHIC = auto()

@@ -111,6 +111,14 @@ class Slide:
                 )
 
 
+def is_on_slide(box: Box, size: Element | None) -> bool:
+    """Whether any part of a box is on its slide. True if the presentation states no size."""
+    if size is None or not size.get("cx", "").isdecimal() or not size.get("cy", "").isdecimal():
+        return True
+    width, height = int(size.attrib["cx"]), int(size.attrib["cy"])
+    return box.right >= 0 and box.bottom >= 0 and box.left < width and box.top < height
+
+
 def is_in_order(boxes: list[Box]) -> bool:
     """Whether shapes are certain to be read in this order."""
     return all(_reads_before(*pair, is_only_pair=len(boxes) == 2) for pair in combinations(boxes, 2))

@@ -68,10 +68,11 @@ def read_slides(package: Package, main: str, slides: dict[int, str]) -> list[Par
 def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     """Convert one or more slides to anydoc's model, with a separator after each. This changes `package`."""
     templates: dict[str, Element | None] = {}
+    presentation = package.read(main)
     graphics = GraphicReader(package)
     for part in dict.fromkeys(link.part for link in package.relationships(main) if link.id in slides):
         try:
-            _arrange(package, part, templates, graphics)
+            _arrange(package, part, templates, graphics, child(presentation, "sldSz"))
         except ExpatError:  # anydoc repairs the slide, or reports the damage
             if package.related(part, "chart", "chartEx", "diagramData"):
                 note_damaged_document()
@@ -79,7 +80,7 @@ def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
         package.parts[part] = _FOOTER.sub(b"", package.parts[part])
         for name in package.related(part, "notesSlide"):
             _rewrite_notes(package, name)
-    links, presentation = package.read(relationships_part(main)), package.read(main)
+    links = package.read(relationships_part(main))
     link = {"Id": SEPARATOR, "Type": f"{RELATIONSHIP_TYPES}/slide", "Target": f"/{_SEPARATOR_PART}"}
     links.append(Element(links[0].tag, link))
     order = next(element for element in presentation if local_name(element) == "sldIdLst")
@@ -94,12 +95,14 @@ def convert_slides(package: Package, main: str, slides: list[str]) -> Document:
     return to_document(package.pack(), "pptx")
 
 
-def _arrange(package: Package, part: str, templates: dict[str, Element | None], graphics: GraphicReader) -> None:
+def _arrange(
+    package: Package, part: str, templates: dict[str, Element | None], graphics: GraphicReader, size: Element | None
+) -> None:
     """Rewrite a slide, so that anydoc reads what it shows, and in that order."""
     slide = Slide(package, part, templates)
     prefer_graphics(slide.root)
     _apply_formatting(slide.root)
-    note_omissions(slide)
+    note_omissions(slide, size)
     master = list(slide.layers)[-1]
     remove_invisible_text(slide, theme_colours(package, master))
     slide.sort_shapes()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 import olefile
@@ -12,6 +13,7 @@ from parsegate_local.caveats import Caveat, note_caveat
 _ADVICE: Final = "Convert the file to PDF, or send it to the provider."
 _EQUATION_PROGRAM: Final = re.compile(r"Equation\b|MathType|\w+\.MathDocument", re.I)
 _DOCUMENT_PROGRAM: Final = re.compile(r"Excel\.Sheet|Word\.Document|\w+\.(?:Calc|Writer)Document", re.I)
+_DOCUMENT_SUFFIX: Final = re.compile(r"\.(?:xls|doc)[xmb]?$", re.I)
 _PRIVATE_CHARACTER: Final = re.compile("[\ue000-\uf8ff]")
 _PROGRAM_ATTRIBUTE: Final = re.compile(rb"""rogI[Dd]=["']([^"'<>]*)""")
 """Word writes ``ProgID``, and the others write ``progId``. A pattern with a fixed start is much faster."""
@@ -41,6 +43,12 @@ def note_objects_in_xml(part: bytes) -> None:
     """Note the embedded objects in a part of a DOCX, XLSX or PPTX file."""
     for program in _PROGRAM_ATTRIBUTE.findall(part):
         note_object(program.decode("latin-1"))
+
+
+def note_embedded_files(names: Iterable[str]) -> None:
+    """Note embedded documents by the names of their parts. Excel names their programs in its user's language."""
+    if any(map(_DOCUMENT_SUFFIX.search, names)):
+        note_embedded_document()
 
 
 def note_binary_object(description: bytes) -> None:

@@ -56,7 +56,14 @@ def _is_deleted(element: Element) -> bool:
             return child(element, "trPr", "del") is not None
         case "tc":
             return child(element, "tcPr", "cellDel") is not None
+    if element.tag.startswith("m:"):  # a fraction, root or other structure of an equation
+        return child(element, f"{name}Pr", "ctrlPr", "del") is not None and not _has_kept_text(element)
     return name in _DELETIONS
+
+
+def _has_kept_text(element: Element) -> bool:
+    name = local_name(element)
+    return name == "t" or (name not in _DELETIONS and any(map(_has_kept_text, element)))
 
 
 def _runs_on(paragraph: Element) -> bool:

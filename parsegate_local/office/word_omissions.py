@@ -1,4 +1,4 @@
-"""Finds text that Word shows but does not store as text, so that the result can warn of it."""
+"""Finds what the result of a Word document will lack or misplace, so that it can warn of it."""
 
 from __future__ import annotations
 
@@ -12,6 +12,9 @@ from parsegate_local.office.package import Package, attribute, child, descendant
 from parsegate_local.office.unread import note_computed_field, note_controls, note_word_art
 from parsegate_local.office.word_fields import Field, fields_in
 
+MAX_TEXT_BOXES: Final = 2
+"""They are read where they are anchored. With more, their places on the page probably say how they belong together."""
+
 _FIELDS_WITH_TEXT: Final = frozenset(
     {
         # Word never stores a result for these.
@@ -22,7 +25,7 @@ _FIELDS_WITH_TEXT: Final = frozenset(
 )
 """They always show something. Other fields, such as IF, may be empty in Word too."""
 _POSSIBLE_OMISSION: Final = re.compile(
-    rb"[<:](?:altChunk|subDoc|control|textpath|dataBinding)[\s/>]"
+    rb"[<:](?:altChunk|subDoc|control|textpath|dataBinding|txbxContent|framePr)[\s/>]"
     rb"""|instr(?:Text[^<>]*>|=["'])\s*(?i:%s)""" % "|".join(sorted(_FIELDS_WITH_TEXT)).encode()
 )
 _DATA_STORE: Final = re.compile(r"docProps/\w+\.xml|customXml/item\d*\.xml", re.I)
@@ -31,12 +34,12 @@ _LAST_STEP: Final = re.compile(r"([\w.-]+)(?:\[\d+\])?$")
 
 def may_have_omissions(part: bytes) -> bool:
     """Whether a part is worth parsing for `note_omissions`."""
-    return _POSSIBLE_OMISSION.search(part) is not None
+    return _POSSIBLE_OMISSION.search(part) is not None or part.count(b"</w:body>") > 1
 
 
 def note_omissions(package: Package, root: Element) -> None:
-    """Note a caveat for each kind of content in a part that the result will lack."""
-    if descendants(root, "altChunk"):
+    """Note a caveat for each kind of content in a part that the result will lack or misplace."""
+    if descendants(root, "altChunk") or len(descendants(root, "body")) > 1:
         note_caveat(Caveat.UNREAD_PART, "Content that a program inserted was not read. Save the file again in Word.")
     if descendants(root, "subDoc"):
         note_caveat(Caveat.UNREAD_PART, "Subdocuments were not read, because they are in other files.")
@@ -44,6 +47,8 @@ def note_omissions(package: Package, root: Element) -> None:
         note_controls()
     if _has_word_art(root):
         note_word_art()
+    if local_name(root) == "document" and _count_placed_texts(root) > MAX_TEXT_BOXES:
+        note_caveat(Caveat.UNCERTAIN_ORDER, "The document's text boxes or frames may not be in their reading order.")
     if any(map(_lacks_result, fields_in(root))):
         note_computed_field()
     if any(map(_shows_data_as_stored, controls_unlike_their_data(package, root))):
@@ -94,6 +99,14 @@ def _shows_data_as_stored(control: Element) -> bool:
 def _has_word_art(root: Element) -> bool:
     """Whether a part has WordArt of the older kind. In a header it is a watermark, which is left out like a logo."""
     return local_name(root) != "hdr" and any(path.get("string") for path in _outside_fallbacks(root, "textpath"))
+
+
+def _count_placed_texts(root: Element) -> int:
+    """Count the text boxes and frames. Paragraphs with the same place share a frame, and a drop cap is in its line."""
+    boxes = [box for box in _outside_fallbacks(root, "txbxContent") if descendants(box, "t")]
+    frames = (frame for frame in _outside_fallbacks(root, "framePr") if attribute(frame, "dropCap", "none") == "none")
+    places = {frozenset(frame.items()) for frame in frames}
+    return len(boxes) + len(places)
 
 
 def _outside_fallbacks(root: Element, name: str) -> set[Element]:

@@ -24,7 +24,7 @@ from parsegate_local.office.sheet_formats import LostFormats
 from parsegate_local.office.sheet_links import SheetLinks
 from parsegate_local.office.sheet_text_boxes import text_boxes
 from parsegate_local.office.sheet_visibility import SheetVisibility, column_number
-from parsegate_local.office.unread import note_controls, note_objects_in_xml, note_rich_value
+from parsegate_local.office.unread import note_controls, note_embedded_files, note_objects_in_xml, note_rich_value
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean, plain_table
 from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
@@ -84,6 +84,7 @@ def read_sheets(package: Package, main: str, sheets: dict[int, tuple[str, str]])
     pages = []
     for (number, (name, part)), rows in zip(sheets.items(), all_rows, strict=True):
         note_objects_in_xml(package.parts[part])
+        note_embedded_files(package.related(part, "oleObject", "package"))
         if _has_controls(package, part):
             note_controls()
         links.add_sheet(package, part)

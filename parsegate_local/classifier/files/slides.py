@@ -25,10 +25,10 @@ from parsegate_local.office.package import Package, attribute, child, descendant
 from parsegate_local.office.slide_layout import (
     FOOTERS,
     TITLES,
-    Box,
     Slide,
     has_text,
     is_in_order,
+    is_on_slide,
     kind_of,
     placeholder_of,
 )
@@ -137,7 +137,7 @@ class _Slide(Slide):
             raise NeedsProvider(PageReason.LAYOUT)
         texts = [shape for shape in descendants(self.root, "sp", "graphicFrame") if has_text(shape)]
         places = [self.box(shape) for shape in texts if kind_of(shape) not in TITLES | FOOTERS]
-        boxes = [box for box in places if box and (size is None or _is_on_slide(box, size))]
+        boxes = [box for box in places if box and is_on_slide(box, size)]
         if boxes != places or not is_in_order(boxes):
             raise NeedsProvider(PageReason.LAYOUT)
 
@@ -185,8 +185,3 @@ def _check_row(row: Element) -> None:
     for cell in cells:
         if cell.get("rowSpan", "1") != "1" or cell.get("gridSpan", "1") not in {"1", str(len(cells))}:
             raise NeedsProvider(PageReason.TABLE)
-
-
-def _is_on_slide(box: Box, size: Element) -> bool:
-    width, height = int(size.get("cx", "")), int(size.get("cy", ""))
-    return box.right >= 0 and box.bottom >= 0 and box.left < width and box.top < height

@@ -9,11 +9,10 @@ from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import MAX_LOGO_SHARE, MAX_WORDLESS_SHAPES, NeedsProvider, names
 from parsegate_local.classifier.files.shapes import area_of, is_plain_shape
 from parsegate_local.office.package import attribute, child, descendants, local_name
+from parsegate_local.office.word_omissions import MAX_TEXT_BOXES
 
 PAGE_AREA_EMU: Final = 7_560_000 * 10_692_000
 """A4, of which US Letter differs by 3%."""
-MAX_TEXT_BOXES: Final = 2
-"""They are read where they are anchored. With more, their places on the page probably say how they belong together."""
 
 _PLAIN_VML: Final = names("pict background rect roundrect line shape shapetype textbox stroke fill path wrap lock")
 _VML_TEXT_BOX: Final = "#_x0000_t202"

@@ -8,8 +8,10 @@ from pptx.oxml.xmlchemy import OxmlElement
 
 from parsegate_local.caveats import collect_caveats
 from parsegate_local.classifier.files.verdict import classify_file
+from parsegate_local.office.package import relationships_xml
 from tests.support.samples.bombs import with_parts
 from tests.support.samples.local_parsing import parse, saved
+from tests.support.samples.office import docx
 from tests.support.samples.routed_files import paragraph, picture, presentation, run, word_document
 
 
@@ -129,13 +131,34 @@ def test_a_control_on_a_sheet_gets_a_warning_if_it_has_a_value(kind, expected):
     assert caveats_of(with_parts(content, {"xl/drawings/vmlDrawing1.vml": drawing}), "a.xlsx") == expected
 
 
+def test_a_worksheet_that_is_embedded_in_a_sheet_gets_a_warning():
+    name = "xl/embeddings/Arbeitsblatt1.xls"
+    parts = {name: b"", "xl/worksheets/_rels/sheet1.xml.rels": relationships_xml(oleObject=name)}
+    content = workbook(lambda _, sheet: sheet.write("B2", 5))
+    assert caveats_of(with_parts(content, parts), "a.xlsx") == ["UNREAD_OBJECT"]
+
+
+def test_a_second_body_gets_a_warning():
+    content = docx(paragraph(run("Rent")) + "</w:body><w:body>" + paragraph(run("Keys")))
+    assert caveats_of(content, "a.docx") == ["UNREAD_PART"]
+
+
+@pytest.mark.parametrize(("places", "expected"), [((900, 500, 100), ["UNCERTAIN_ORDER"]), ((500, 500, 500), [])])
+def test_many_frames_get_a_warning(places, expected):
+    frames = (paragraph(run("Rent"), properties=f'<w:framePr w:y="{place}"/>') for place in places)
+    assert caveats_of(saved(word_document(*frames)), "a.docx") == expected
+
+
 def bound_to_title(text, kind):
     properties = f'<w:sdtPr><w:dataBinding w:xpath="/coreProperties[1]/title[1]"/><w:{kind}/></w:sdtPr>'
     return f"<w:sdt>{properties}<w:sdtContent>{run(text)}</w:sdtContent></w:sdt>"
 
 
 WORD_ART = '<w:r><w:pict><v:shape><v:textpath string="Summer fair"/></v:shape></w:pict></w:r>'
+TEXT_BOX = f"<w:r><w:pict><v:rect><w:txbxContent>{paragraph(run('Keys'))}</w:txbxContent></v:rect></w:pict></w:r>"
 WORD_CASES = {
+    "two text boxes": (TEXT_BOX * 2, []),
+    "three text boxes": (TEXT_BOX * 3, ["UNCERTAIN_ORDER"]),
     "automatic number": ('<w:fldSimple w:instr=" AUTONUM "/>', ["UNREAD_FIELD"]),
     "empty counter": ('<w:fldSimple w:instr="SEQ Figure"/>', ["UNREAD_FIELD"]),
     "filled counter": (f'<w:fldSimple w:instr="SEQ Figure">{run("1")}</w:fldSimple>', []),
@@ -158,12 +181,15 @@ def test_text_that_only_word_can_show_gets_a_warning(content, expected):
     assert caveats_of(saved(document), "a.docx") == expected
 
 
+NOTICE = "Members must not discuss their prices. " * 4
+
+
 @pytest.mark.parametrize(
-    ("text", "expected"), [("Members must not discuss their prices. " * 4, ["UNREAD_PART"]), ("© Locker Club", [])]
+    ("text", "left", "expected"), [(NOTICE, 0, ["UNREAD_PART"]), (NOTICE, 10_000_000, []), ("© Locker Club", 0, [])]
 )
-def test_text_of_a_layout_gets_a_warning_unless_it_is_a_running_line(text, expected):
+def test_long_text_that_a_layout_puts_on_a_slide_gets_a_warning(text, left, expected):
     deck = presentation()
-    box = deck.slides[0].shapes.add_textbox(0, 6_000_000, 9_000_000, 500_000)
+    box = deck.slides[0].shapes.add_textbox(left, 6_000_000, 9_000_000, 500_000)
     box.text = text
     deck.slides[0].slide_layout.shapes.element.append(box.element)
     assert caveats_of(saved(deck), "a.pptx") == expected

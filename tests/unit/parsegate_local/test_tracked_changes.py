@@ -63,6 +63,12 @@ def test_a_deleted_cell_is_left_out():
     assert text_of(table([paragraph(run("Tea")), deleted, paragraph(run("3"))])) == "Tea\t3"
 
 
+def test_a_deleted_fraction_leaves_nothing_in_its_equation():
+    digit = "<m:r><w:del><m:t>2</m:t></w:del></m:r>"
+    fraction = f"<m:f><m:fPr><m:ctrlPr><w:del/></m:ctrlPr></m:fPr><m:num>{digit}</m:num><m:den>{digit}</m:den></m:f>"
+    assert text_of(paragraph(f"<m:oMath><m:r><m:t>x=1</m:t></m:r>{fraction}</m:oMath>")) == "x=1"
+
+
 def test_an_inherited_header_outlives_a_deleted_section_break():
     document = word_document()
     document.sections[0].header.paragraphs[0].text = "Lease"
