@@ -242,12 +242,3 @@ def test_the_end_of_a_sentence_is_no_heading_although_it_spells_a_bookmark():
     sentence = ["The owner and the tenant agree that any dispute is settled by the court of", "Northport"]
     page = lines(60, 140, sentence, font="T") + paragraph(60, 180, LEASE, font="T")
     assert headings(bookmarked([page], (b"Northport", 0, b""))) == []
-
-
-def test_numbered_headings_in_one_type_have_one_level_although_their_tags_differ():
-    names = ["1. Rent", "2. Repairs", "3. Access"]
-    drawing = b"".join(
-        marked(index, text(60, 140 + 90 * index, name, font="B")) + paragraph(60, 162 + 90 * index, LEASE)
-        for index, name in enumerate(names)
-    )
-    assert headings(tagged(drawing, "H1", "H1", "H2")) == [f"# {name}" for name in names]

@@ -112,18 +112,6 @@ def test_a_repeated_line_is_a_heading_only_as_the_large_title_of_slides(size, ma
     assert headings(pdf(*pages, page=page)) == [expected] * 3
 
 
-def test_coloured_headings_rank_above_lettered_ones_of_their_size():
-    coloured = b"q 0.1 0.3 0.7 rg %b Q\n" % text(60, 230, "Duties", font="B")
-    content = pdf(coloured + sections("A. The tenant", "B. The owner"))
-    assert headings(content) == [["### Duties", "#### A. The tenant", "#### B. The owner"]]
-
-
-def test_a_roman_numeral_ranks_above_colour():
-    coloured = b"q 0.1 0.3 0.7 rg %b Q\n" % text(60, 330, "1. The tenant", font="B")
-    content = pdf(section(230, "II. Duties") + coloured + paragraph(60, 352, RENT))
-    assert headings(content) == [["### II. Duties", "#### 1. The tenant"]]
-
-
 def test_a_long_numbered_lead_in_stays_text_beside_headings_with_a_colon():
     lead_in = f"3. {LONG_RISK.removesuffix('.')}:"
     assert headings(pdf(bold_passage(lead_in), sections("1. Repairs:", "2. Access:")))[0] == []

@@ -41,8 +41,8 @@ class _Style(NamedTuple):
     is_off_centre: bool = True
     is_lower_case: bool = False
     is_light: bool = False
-    is_uncoloured: bool = True
     numbering: int = Numbering.ARABIC
+    is_uncoloured: bool = True
     is_italic: bool = False
 
 
@@ -85,8 +85,9 @@ class Levels:
         for style, _ in self._uses:
             by_size[style.negated_size].add(style)
         completed = {style: _completed(style, styles) for styles in by_size.values() for style in styles}
-        usual = {_series(style): completed[style] for (style, _), _ in self._uses.most_common()[::-1]}
-        completed = {style: usual[_series(style)] for style in completed}
+        # Numbers of one depth are one rank, although an author set some of them in another size.
+        usual = {style.number_depth: completed[style] for (style, _), _ in self._uses.most_common()[::-1]}
+        completed |= {style: usual[style.number_depth] for style in completed if style.number_depth}
         suggested: defaultdict[_Style, Counter[int]] = defaultdict(Counter)
         for (style, level), count in self._uses.items():
             suggested[completed[style]][level] += count
@@ -109,15 +110,6 @@ def _nearest_level(style: _Style, levels: Mapping[_Style, int]) -> int | None:
     return levels[max(sorted(same_size), key=lambda other: sum(map(eq, style, other)))]
 
 
-def _series(style: _Style) -> _Style | int:
-    """Return a key that the numbered headings of one rank share, although an author sized or tagged some otherwise."""
-    if style.number_depth:
-        return style.number_depth
-    if style.numbering in {Numbering.NONE, Numbering.ROMAN}:
-        return style  # only a tag may tell "Part 1" from "Chapter 1"
-    return style._replace(tag_level=_UNTAGGED)
-
-
 def _completed(style: _Style, same_size: set[_Style]) -> _Style:
     """Fill in the number and the tag that a heading lacks, from the headings that look most like it."""
     style = _with_numbering(style, same_size)
@@ -138,12 +130,10 @@ def _with_numbering(style: _Style, same_size: set[_Style]) -> _Style:
     return style._replace(numbering=min([Numbering.ARABIC, *(other.numbering for other in alike)]))
 
 
-def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style, bool]:
-    """Return a key for sorting. "2.1" comes after "2", even if it is set larger, and "2" after "II", even in colour."""
+def _rank(style: _Style, numbered: set[_Style]) -> tuple[float, int, _Style]:
+    """Return a key for sorting. "2.1" comes after "2", even if it is set larger."""
     parents = (other.negated_size for other in numbered if other.number_depth < style.number_depth < _BELOW_NUMBERS)
-    negated_size = max(style.negated_size, min(parents, default=style.negated_size))
-    ranked = style._replace(is_uncoloured=False) if style.numbering == Numbering.ROMAN else style
-    return negated_size, style.number_depth, ranked, style.is_uncoloured
+    return max(style.negated_size, min(parents, default=style.negated_size)), style.number_depth, style
 
 
 def _levels_in_order(
@@ -194,8 +184,8 @@ def _style(heading: Block, numbering: int, text: Box) -> _Style:
         is_off_centre=not is_centred,
         is_lower_case=not is_in_capitals(line.text),
         is_light=not line.is_bold,
-        is_uncoloured=not _is_coloured(line),
         numbering=numbering,
+        is_uncoloured=not _is_coloured(line),
         is_italic=all(word.style.is_italic for word in line.words),
     )
 
