@@ -85,13 +85,40 @@ def test_other_lines_in_the_type_of_the_headings_stay_text(drawing):
     assert headings_beside_italic_ones(paragraph(60, 110, f"{RENT} {LEASE}") + drawing) == []
 
 
+@pytest.mark.parametrize(
+    "drawing",
+    [
+        pytest.param(text(60, 700, "Ann Miller", font="X"), id="name below room to sign"),
+        pytest.param(text(60, 655, "Kind regards") + text(60, 685, "Ann Miller", font="X"), id="name below a closing"),
+        pytest.param(text(400, 660, "Ann Miller", font="X"), id="name on the right"),
+        pytest.param(text(60, 660, "Continued overleaf", font="X"), id="continued"),
+        pytest.param(text(60, 660, "Signature page follows", font="X"), id="remark about a page"),
+        pytest.param(text(60, 660, "Photo 2: The old mill", font="X"), id="caption"),
+        pytest.param(text(60, 735, "Harbour Homes", font="X"), id="footer"),
+        pytest.param(
+            text(60, 755, "Harbour Homes", font="X") + text(60, 770, RENT[:60], size=8), id="footer above small print"
+        ),
+    ],
+)
+def test_what_closes_a_full_page_stays_text(drawing):
+    assert headings_beside_italic_ones(paragraph(60, 600, RENT) + drawing) == []
+
+
 @pytest.mark.parametrize(("title", "font", "size"), [("Annual Review", "R", 28), ("Annex B", "B", 12)])
 def test_a_title_that_is_alone_on_its_page_is_a_heading(title, font, size):
     assert headings(pdf(text(60, 300, title, font=font, size=size))) == [[f"# {title}"]]
 
 
 @pytest.mark.parametrize(
-    ("words", "size"), [("Ann Miller", 11), ("This page is intentionally blank", 18), ("We close at noon.", 24)]
+    ("words", "size"),
+    [
+        ("Ann Miller", 11),
+        ("This page is intentionally blank", 18),
+        ("We close at noon.", 24),
+        ("BLANK PAGE", 16),
+        ("Diese Seite bleibt leer", 16),
+        ("[Signatures follow]", 16),
+    ],
 )
 def test_a_remark_that_is_alone_on_its_page_stays_text(words, size):
     assert headings(pdf(text(60, 300, words, font="B", size=size))) == [[]]
@@ -104,6 +131,8 @@ def test_a_remark_that_is_alone_on_its_page_stays_text(words, size):
         pytest.param(24, "• ", b"", ["# Harbour Homes"], id="upright slides"),
         pytest.param(12, "• ", WIDE, [], id="running header"),
         pytest.param(24, "", b"", [], id="letterhead"),
+        pytest.param(16, "", WIDE, [], id="header of a wide report"),
+        pytest.param(16, "• ", b"", [], id="letterhead above bullets"),
     ],
 )
 def test_a_repeated_line_is_a_heading_only_as_the_large_title_of_slides(size, marker, page, expected):

@@ -19,7 +19,7 @@ _MAX_HEADER_TOP_SHARE: Final = 0.062
 """Of the page's height. Word processors put a header 1.25 to 1.5 cm from the edge, and the text 2 cm or more."""
 _MAX_TITLE_PITCH_EM: Final = 2.9
 """From a heading's baseline to that of its text, with an empty line between them. A running header is further off."""
-_MIN_FOOTER_SHARE: Final = 0.92
+MIN_FOOTER_SHARE: Final = 0.92
 """Of the page's height. The last line below this is a footer, since a heading needs text after it."""
 _MAX_LETTERHEAD_SHARE: Final = 0.2
 """Of the page's height."""
@@ -82,7 +82,7 @@ def unmark_stationery(blocks: list[Block], page: Box, body: Box, *, title_lines:
         if block.kind is not Kind.HEADING:
             continue
         line = block.lines[-1]
-        is_footer = line.bottom == lowest and line.top > _MIN_FOOTER_SHARE * page.height
+        is_footer = line.bottom == lowest and line.top > MIN_FOOTER_SHARE * page.height
         is_letterhead = block is blocks[0] and following is not None and _is_letterhead(following, page)
         is_page_number = _PAGE_NUMBER.fullmatch(line.text) is not None
         is_signature = index > 0 and _is_signature(blocks[index - 1], blocks[index + 1 :])

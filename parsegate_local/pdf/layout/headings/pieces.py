@@ -27,6 +27,15 @@ _MAX_MINOR_WORD_LETTERS: Final = 4
 _OPEN_END: Final = re.compile(r" (?:that|follows|following|are|is|if|to|shall|must|will|may|includes?|including):$")
 """An English sentence that the list below it completes."""
 _INNER_STOP: Final = re.compile(r"[a-z]{4} ?\. ")
+_REMARK: Final = re.compile(
+    r"\b(?:page|seite|p[aá]gina)\b|(?:left|intentionally) blank|^continued\b"
+    r"|^(?:photo|picture|image|illustration|map) \d",
+    re.I,
+)
+"""A notice such as "Blank page" or "Continued overleaf", or the caption of a picture."""
+_MAX_REMARK_CHARACTERS: Final = 100
+"""A longer text may only happen to mention a page."""
+_OPENING_MARKS: Final = '"“„‘«(（¿'
 
 
 @dataclass(slots=True, eq=False)
@@ -84,6 +93,13 @@ class Piece:
     @property
     def is_contents_entry(self) -> bool:
         return page_number(self.lines[-1]) is not None
+
+    @property
+    def is_remark(self) -> bool:
+        """Whether it speaks of a page or a picture, or begins with a sign as "[Seal]" and "* Estimated" do."""
+        begins_with_sign = not self.title.lstrip(_OPENING_MARKS)[:1].isalnum()
+        is_short = len(self.text) <= _MAX_REMARK_CHARACTERS
+        return begins_with_sign or (is_short and _REMARK.search(self.text) is not None)
 
     @property
     def leads_in(self) -> bool:

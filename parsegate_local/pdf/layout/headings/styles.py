@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from parsegate_local.pdf.layout.blocks import Block, Kind, Table, blocks_of
 from parsegate_local.pdf.layout.headings.looks import Look, font_name, worded
+from parsegate_local.pdf.layout.headings.margins import MIN_FOOTER_SHARE
 from parsegate_local.pdf.layout.headings.numbers import is_dotted
 from parsegate_local.pdf.layout.headings.page import CutPage
 from parsegate_local.pdf.layout.headings.pieces import (
@@ -19,7 +20,8 @@ from parsegate_local.pdf.layout.headings.pieces import (
     with_neighbours,
 )
 from parsegate_local.pdf.layout.headings.rules import are_alike, has_title_words, introduces, is_data
-from parsegate_local.pdf.layout.paragraphs import ends_clause
+from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.paragraphs import ends_clause, ends_sentence
 
 _MIN_HEADING_SHARE: Final = 0.25
 """Of the titles in one style. With fewer, those that were taken for headings are the exceptions."""
@@ -29,7 +31,6 @@ _MAX_PITCH_EM: Final = 5.0
 """From baseline to baseline. A table or a lower heading stands further off than a paragraph."""
 _MIN_FULL_PAGE_SHARE: Final = 0.8
 """Of the page's height. A last line that is higher up had room for its text, so it heads none."""
-_OPENING_MARKS: Final = '"“„‘«(（¿'
 _OWN_LOOKS: Final = Look.BOLD | Look.ITALIC | Look.UNDERLINED | Look.CAPITALS
 """The other looks depend on the main text of a page."""
 
@@ -83,7 +84,7 @@ class HeadingStyles:
             if piece.is_heading or not self._has_heading_style(piece):
                 continue
             is_in_run = self._continues(piece, before) or self._continues(piece, after)
-            if not is_in_run and _heads_something(piece, after, page):
+            if not is_in_run and _has_place_of_heading(piece, before, after, page):
                 missed.add(piece)
         return missed
 
@@ -131,10 +132,9 @@ def _reads_as_heading(piece: Piece) -> bool:
     """Whether its words may be a heading's, even if they are many."""
     if len(piece.lines) > MAX_NAMED_LINES or not has_title_words(piece):
         return False
-    begins_with_sign = not piece.title.lstrip(_OPENING_MARKS)[:1].isalnum()
     has_many_words = len(piece.text.split()) > MAX_SENTENCE_WORDS
     is_lead_in = piece.text.endswith(":") and (has_many_words or piece.leads_in)
-    if begins_with_sign or is_lead_in or piece.runs_in:
+    if piece.is_remark or is_lead_in or piece.runs_in:
         return False
     has_cells = any(line.parts for line in piece.lines[1:])
     is_stack = not piece.block.breaks.isdisjoint(piece.lines[:-1])  # such as an address
@@ -150,22 +150,43 @@ def _wording(piece: Piece) -> _Wording:
     return _Wording.TITLE
 
 
-def _heads_something(piece: Piece, after: Neighbour, page: CutPage) -> bool:
-    """Whether text, a table or a lower heading follows, on this page or the next. None follows a signature."""
-    last = piece.lines[-1]
-    if not page.body.holds(last):
+def _has_place_of_heading(piece: Piece, before: Neighbour, after: Neighbour, page: CutPage) -> bool:
+    is_footer = piece.lines[0].top > MIN_FOOTER_SHARE * page.box.height and not piece.is_tagged_or_numbered
+    if is_footer or not page.body.holds(piece.lines[-1]):
         return False
-    if after is None or not after.lines or not page.body.holds(after.lines[0]):
-        is_page_full = last.bottom > _MIN_FULL_PAGE_SHARE * page.box.height
-        # Several lines may be the beginning of a stressed paragraph.
-        return is_page_full and len(piece.lines) == 1 and _wording(piece) is _Wording.TITLE
+    if after is not None and after.lines and page.body.holds(after.lines[0]):
+        return _heads(piece, after)
+    return _heads_next_page(piece, before, page)
+
+
+def _heads_next_page(piece: Piece, before: Neighbour, page: CutPage) -> bool:
+    """Whether a page's last piece begins a section. A signature stands further off, to the right or under a closing."""
+    line = piece.lines[0]
+    if line.bottom <= _MIN_FULL_PAGE_SHARE * page.box.height:
+        return False
+    if len(piece.lines) > 1 or _wording(piece) is not _Wording.TITLE:
+        return False  # it may be the beginning of a stressed paragraph
+    if piece.is_tagged_or_numbered:
+        return True
+    if before is None or not before.lines:
+        return False
+    above = before.lines[-1]
+    is_indented = line.left > above.left + line.size
+    return ends_sentence(above) and _are_close(above, line) and not is_indented
+
+
+def _heads(piece: Piece, after: Piece | Block | Table) -> bool:
+    """Whether text, a table or a lower heading follows. None follows a signature."""
     if introduces(piece, after):
         return True
+    last = piece.lines[-1]
     following = after.lines[0]
-    if not 0 < following.baseline - last.baseline < _MAX_PITCH_EM * last.size:
-        return False
-    if _wording(piece) is _Wording.SENTENCE:
+    if not _are_close(last, following) or _wording(piece) is _Wording.SENTENCE:
         return False
     if isinstance(after, Piece) and after.is_heading:
         return round(following.size) <= round(last.size)
     return isinstance(after, Table) or _wording(piece) is _Wording.LABEL or ends_clause(after.lines[-1])
+
+
+def _are_close(upper: Line, lower: Line) -> bool:
+    return 0 < lower.baseline - upper.baseline < _MAX_PITCH_EM * upper.size
