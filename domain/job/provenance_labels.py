@@ -13,16 +13,16 @@ FALLBACK: Final = "fallback"
 LOCAL_MODE_OR_FALLBACK: Final = "local mode or fallback"
 
 
-def provenance_label(provenance: str, *, is_fallback: bool | None = None) -> str:
+def provenance_label(code: str, *, is_fallback: bool | None = None) -> str:
     """Say why the local parser made a result or a page. Any other provenance keeps its code.
 
     Args:
         is_fallback: None if that is unknown, as for a row of a usage report, which has both kinds.
     """
-    if provenance == Provenance.LOCAL:
+    if code == Provenance.LOCAL.value:
         return ROUTED
-    if provenance != Provenance.MOCK:
-        return provenance
+    if code != Provenance.MOCK.value:
+        return code
     if is_fallback is None:
         return LOCAL_MODE_OR_FALLBACK
     return FALLBACK if is_fallback else LOCAL_MODE

@@ -102,20 +102,20 @@ def _describe_source(job: Job) -> str | None:
     if job.provenance != Provenance.MIXED:
         return provenance_words(job.provenance, job)
     if job.fallback_pages is not None:
-        return f"Partly {provenance_label(Provenance.MOCK, is_fallback=is_fallback(job))}"
+        return f"Partly {provenance_label(Provenance.MOCK.value, is_fallback=is_fallback(job))}"
     if job.local_pages:
-        return f"Partly {provenance_label(Provenance.LOCAL)}"
+        return f"Partly {provenance_label(Provenance.LOCAL.value)}"
     return "Partly reused"
 
 
 def provenance_words(provenance: Provenance, job: Job) -> str:
     """Say where a job's result, or one of its pages, came from."""
     if provenance in FROM_LOCAL_PARSER:
-        return provenance_label(provenance, is_fallback=is_fallback(job)).capitalize()
-    return words(provenance, "provenance")
+        return provenance_label(provenance.value, is_fallback=is_fallback(job)).capitalize()
+    return words(provenance.value, "provenance")
 
 
-def provenance_style(provenance: Provenance, job: Job) -> str:
+def provenance_style(provenance: Provenance, job: Job) -> Provenance:
     """The CSS class of a page's tag. Local mode looks like routing, because only a fallback deserves a warning."""
     if provenance == Provenance.MOCK and not is_fallback(job):
         return Provenance.LOCAL

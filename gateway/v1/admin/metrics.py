@@ -83,9 +83,9 @@ class _GaugeCollector(Collector):
     def collect(self) -> Iterator[Metric]:
         gauges = self._gauges
         jobs = GaugeMetricFamily("parsegate_unfinished_jobs", "Number of unfinished jobs.", labels=["state"])
-        for state in JobState:
-            if state not in FINAL:
-                jobs.add_metric([state], gauges.unfinished.get(state, 0))
+        for job_state in JobState:
+            if job_state not in FINAL:
+                jobs.add_metric([job_state.value], gauges.unfinished.get(job_state.value, 0))
         yield jobs
         drifts = GaugeMetricFamily(
             "parsegate_unexplained_drifts", "Number of unexplained billing discrepancies.", labels=["kind"]
