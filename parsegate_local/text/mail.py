@@ -67,6 +67,10 @@ def _message(message: Message) -> Iterator[ParsedPage]:
     attachments: list[str] = []
     yield from _parts(message, attachments)
     yield _fields([("Attachment (not read)", name) for name in attachments])
+    # After a separator of an unknown form, the rest of a mailbox passes for the unseen text after the last part.
+    rest = (message.epilogue or "").lstrip()
+    if rest.startswith("From "):
+        yield from _message(message_from_bytes(rest.encode(errors="surrogateescape")))
 
 
 def _is_web_page(message: Message) -> bool:

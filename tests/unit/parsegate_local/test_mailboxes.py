@@ -42,3 +42,8 @@ def test_a_sentence_that_starts_with_from_stays(body):
 def test_the_separators_of_mail_programs_divide_the_messages(separator, line_end):
     page = mailbox("Bye", separator, line_end)
     assert page.markdown == "\n\n".join(["- **Subject:** Fees\n\nHello,\n\nBye"] * 2)
+
+
+def test_an_unknown_separator_loses_no_message_after_one_with_parts():
+    message = 'From "A B"@example.org\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nGrüße aus Köln\n--b--\n\n'
+    assert one_page(message * 3, "a.mbox").text.count("Grüße aus Köln") == 3
