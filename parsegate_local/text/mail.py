@@ -23,7 +23,8 @@ _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
 _SENDER_AND_TIME: Final = (
     rb"\S++(?: at \S++)? ++"  # the sender, whose "@" a list's archive spells out
-    rb"(?=.*\d{4})\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*"  # a date with its year and time of day
+    rb"(?=.*(?:\d{4}|:\d\d:\d\d))"  # a year or seconds, which a timetable lacks
+    rb"\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*"  # a date and a time of day
 )
 _ADDRESS_AND_DAY: Final = rb"(?:-|[^\s@]++@\S++) ++(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? .*"
 """No sentence starts like this, so the rest of the date may have any form."""

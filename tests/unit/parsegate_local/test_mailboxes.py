@@ -32,6 +32,7 @@ def test_a_sentence_that_starts_with_from_stays(body):
         "From - Mon Mar 02 2026 08:00:00 GMT+0100",
         "From MAILER-DAEMON Mon Mar  2 8:00 CET 2026",
         "From a@example.org Mon Mar  2 08:00:00 26",
+        "From root Mon Mar  2 08:00:00 26",
         "From a@example.org Mon, 2 Mar 2026 08:00:00 +0000",
         "From - Mon Mar 2 2026",
         "From - ",
