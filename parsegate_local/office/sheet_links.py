@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from typing import Final
+from xml.parsers.expat import ExpatError
 
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
@@ -34,7 +35,10 @@ class SheetLinks:
         """Add the links that were inserted into a sheet's cells and text boxes."""
         drawings = (name for name in package.related(sheet, "drawing") if b"txBody" in package.parts[name])
         for part in (sheet, *drawings):
-            self._addresses.update(package.link_addresses(part))
+            try:
+                self._addresses.update(package.link_addresses(part))
+            except ExpatError:
+                self._has_unknown_address = True
 
     def add_formula(self, formula: str, shown: str) -> None:
         """Add the links that a formula makes. `shown` is its stored result."""

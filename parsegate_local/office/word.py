@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 from anydoc import Block, Document, to_document
 
 from domain.job.documents import ParsedPage
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.computed_fields import computed_text
 from parsegate_local.office.graphics.in_word import rewrite_word_graphics
 from parsegate_local.office.markdown import TAB, plain_text, render_page
@@ -35,7 +36,7 @@ from parsegate_local.office.word_runs import RunFormatter, literal_text, symbol_
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(
-    rb"[<:](?:sdt|ins|del|cellDel|moveFrom|moveTo|framePr|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]"
+    rb"[<:](?:sdt|ins|del|cellDel|moveFrom|moveTo|customXml|ffData|noBreakHyphen|sym|ruby)[\s/>]"
 )
 """Most parts have none of these, and need not be parsed twice."""
 _COMPUTED_FIELD: Final = re.compile(rb"""instr(?:Text[^<>]*>|=["'])\s*(?i:SYM|EQ)""")
@@ -75,8 +76,8 @@ def simplify_word(package: Package, main: str) -> list[str]:
         check_element_count(package.parts[name])
     formatter = RunFormatter(package, main)
     for name in names:
-        if _needs_simplifying(package.parts[name]) or formatter.may_change(package.parts[name]):
-            root = package.read(name)
+        root = _parse_if_needed(package, name, formatter)
+        if root is not None:
             remove_deletions(root)
             note_omissions(package, root)
             _fill_computed_fields(root)
@@ -121,10 +122,23 @@ def _margin_blocks(package: Package, parts: list[str]) -> list[Block]:
     return [block for blocks in by_text.values() for block in blocks]
 
 
+def _parse_if_needed(package: Package, name: str, formatter: RunFormatter) -> Element | None:
+    """Parse a part, unless anydoc can read it as it is. Malformed XML is an error only if it must be rewritten."""
+    part = package.parts[name]
+    if _needs_simplifying(part) or formatter.may_change(part):
+        return package.read(name)
+    if not may_have_omissions(part):
+        return None
+    root = package.read_optional(name)
+    if root is None:
+        note_caveat(Caveat.UNREAD_PART, "The file is damaged, so some text may be missing or out of order.")
+    return root
+
+
 def _needs_simplifying(part: bytes) -> bool:
     is_utf16 = b"\0" in part
     may_have_ruby = b"\\o" in part
-    if is_utf16 or may_have_ruby or may_have_omissions(part):
+    if is_utf16 or may_have_ruby:
         return True
     return bool(_NEEDS_SIMPLIFYING.search(part) or _COMPUTED_FIELD.search(part))
 
