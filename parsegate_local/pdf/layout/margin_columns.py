@@ -48,7 +48,8 @@ def margin_columns(lines: list[Line]) -> list[Column]:
 
 def _split_off_page_number(line: Line, lines: list[Line]) -> list[Line]:
     """Free a page number that was taken for the end of a line, although that line's text goes on in the next."""
-    if line.marker or len(lines) == 1:
+    has_digit = any(map(str.isdecimal, line.text))
+    if line.marker or not has_digit or len(lines) == 1:
         return [line]
     for index in range(max(len(line.words) - _MAX_PAGE_NUMBER_WORDS, 1), len(line.words)):
         number = line_of(line.words[index:])
