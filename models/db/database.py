@@ -34,8 +34,8 @@ database: Final = DatabaseProxy()
 _T = TypeVar("_T")
 
 CLOCK_REFRESH_S: Final = 30.0
-_UNAVAILABLE_CODES: Final = ("08", "25006", "53", "57P")
-"""SQLSTATE prefixes: connection failure, read-only, out of resources, shutting down or starting up."""
+_UNAVAILABLE_CODES: Final = ("08", "25006", "25P03", "25P04", "53", "57P")
+"""SQLSTATE prefixes: connection failure, read-only, a timed-out transaction, out of resources, stopping or starting."""
 _LIMIT_EXCEEDED: Final = "54"
 _NOT_SQLITE: Final = "file is not a database"
 

@@ -301,7 +301,7 @@ _LATEST: Final[Prepared[Job]] = Prepared(_latest, Document.document_id)
 def first_job_id(document_id: UUID) -> UUID:
     """The id of a document's first job."""
     with reading():
-        return Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).scalar()  # type: ignore[no-any-return]
+        return Job.select(Job.job_id).where(Job.document == document_id).order_by(Job.created_at).limit(1).scalar()  # type: ignore[no-any-return]
 
 
 def find_document(document_id: UUID) -> Document | None:
