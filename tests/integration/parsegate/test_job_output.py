@@ -13,7 +13,8 @@ from tests.support.serving_site import site_of
 
 
 @pytest.fixture
-def site(simulator, tmp_path):
+def site(simulator, tmp_path, monkeypatch):
+    monkeypatch.delenv("COLUMNS", raising=False)  # A narrow table has shortened ids.
     with site_of(simulator, tmp_path, PARSEGATE_ON_BUDGET_EXHAUSTED="local") as built:
         built.sdk.api_key = built.gateway.token(TokenScope.ADMIN)
         built.http.headers["Authorization"] = f"Bearer {built.sdk.api_key}"

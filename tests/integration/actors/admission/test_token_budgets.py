@@ -235,7 +235,7 @@ def test_job_above_the_whole_token_budget_does_not_delay_others(world: World) ->
     assert states == ["rejected", "received", "reserved", "reserved", "reserved"]
     message = records.get_job(found[0]).message or ""
     assert "uploads" in message
-    assert re.findall(r"\d+(?:\.\d+)?", message) == ["27", "0.03375"], "the token's limit is private"
+    assert re.findall(r"\d+(?:\.\d+)?", message) == ["27", "0.03375", "9"], "the token's limit is private"
 
 
 def test_budgets_are_locked_in_name_order() -> None:
