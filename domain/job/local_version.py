@@ -12,7 +12,7 @@ from domain.job.states import Provenance
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 10
+LOCAL_VERSION: Final = 11
 """Raise it when a change to the local parser or the page classifier corrects results that users have stored.
 
 Then enter it in `LAST_CHANGED` for each kind of file that the change concerns, and in ``docs/upgrade.md``.
@@ -29,7 +29,7 @@ class FileGroup(Enum):
 
 LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
     FileGroup.PDF_OR_IMAGE: 10,
-    FileGroup.WORD_OR_SLIDES: 10,
+    FileGroup.WORD_OR_SLIDES: 11,
     # Every change counts here, because a spreadsheet or a text file can turn out to be a web page or an e-mail.
     FileGroup.OTHER: LOCAL_VERSION,
 }
