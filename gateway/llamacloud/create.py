@@ -16,10 +16,10 @@ from typing_extensions import TypedDict
 
 from domain.errors import RequestRejected
 from domain.job.duplicates import suits_routing
+from domain.job.states import JobState
 from domain.job.submission import Submission
 from domain.money.pricing import OPTIONS_SCHEMA, TIERS
 from domain.result.reader_format import ReaderFormat
-from domain.settings import Routing
 from domain.wire.messages import ActorName
 from gateway.dependencies import Dependencies
 from gateway.http.auth import bearer_of
@@ -37,10 +37,11 @@ from gateway.uploaded_files import UploadedFiles
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY, accept_upload
 from gateway.v1.documents.submission import HttpUrl, SubmissionValidator
 from gateway.v1.money.page_counts import PageCounter
+from models.jobs.duplicates import has_retired_pages
 from models.jobs.idempotency import create_once, find_call_job
 from models.jobs.reader_jobs import set_format
 from models.jobs.records import Accepted, accept_submission, get_job
-from models.jobs.redo import WITHOUT_RESULT
+from models.jobs.redo import WITHOUT_RESULT, job_with_result
 from models.outbox.job_webhooks import Webhook, add_webhooks
 from models.storage.files import get_file
 from models.tables import Job
@@ -134,9 +135,9 @@ class JobCreator(Service):
         call = await self._identify_call(
             req, request | reader_format.changes(), "" if upload is None else _upload_fingerprint(upload)
         )
-        routing = self._settings.routing
         # The reader does not mark its retries, so any repeated call may be one.
-        call = replace(call, is_retry=True, stale_job_id=await run_in(self._pool, _find_stale_job, call, routing))
+        stale_job_id = await run_in(self._pool, _find_stale_job, call, self._is_stale_for_reader)
+        call = replace(call, is_retry=True, stale_job_id=stale_job_id)
         if upload is None:
             return await self._create_from_url(req, call, request["source_url"], fields, extras)
         return await self._create_from_upload(req, call, upload, fields, extras)
@@ -176,9 +177,27 @@ class JobCreator(Service):
         call = _Call(sha256(text.encode()).hexdigest(), bearer.name, is_retry, arrived_at)
         if not is_retry:
             return call
-        # A job that failed long ago belongs to an earlier, identical call.
-        stale_job_id = await run_in(self._pool, _find_stale_job, call, self._settings.routing, RETRY_WINDOW)
+        stale_job_id = await run_in(self._pool, _find_stale_job, call, self._is_stale_for_retry)
         return replace(call, stale_job_id=stale_job_id)
+
+    def _is_stale_for_retry(self, job: Job, call: _Call) -> bool:
+        """True if a call that the SDK marked as a retry needs a new job."""
+        if not suits_routing(job, self._settings.routing):
+            return True
+        # A job that failed long ago belongs to an earlier, identical call.
+        return _lacks_result(job) and _ended_at(job, call) <= call.arrived_at - RETRY_WINDOW
+
+    def _is_stale_for_reader(self, job: Job, call: _Call) -> bool:
+        """True if a repeated upload of the reader needs a new job."""
+        if job.reader_finished or not suits_routing(job, self._settings.routing):
+            return True
+        if _lacks_result(job):
+            return _ended_at(job, call) <= call.arrived_at
+        if job.state != JobState.COMPLETED:
+            return False
+        # The reader is served the result of a later retry or redo, which may be on another tier.
+        served_jobs = {job, job_with_result(job)}
+        return any(has_retired_pages(served, self._settings, call.arrived_at) for served in served_jobs)
 
     async def _check_budget(
         self, req: falcon.asgi.Request, call: _Call, submission: Submission, upload: Upload | None
@@ -252,19 +271,22 @@ def _upload_fingerprint(upload: Upload) -> str:
     return f"{upload.content.sha256} {upload.filename or DEFAULT_FILENAME}"
 
 
-def _find_stale_job(call: _Call, routing: Routing, min_age: timedelta = timedelta()) -> UUID | None:
-    """Return the job of an earlier identical call if it must not be reused.
+def _lacks_result(job: Job) -> bool:
+    """True if a job has ended without a result, or was deleted."""
+    return job.state in WITHOUT_RESULT or job.document.deleted_at is not None
 
-    That is a job the reader has finished with, one that does not suit the routing in effect, or one that is deleted or
-    has no result and that ended at least `min_age` before this call arrived.
-    """
+
+def _ended_at(job: Job, call: _Call) -> datetime:
+    """When a job ended. A deleted one that has yet to end counts as ending with the call's arrival."""
+    return job.finished_at or call.arrived_at
+
+
+def _find_stale_job(call: _Call, is_stale: Callable[[Job, _Call], bool]) -> UUID | None:
+    """Return the job of an earlier identical call if it must not be reused."""
     job_id = find_call_job(call.sha256, call.arrived_at)
-    job = None if job_id is None else get_job(job_id)
-    if job is not None and (job.reader_finished or not suits_routing(job, routing)):
+    if job_id is not None and is_stale(get_job(job_id), call):
         return job_id
-    if job is None or (job.document.deleted_at is None and job.state not in WITHOUT_RESULT):
-        return None
-    return job_id if (job.finished_at or call.arrived_at) <= call.arrived_at - min_age else None
+    return None
 
 
 @dataclass(frozen=True)

@@ -11,10 +11,11 @@ from uuid import UUID
 
 from peewee import JOIN, OP, SQL, Expression, Select, fn
 
-from domain.job.coverage import needed_pages, offer_of
+from domain.job.coverage import needed_pages, offer_of, wanted_pages
 from domain.job.duplicates import WorkKeys, owner, submission_tag, work_keys_for
 from domain.job.events import SharingEnded
 from domain.job.offers import Parse
+from domain.job.page_sets import PageSet
 from domain.job.plan import KnownPages
 from domain.job.sharing import Freshness, abandoned_since, known_pages
 from domain.job.states import ATTEMPT_FINAL, AttemptState, JobState, Provenance
@@ -84,13 +85,17 @@ def _private_user(job: Job) -> UUID | None:
 
 def find_duplicates(job: Job, settings: Settings, now: datetime) -> Duplicates:
     """Find the other jobs with the same work key. One statement, so a job that is storing a part is not missed."""
+    return _find_under_key(job.work_key, job, settings, now)
+
+
+def _find_under_key(work_key: str | None, job: Job, settings: Settings, now: datetime) -> Duplicates:
     freshness = Freshness(now, settings.reuse_seconds)
-    if job.work_key is None or settings.reuse_seconds == 0:
+    if work_key is None or settings.reuse_seconds == 0:
         return Duplicates(freshness)
     ended_since = abandoned_since(now, settings.reuse_seconds)
     active_since = now - timedelta(seconds=settings.stuck_after_seconds)
     with reading():
-        rows = _DUPLICATES.rows(job.work_key, job.job_id, ended_since, active_since)
+        rows = _DUPLICATES.rows(work_key, job.job_id, ended_since, active_since)
     found = [_job_and_attempt(row) for row in rows]
     if job.is_private:
         found += [(own, None) for own in _shared_jobs_of_same_user(job, settings)]
@@ -127,6 +132,21 @@ def has_fresh_pages(job: Job, settings: Settings, now: datetime) -> bool:
     """True if a new job would still get the provider's pages that this job has."""
     offer = offer_of(job)
     return find_duplicates(job, settings, now).freshness.usable_pages(offer) == offer.pages
+
+
+def has_retired_pages(job: Job, settings: Settings, now: datetime) -> bool:
+    """True if another job has asked with `disable_cache` for a page of this completed job since it was parsed.
+
+    Unlike `has_fresh_pages`, it ignores the pages' age.
+    """
+    freshness = _find_under_key(job.work_key or job.retired_key, job, settings, now).freshness
+    offer = offer_of(job)
+    existing = wanted_pages(job) - offer.absent
+    # The local parser's stand-ins are in no offer. Pages that routing kept are left out: they would be kept again.
+    stand_ins = existing if job.provenance == Provenance.MOCK else PageSet.parse(job.fallback_pages)
+    parses = [*offer.only(existing).parses, Parse(stand_ins, job.finished_at or now)]
+    # A job avoids what was retired before it. If the provider's cache gave it the replacement, that is dated earlier.
+    return any(parse.pages & freshness.retired_since(max(parse.at, job.created_at)) for parse in parses)
 
 
 def _duplicates(work_key: Any, job_id: Any, ended_since: Any, active_since: Any) -> Any:
