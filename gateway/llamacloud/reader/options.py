@@ -84,6 +84,7 @@ PRESETS: Final[Mapping[str, str]] = {"balanced": "cost_effective", "premium": "a
 _MODEL: Final = Accepted("The tier selects the model.", str)
 _HEURISTIC: Final = Accepted("On by default in v2.")
 _ALWAYS: Final = Accepted("Always on in v2.")
+_READER_ONLY: Final = Accepted("Only steers the reader.", str)
 _OWN_MODEL: Final = Refused("v2 does not use your own model account. Choose a tier instead.")
 _S3_INPUT: Final = Refused("v2 does not read from S3. Pass a presigned HTTPS URL instead.")
 _S3_OUTPUT: Final = Refused("v2 does not write to S3. Download the result instead.")
@@ -93,6 +94,13 @@ _STRUCTURED: Final = "v2 has no structured output. It is now the provider's sepa
 
 def _when_true(value: Any) -> Converter:
     return lambda text: value if values.flag(text) else None
+
+
+def _result_type(text: str) -> str:
+    """Any type but one that could be paid for and never fetched. The type that counts is in the result's URL."""
+    if text.lower().rpartition(".")[2] == "structured":
+        raise ValueError(_STRUCTURED)
+    return text
 
 
 OPTIONS: Final[Mapping[str, Option]] = {
@@ -178,6 +186,25 @@ OPTIONS: Final[Mapping[str, Option]] = {
     "strict_mode_reconstruction": Copied(f"{_FAILURES}.fail_on_markdown_reconstruction_error"),
     "webhook_url": Combined("webhook_configurations", str),
     "from_python_package": Accepted("Only identifies the client."),
+    # The reader keeps these to itself, but hand-written clients copy them into the form.
+    "result_type": Accepted("Every type of result is stored.", _result_type),
+    "api_key": _READER_ONLY,
+    "base_url": _READER_ONLY,
+    "organization_id": _READER_ONLY,
+    "project_id": _READER_ONLY,
+    "custom_client": _READER_ONLY,
+    "check_for_updates": _READER_ONLY,
+    "is_remote": _READER_ONLY,
+    "backoff_pattern": _READER_ONLY,
+    "check_interval": _READER_ONLY,
+    "max_check_interval": _READER_ONLY,
+    "max_timeout": _READER_ONLY,
+    "num_workers": _READER_ONLY,
+    "ignore_errors": _READER_ONLY,
+    "partition_pages": _READER_ONLY,
+    "split_by_page": _READER_ONLY,
+    "show_progress": _READER_ONLY,
+    "verbose": _READER_ONLY,
     # Removed in v2, and applied by Parsegate.
     "page_separator": Formatting(),
     "page_prefix": Formatting(),
