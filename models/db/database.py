@@ -144,15 +144,21 @@ def is_unavailable(error: PeeweeException) -> bool:
     return _NOT_SQLITE in str(error) or code.startswith(_UNAVAILABLE_CODES)
 
 
-@contextlib.contextmanager
-def reading() -> Iterator[None]:
-    """Translate the connection errors of read-only queries.
+def reading() -> contextlib.AbstractContextManager[None]:
+    """Run read-only queries, and translate their connection errors.
 
     Raises:
         StoreUnavailable: the database is unavailable. The connection is closed, so the next use reconnects.
         StoreRefused: the password, database name or privileges are wrong.
     """
+    return _connected(for_writing=False)
+
+
+@contextlib.contextmanager
+def _connected(*, for_writing: bool) -> Iterator[None]:
     try:
+        if is_postgres():
+            database.obj.close_if_stale(for_writing=for_writing)
         yield
     except (DatabaseError, InterfaceError) as error:
         if not is_unavailable(error):
@@ -224,7 +230,7 @@ def transaction() -> Iterator[None]:
         with _nested():
             yield
         return
-    with _collecting(), reading(), _writer_lock(), contextlib.ExitStack() as stack:
+    with _collecting(), _connected(for_writing=True), _writer_lock(), contextlib.ExitStack() as stack:
         _begin(stack)
         _state.is_broken = False
         yield
@@ -240,7 +246,7 @@ def writing() -> Iterator[None]:
         StoreUnavailable: the database is unavailable. The write may have succeeded.
     """
     is_nested = database.transaction_depth()
-    with _nested() if is_nested else reading(), _writer_lock():
+    with _nested() if is_nested else _connected(for_writing=True), _writer_lock():
         yield
 
 
@@ -288,7 +294,7 @@ def _begin(stack: contextlib.ExitStack) -> None:
     except (DatabaseError, InterfaceError) as error:
         if database.transaction_depth() or not is_postgres() or not is_unavailable(error):
             raise
-        # The server restarted since this connection was last used. Nothing has run yet, so reconnect.
+        # The connection was lost without notice since its last use. Nothing has run yet, so reconnect.
         close_connection()
         stack.enter_context(database.atomic())
 
@@ -298,6 +304,20 @@ def close_connection() -> None:
     with contextlib.suppress(OperationalError, InterfaceError, sqlite3.Error):
         if not database.is_closed():
             database.close()
+
+
+def is_read_only() -> bool:
+    """Ask the database whether it refuses writes, as a standby does. This writes nothing, and waits for no lock.
+
+    Raises:
+        StoreUnavailable: the database is unavailable.
+    """
+    if not is_postgres():
+        with reading():
+            database.execute_sql("SELECT 1 FROM sqlite_master LIMIT 1").fetchall()
+        return False
+    with _connected(for_writing=True):
+        return bool(database.run_sql("SHOW transaction_read_only").fetchone()[0] == "on")
 
 
 def server_now() -> datetime:

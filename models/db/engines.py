@@ -11,11 +11,11 @@ from functools import lru_cache
 from typing import Any, Final
 
 from peewee import PostgresqlDatabase, SqliteDatabase
-from psycopg import RawCursor
+from psycopg import Connection, RawCursor
 
 from models.db.encoding import WrongEncoding, check_encoding
-from models.db.pooler import PooledSession, Pooler, configure
-from models.db.session_settings import parse_server_url
+from models.db.pooler import PooledSession, Pooler, configure, was_dropped
+from models.db.session_settings import SERVER_KEEPALIVES, parse_server_url
 
 BUSY_TIMEOUT_S: Final = 30
 COMPILED_STATEMENTS: Final = 512
@@ -91,10 +91,23 @@ class ServerDatabase(PostgresqlDatabase):
             connection = connect()
             self.server_version = connection.info.server_version
             self.wrong_encoding = check_encoding(connection)
-            if configure(connection, self.settings):
+            if configure(connection, {**SERVER_KEEPALIVES, **self.settings}):
                 return connection
             self.pooler = Pooler(connect, self.settings, connection)
         return PooledSession(self.pooler)
+
+    def close_if_stale(self, *, for_writing: bool) -> None:
+        """Close this thread's idle connection if its next statement would fail, so that a new one is opened.
+
+        It sends nothing. A read-only connection may date from before a switchover, and lead to the former primary.
+        """
+        if self.is_closed() or self.in_transaction():
+            return
+        connection = self.connection()  # type: ignore[no-untyped-call]
+        if isinstance(connection, PooledSession):
+            return  # The pooler checks each connection that it lends.
+        if was_dropped(connection) or (for_writing and _is_read_only(connection)):
+            self.close()
 
     def cursor(self, named_cursor: str | None = None, *, for_sql: str | None = "", raw: bool = False) -> Any:
         """Return the connection's cursor for a statement, or a new one if `for_sql` is None.
@@ -122,6 +135,12 @@ class ServerDatabase(PostgresqlDatabase):
         raw = not isinstance(parameters, Mapping) and "%%" not in sql
         sql = _numbered(sql) if raw else sql
         return self._execute_cursor(sql, parameters, for_sql=sql, raw=raw)  # type: ignore[attr-defined]
+
+
+def _is_read_only(connection: Connection[Any]) -> bool:
+    """Whether the server last reported the session as read-only."""
+    reported = map(connection.info.parameter_status, ("in_hot_standby", "default_transaction_read_only"))
+    return "on" in reported
 
 
 @lru_cache(maxsize=COMPILED_STATEMENTS)

@@ -51,6 +51,15 @@ def configure(connection: Connection[Any], settings: Mapping[str, str | None]) -
     return bool(process_id == connection.info.backend_pid)
 
 
+def was_dropped(connection: Connection[Any]) -> bool:
+    """Whether the other side has ended an idle connection, which is its only reason to write to one."""
+    if connection.closed:
+        return True
+    poll = select.poll()
+    poll.register(connection, select.POLLIN)
+    return bool(poll.poll(0))
+
+
 def _set_config(settings: Mapping[str, str | None], *, is_local: sql.Composable) -> sql.Composed:
     calls = (sql.SQL("set_config({}, {}, {})").format(name, value, is_local) for name, value in settings.items())
     return sql.SQL("SELECT pg_backend_pid(), {}").format(sql.SQL(", ").join(calls))
@@ -117,9 +126,8 @@ class Pooler:
     def _take(self) -> _Link:
         with self._lock:
             while self._idle:
-                link, poll = self._idle.pop(), select.poll()
-                poll.register(link.connection, select.POLLIN)
-                if not poll.poll(0):  # A pooler writes to an idle connection only to end it.
+                link = self._idle.pop()
+                if not was_dropped(link.connection):
                     return link
                 link.connection.close()
         return self._adopt(self._connect())

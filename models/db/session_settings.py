@@ -29,6 +29,16 @@ DEFAULTS: Final[Mapping[str, str | None]] = {
     "search_path": None,
 }
 """None is the role's or server's default. Setting it overrides what another client left on a pooled connection."""
+SERVER_KEEPALIVES: Final[Mapping[str, str]] = {
+    "tcp_keepalives_idle": "30",
+    "tcp_keepalives_interval": "10",
+    "tcp_keepalives_count": "3",
+    "tcp_user_timeout": "60s",
+}
+"""PostgreSQL frees a vanished host's connections after a minute, instead of two hours.
+
+They apply only to direct connections. Behind a pooler, the server's peer is the pooler.
+"""
 _REQUIRED: Final = {
     "timezone": "UTC",
     # An attempt must be on disk before it is paid for, whatever the server's default.

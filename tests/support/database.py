@@ -12,6 +12,8 @@ from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
 from uuid import uuid4
 
+import psycopg
+
 from domain.job.submission import Submission
 from models.db.database import close_connection, open_database
 from models.migrations import migrate
@@ -62,6 +64,17 @@ def _copy_of(migrated: str, kind: str, folder: Path) -> Iterator[str]:
     else:
         with fresh_database(template=migrated) as url:
             yield url
+
+
+def make_read_only(url: str, read_only: bool, *, disconnect: bool = True) -> None:
+    """Simulate a failover: set whether new connections are read-only, and terminate the existing ones."""
+    name = urlsplit(url).path[1:]
+    others = "pg_stat_activity WHERE pid <> pg_backend_pid() AND datname = current_database()"
+    with psycopg.connect(url, autocommit=True) as connection:
+        connection.execute("SET default_transaction_read_only = off")
+        connection.execute(f"ALTER DATABASE {name} SET default_transaction_read_only = {read_only}")
+        if disconnect:
+            connection.execute(f"SELECT pg_terminate_backend(pid, 10000) FROM {others}")
 
 
 def make_submission(**fields: object) -> Submission:

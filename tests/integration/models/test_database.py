@@ -24,7 +24,7 @@ from models.db.database import close_connection, database, open_database, readin
 from models.db.session_settings import DEFAULTS
 from models.migrations import _LOCK, migrate
 from parsegate.runtime.data_folder import lock_data_dir, write_private
-from tests.support.database import state_of
+from tests.support.database import make_read_only, state_of
 
 pytestmark = pytest.mark.both_databases
 
@@ -44,16 +44,6 @@ def sqlite(tmp_path: Path) -> Iterator[Path]:
 def write() -> None:
     with transaction():
         database.execute_sql("DELETE FROM setting")
-
-
-def make_read_only(url: str, read_only: bool) -> None:
-    """Simulate a failover: terminate existing connections and set whether new ones are read-only."""
-    name = urlsplit(url).path[1:]
-    with psycopg.connect(url, autocommit=True) as connection:
-        connection.execute("SET default_transaction_read_only = off")
-        connection.execute(f"ALTER DATABASE {name} SET default_transaction_read_only = {read_only}")
-        connection.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid()"
-                           " AND datname = current_database()")  # fmt: skip
 
 
 def test_read_only_postgresql_is_unavailable_until_writable_again(postgres: str) -> None:
