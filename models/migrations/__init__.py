@@ -23,6 +23,7 @@ from domain.errors import WrongSchema
 from models.db.database import database, is_postgres, reading, transaction
 from models.db.moved import MOVED_NUMBER, read_moved_mark
 from models.db.schemas import check_search_path
+from models.db.web_roles import revoke_web_roles
 
 _LOCK: Final = 0x70617273
 """The PostgreSQL advisory lock that migrating processes take (an arbitrary constant).
@@ -49,6 +50,7 @@ _POSTGRES: Final[Mapping[str, str]] = {
 _END: Final = re.compile(r";[ \t]*(?:\n|$)")
 _ONLY: Final = "-- only: "
 _CREATE: Final = re.compile(r"\s*CREATE (?:OR REPLACE )?(TABLE|VIEW|FUNCTION) (?:IF NOT EXISTS )?(\w+)")
+_RENAME: Final = re.compile(r"\s*ALTER TABLE (\w+) RENAME TO")
 _NAME: Final = re.compile(r"(\d{4})_(\w+)\.sql")
 
 
@@ -68,9 +70,20 @@ def newest() -> int:
 
 
 def created_objects() -> list[tuple[str, str]]:
-    """The kind and name of every table, view and function that a migration creates. A later one may have dropped it."""
-    matches = (_CREATE.match(statement) for _, _, sql in steps() for statement in _statements(sql))
-    return list(dict.fromkeys((match[1], match[2]) for match in matches if match is not None))
+    """The kind and name of every table, view and function that the migrations create."""
+    objects: dict[str, str] = {}
+    for _, _, sql in steps():
+        for statement in _statements(sql):
+            if created := _CREATE.match(statement):
+                objects[created[2]] = created[1]
+            elif renamed := _RENAME.match(statement):
+                del objects[renamed[1]]  # It replaced another table, and has that one's name now.
+    return [(kind, name) for name, kind in objects.items()]
+
+
+def own_relations() -> list[str]:
+    """The names of Parsegate's tables and views. Its schema may have others."""
+    return [name for kind, name in created_objects() if kind != "FUNCTION"]
 
 
 def applied() -> int:
@@ -88,6 +101,8 @@ def applied() -> int:
 
 def migrate(known: Sequence[tuple[int, str, str]] | None = None, *, new_installation: bool = False) -> list[str]:
     """Bring the schema up to date, and return the names of the migrations applied.
+
+    On PostgreSQL, it also closes the tables to the roles of a web API, before any new table becomes visible.
 
     Args:
         known: (number, name, SQL) in order; this program's own `steps` by default.
@@ -109,6 +124,8 @@ def migrate(known: Sequence[tuple[int, str, str]] | None = None, *, new_installa
             if number > current:
                 _apply(number, name, sql)
                 names.append(f"{number:04d}_{name}")
+        if is_postgres():
+            revoke_web_roles(own_relations())
     return names
 
 

@@ -22,16 +22,7 @@ from models.admin import shared_settings
 from models.admin.credit_outage import is_out_of_credits, stale_refusal_age
 from models.admin.gauges import overdue_s
 from models.admin.runtime_settings import EffectiveMode, effective_mode
-from models.db.database import (
-    close_connection,
-    database,
-    is_postgres,
-    open_database,
-    server_now,
-    server_settings,
-    server_version,
-    wrong_encoding,
-)
+from models.db.database import close_connection, is_postgres, open_database, server_now, server_version
 from models.db.startup import check_startup_settings, database_url
 from models.importing.startup import check_import_finished, describe_unimported_data
 from models.migrations import check_schema
@@ -48,6 +39,7 @@ from parsegate.cli.formatting import format_age, mode_name
 from parsegate.cli.quote_notes import read_rate
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
 from parsegate.doctor.findings import Finding, run_check
+from parsegate.doctor.postgresql_checks import check_postgresql
 from parsegate.doctor.store_checks import check_store
 from parsegate.doctor.trial_budgets import LEFT_IN_TRIAL, commands_for_trial_budgets
 from parsegate.egress.address_guard import check_url
@@ -87,7 +79,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield Finding("SQLite data", True, *unimported, is_warning=True)
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
     if reachable.ok:
-        yield from _check_connection()
+        yield from check_postgresql(settings)
         mode = effective_mode(mode.mode, mode.source)
         if (leaving := describe_leaving_work(settings)) is not None:
             yield Finding("local work", True, leaving)
@@ -272,21 +264,6 @@ def _check_database(settings: Settings) -> str:
     if open_data_to_read(settings, wanted_data(settings)) is DataSet.TRIAL:
         return f"{message}; checking the trial's data, which is simulated"
     return message
-
-
-def _check_connection() -> Iterator[Finding]:
-    """Report a wrong encoding, how PostgreSQL is reached, and the timeouts that it applies."""
-    if not is_postgres():
-        return
-    if (encoding := wrong_encoding()) is not None:
-        yield Finding("encoding", True, encoding.problem, encoding.fix, is_warning=True)
-    timeouts = server_settings("lock_timeout", "statement_timeout", "idle_in_transaction_session_timeout")
-    route = "direct" if database.obj.pooler is None else "through a pooler or proxy; settings apply per transaction"
-    yield Finding("connection", True, f"{route}; search_path {server_settings('search_path')['search_path']}")
-    message = ", ".join(f"{name} {'off' if value == '0' else value}" for name, value in timeouts.items())
-    ok = "0" not in (timeouts["lock_timeout"], timeouts["idle_in_transaction_session_timeout"])
-    fix = "remove the 0 from the options in PARSEGATE_DATABASE_URL, or a frozen process can block all others"
-    yield Finding("timeouts", ok, message, "" if ok else fix)
 
 
 def _check_ledger() -> Iterator[Finding]:

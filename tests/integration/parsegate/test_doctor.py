@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
-from itertools import islice
+from itertools import islice, takewhile
 from pathlib import Path
 
 import pytest
 
 from domain.settings import Mode, read_settings
 from models.admin.runtime_settings import configure_mode
+from models.db.database import close_connection
 from models.jobs.records import accept_submission
 from models.recovery.checkpoint import mark_restored
 from parsegate.doctor import broker_checks, checks
 from parsegate.doctor.checks import Finding, run_checks
 from parsegate.runtime.data_folder import with_secret_key
-from tests.support.database import make_submission, state_of
+from tests.support.database import make_read_only, make_submission, state_of
 
 
 def run_check(name: str, url: str, **others: str) -> Finding:
@@ -47,6 +48,22 @@ def test_clock_skew_is_reported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     assert not clocks.ok
     assert "120" in clocks.message
     assert "NTP" in clocks.fix
+
+
+@pytest.mark.both_databases
+def test_a_read_only_database_fails_until_the_switchover(tmp_path: Path) -> None:
+    with state_of("postgresql", tmp_path) as url:
+        settings = read_settings({"PARSEGATE_DATABASE_URL": url})
+
+        def failures() -> list[str]:
+            of_database = takewhile(lambda finding: finding.name != "mode", run_checks(settings, []))
+            return [finding.name for finding in of_database if not finding.ok]
+
+        close_connection()
+        make_read_only(url, True)
+        assert failures() == ["writes"]
+        make_read_only(url, False)
+        assert failures() == []
 
 
 def test_mode_comes_from_the_database_not_local_settings(tmp_path: Path) -> None:
