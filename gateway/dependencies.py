@@ -22,7 +22,7 @@ from gateway.http.bodies import parse_json_body, read_json_body
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.problems import Problem
 from gateway.http.request_metrics import RequestTimes
-from gateway.http.threads import run_in
+from gateway.http.threads import ElasticPool, run_in
 from gateway.publishing.publisher import Publisher
 from models.db.startup import database_url
 from models.jobs.correlation import labels_of, labels_of_job
@@ -66,6 +66,7 @@ class Dependencies:
         idle_queues: the queues that a worker in this process should consume but does not. It must not block.
         stopping: set before the server stops, so that requests that wait for a job are answered at once.
         large_results: limits the processes that build large responses, each of which may take gigabytes.
+        probe_pool: the thread that tests the database for the metrics while `pool` is busy. The caller shuts it down.
     """
 
     settings: Settings
@@ -84,6 +85,7 @@ class Dependencies:
     idle_queues: Callable[[], list[str]] = list
     stopping: threading.Event = field(default_factory=threading.Event)
     large_results: Bulkhead = field(default_factory=lambda: Bulkhead(2, 1, busy=_BUILDING_BUSY))
+    probe_pool: ThreadPoolExecutor = field(default_factory=lambda: ElasticPool(1))
 
     @cached_property
     def store_status(self) -> StoreStatus:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any, Final
 
 import structlog
@@ -67,6 +68,8 @@ class FailureHandler(Middleware):
         self._pause_s = 0.0
         """The current backoff; 0 after a success."""
         self._paused_at = 0.0
+        self.track_wait: Callable[[], AbstractContextManager[object]] = nullcontext
+        """Surrounds each wait for the end of an outage. The worker's metrics replace it."""
 
     @property
     def actor_options(self) -> set[str]:
@@ -103,7 +106,8 @@ class FailureHandler(Middleware):
             else:
                 self._requeue(message)
             log.warning("storage unavailable, work will be retried", actor=message.actor_name, error=str(exception))
-            self._wait_for_storage(message, min_s)
+            with self.track_wait():
+                self._wait_for_storage(message, min_s)
             return
         self._fail_permanently(message, exception)
 

@@ -1,29 +1,73 @@
-"""Prometheus metrics for workers, enabled by `parsegate worker --metrics-port`."""
+"""Prometheus metrics for workers, enabled by `parsegate worker --metrics-port`.
+
+The imports are late for two reasons. Dramatiq's module creates a directory, and `prometheus_client` shares values
+between processes only if it is imported after Dramatiq has named that directory.
+"""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final
 
 from dramatiq import Broker, Middleware
 
+from actors.middleware.failures import FailureHandler
 from domain.wire.messages import ACTORS
+
+BLOCKED_THREADS: Final = "Threads that keep their messages while they wait for the database or the file store."
 
 
 def exporters() -> Sequence[Middleware]:
-    """Return Dramatiq's Prometheus middleware if its port variable is set."""
+    """Return the Prometheus middleware if Dramatiq's port variable is set."""
     if "dramatiq_prom_port" not in os.environ:
         return ()
-    # Importing it creates a directory.
     from dramatiq.middleware.prometheus import Prometheus  # noqa: PLC0415
 
-    class CountingFromZero(Prometheus):
-        """Prometheus sees no increase in the first value of a series, so each actor's counters start at 0."""
+    class WorkerMetrics(Prometheus):
+        """Dramatiq's metrics and the number of blocked threads."""
+
+        @property
+        def forks(self) -> list[Callable[[], None]]:
+            return [serve_metrics]
 
         def after_process_boot(self, broker: Broker) -> None:
             super().after_process_boot(broker)  # type: ignore[no-untyped-call]
+            # Prometheus sees no increase in the first value of a series, so each actor's counters start at 0.
             for counter in (self.total_messages, self.total_errored_messages, self.total_rejected_messages):
                 for name, actor in ACTORS.items():
                     counter.labels(actor.queue, name)
+            _count_blocked_threads(broker)
 
-    return (CountingFromZero(),)
+    return (WorkerMetrics(),)
+
+
+def _count_blocked_threads(broker: Broker) -> None:
+    from prometheus_client import Gauge  # noqa: PLC0415
+
+    blocked = Gauge("parsegate_worker_blocked_threads", BLOCKED_THREADS, registry=None, multiprocess_mode="livesum")
+    for middleware in broker.middleware:
+        if isinstance(middleware, FailureHandler):
+            middleware.track_wait = blocked.track_inprogress
+
+
+def serve_metrics() -> None:
+    """Serve the metrics of all the worker's processes, until a signal ends this one.
+
+    Dramatiq's own server handles one connection at a time, and only over IPv4.
+    """
+    from dramatiq.middleware.prometheus import DB_PATH, HTTP_HOST, HTTP_PORT  # noqa: PLC0415
+    from prometheus_client import CollectorRegistry, start_http_server  # noqa: PLC0415
+    from prometheus_client.multiprocess import MultiProcessCollector  # noqa: PLC0415
+
+    registry = CollectorRegistry()
+    MultiProcessCollector(registry, DB_PATH)  # type: ignore[no-untyped-call]
+    host = HTTP_HOST
+    # A name with both kinds of address, such as localhost, stands for its IPv4 address.
+    with suppress(socket.gaierror):
+        host = socket.gethostbyname(host)
+    start_http_server(HTTP_PORT, host, registry)
+    threading.Event().wait()

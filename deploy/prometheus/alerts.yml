@@ -39,8 +39,19 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "The gateway cannot reach the database"
-          description: "HTTP submissions fail, and messages wait in their queues. Check that PostgreSQL is running."
+          summary: "The database is unreachable or read-only"
+          description: "HTTP submissions fail, and messages wait. Run 'parsegate doctor' on a gateway's host, and check PostgreSQL and the network."
+      - alert: ParsegateWorkerCutOff
+        # If no gateway can use the database or the store either, the worker is not the cause.
+        expr: >-
+          max by (instance) (parsegate_worker_blocked_threads) > 0
+          unless on () max(parsegate_database_up) == 0
+          unless on () max(parsegate_store_writable) == 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Worker {{ $labels.instance }} cannot use the database or the file store"
+          description: "It keeps its messages for up to 25 minutes. Stopping it hands them over to the other workers. Run 'parsegate doctor' on its host for the cause."
       - alert: ParsegateProviderDown
         expr: min by (endpoint) (parsegate_endpoint_up) < 1
         for: 10m

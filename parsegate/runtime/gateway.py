@@ -89,6 +89,7 @@ def serving(
             gateway.stop()
             dependencies.parsers.close()
             dependencies.renderers.close()
+            dependencies.probe_pool.shutdown()
 
 
 @contextlib.contextmanager

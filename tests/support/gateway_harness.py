@@ -188,6 +188,7 @@ def running_gateway(
         finally:
             dependencies.stopping.set()
             server.stop()
+            dependencies.probe_pool.shutdown()
 
 
 def complete(gateway: Gateway, job_id: str, pages: Sequence[ParsedPage]) -> ParsedDocument:

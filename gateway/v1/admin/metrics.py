@@ -12,22 +12,23 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.exposition import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.registry import Collector
 
-from domain.errors import StoreUnavailable
 from domain.job.states import FINAL, JobState
 from domain.money.amounts import to_credits
 from domain.money.settlement import DriftKind
 from domain.ratelimit.breaker import BreakerState
 from domain.wire.signatures import SIGNATURE_FAULTS
 from gateway.dependencies import Dependencies
-from gateway.http.threads import run_in
 from gateway.openapi.description import ResponseSpec
 from gateway.resource import Resource, operation
 from gateway.v1.admin.latest_saving import LatestSaving
+from gateway.v1.admin.shared_read import SharedRead
 from models.admin.gauges import Gauges, read_gauges
+from models.db.database import is_read_only
 from models.money.usage import UsageRow
 from models.storage.write_check import refuses_uploads
 from models.trial.open_data import is_trial
 
+DATABASE_UP: Final = "1 if this gateway can use the database, or 0 if it is unreachable, silent or read-only."
 STORE_WRITABLE: Final = "1 if this gateway can store uploads, or 0, as on a full disk."
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
@@ -38,6 +39,8 @@ class Metrics(Resource, public=True):
     def __init__(self, dependencies: Dependencies) -> None:
         super().__init__(dependencies)
         self._pending_scrape: asyncio.Future[bytes] | None = None
+        self._probe = SharedRead(dependencies.probe_pool, _accepts_writes)
+        self._gauges = SharedRead(dependencies.pool, self._read_gauges)
         self._saving = LatestSaving(dependencies)
 
     @operation("getMetrics", {200: ResponseSpec({CONTENT_TYPE_LATEST: str})})
@@ -53,21 +56,30 @@ class Metrics(Resource, public=True):
         resp.content_type = CONTENT_TYPE_LATEST
 
     async def _scrape(self) -> bytes:
-        saving = await self._saving.get()
-        return await run_in(self._pool, self._read, saving)
-
-    def _read(self, saving: UsageRow | None) -> bytes:
+        probe, gauges, saving, store_problem = await asyncio.gather(
+            self._probe.get(),
+            self._gauges.get(),
+            self._saving.get(),
+            asyncio.to_thread(self._dependencies.store_status.problem),
+        )
+        is_database_up = probe.is_current and bool(probe.value)
         registry = CollectorRegistry()
-        has_database = Gauge("parsegate_database_up", "1 if the database is reachable, else 0.", registry=registry)
-        try:
-            gauges = read_gauges(self._clock(), self._settings.budget_timezone)
-            registry.register(gauge_collector(gauges, saving))
-            has_database.set(1)
-        except StoreUnavailable:
-            has_database.set(0)
-        has_store = Gauge("parsegate_store_writable", STORE_WRITABLE, registry=registry)
-        has_store.set(not refuses_uploads(self._dependencies.store_status.problem()))
+        Gauge("parsegate_database_up", DATABASE_UP, registry=registry).set(is_database_up)
+        # A slow database keeps its previous figures, so that their alerts do not flap.
+        if gauges.value is not None and (gauges.is_current or is_database_up):
+            registry.register(gauge_collector(gauges.value, saving))
+        Gauge("parsegate_store_writable", STORE_WRITABLE, registry=registry).set(not refuses_uploads(store_problem))
+        return await asyncio.to_thread(self._render, registry)
+
+    def _read_gauges(self) -> Gauges:
+        return read_gauges(self._clock(), self._settings.budget_timezone)
+
+    def _render(self, registry: CollectorRegistry) -> bytes:
         return generate_latest(registry) + generate_latest(self._dependencies.times.registry)
+
+
+def _accepts_writes() -> bool:
+    return not is_read_only()
 
 
 def gauge_collector(gauges: Gauges, saving: UsageRow | None) -> Collector:

@@ -149,7 +149,34 @@ def test_an_alert_for_stopped_work_fires_and_clears(alert, metric, values, tmp_p
             for time, count in {"1m": 0, "5m": 1, "6m": 0}.items()
         ],
     }
-    path = tmp_path / "test.yml"
+    check_rules(case, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("database_up", "store_writable", "blamed"), [(1, 1, ["cut"]), (0, 1, []), (1, 0, [])], ids=str
+)
+def test_a_blocked_worker_is_blamed_only_if_a_gateway_works(database_up, store_writable, blamed, tmp_path):
+    series = {
+        'parsegate_worker_blocked_threads{instance="cut"}': "0 8 8 8 8 0",
+        'parsegate_worker_blocked_threads{instance="healthy"}': "0 1 0 0 1 0",
+        "parsegate_database_up": f"{database_up}x5",
+        "parsegate_store_writable": f"{store_writable}x5",
+    }
+    firing = 'count by (instance) (ALERTS{alertname="ParsegateWorkerCutOff",alertstate="firing"})'
+    samples = [{"labels": f'{{instance="{name}"}}', "value": 1} for name in blamed]
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [
+            {"expr": firing, "eval_time": time, "exp_samples": expected}
+            for time, expected in {"2m": [], "4m": samples, "5m": []}.items()
+        ],
+    }
+    check_rules(case, tmp_path)
+
+
+def check_rules(case, folder):
+    path = folder / "test.yml"
     path.write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": [case]}))
     promtool = require_binary(shutil.which("promtool"), Prometheus.package)
     done = subprocess.run([promtool, "test", "rules", path], capture_output=True, text=True, check=False)

@@ -11,11 +11,12 @@ from typing import Any, Final
 
 from prometheus_client.core import Metric
 
+from actors.middleware.metrics import BLOCKED_THREADS
 from domain.job.states import JOB_TRANSITIONS, JobState
 from gateway.app import routes
 from gateway.dependencies import Dependencies, host_now
 from gateway.openapi.document import document
-from gateway.v1.admin.metrics import STORE_WRITABLE, gauge_collector
+from gateway.v1.admin.metrics import DATABASE_UP, STORE_WRITABLE, gauge_collector
 from models.admin.gauges import Gauges
 from models.money.usage import UsageRow
 from models.storage.store import Store
@@ -96,7 +97,7 @@ def _states() -> str:
 def _metrics() -> str:
     rows = [
         ("Metric", "Labels", "Description"),
-        ("`parsegate_database_up`", "", "Whether this gateway can reach the database."),
+        ("`parsegate_database_up`", "", DATABASE_UP),
         ("`parsegate_store_writable`", "", STORE_WRITABLE),
     ]
     for one in gauge_collector(Gauges({}, {}, [], {}, 0.0, {}, {}, {}), UsageRow("total")).collect():
@@ -106,10 +107,12 @@ def _metrics() -> str:
         *((f"`process_{name}`", "", words) for name, words in PROCESS.items()),
     ]
     workers = table(("Metric", "Description"), *((f"`dramatiq_{name}`", words) for name, words in DRAMATIQ.items()))
+    blocked = table(("Metric", "Description"), ("`parsegate_worker_blocked_threads`", BLOCKED_THREADS))
     return (
         f"{NOTE}# Metrics\n\n[Scrape](../operate.md#monitoring) these from any gateway. Schedulers report the "
         f"`process_` metrics too.\n\n{table(*rows)}\n"
-        f"Workers report these, by `queue_name` and `actor_name`:\n\n{workers}"
+        f"Workers report these, by `queue_name` and `actor_name`:\n\n{workers}\n"
+        f"They also report this, without labels:\n\n{blocked}"
     )
 
 

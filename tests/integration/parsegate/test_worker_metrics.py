@@ -1,0 +1,91 @@
+"""A worker's metrics port, and what it shows while the worker is cut from the database."""
+
+import socket
+from contextlib import suppress
+
+import httpx
+import pika
+import pytest
+from prometheus_client.parser import text_string_to_metric_families
+
+from domain.wire.messages import Message
+from gateway.dependencies import host_now
+from tests.support.database import state_of
+from tests.support.system.servers import free_port
+from tests.support.system.sql_proxy import sql_proxy
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.tier("full")  # Each test starts a worker.
+
+
+@pytest.fixture
+def proxy(tmp_path):
+    with state_of("postgresql", tmp_path) as url, sql_proxy(url) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def start_worker(proxy, start_program, fresh_amqp_url):
+    settings = {
+        "PARSEGATE_AMQP_URL": fresh_amqp_url,
+        "PARSEGATE_DATABASE_URL": proxy.database_url,
+        "PARSEGATE_SECRET_KEY": "0f" * 32,
+        "PARSEGATE_MODE": "mock",
+    }
+
+    def start(*options):
+        port = free_port()
+        worker = start_program("worker", "--metrics-port", str(port), *options, environment=settings)
+        worker.wait_for("worker ready")
+        return worker, port
+
+    return start
+
+
+def scrape(host, port):
+    """The sum of each metric's samples. It is empty while nothing listens."""
+    with suppress(httpx.ConnectError):
+        text = httpx.get(f"http://{host}:{port}/metrics").raise_for_status().text
+        families = text_string_to_metric_families(text)
+        return {family.name: sum(sample.value for sample in family.samples) for family in families}
+    return {}
+
+
+def has_ipv6():
+    with suppress(OSError), socket.create_server(("::1", 0), family=socket.AF_INET6):
+        return True
+    return False
+
+
+def test_threads_that_wait_for_the_database_are_counted(start_worker, proxy, fresh_amqp_url):
+    _, port = start_worker("--processes", "2")
+
+    def blocked():
+        return scrape("127.0.0.1", port).get("parsegate_worker_blocked_threads")
+
+    until(lambda: blocked() == 0, 30)
+    proxy.cut()
+    with pika.BlockingConnection(pika.URLParameters(fresh_amqp_url)) as connection:
+        message = Message.for_actor("check_waiting", host_now())
+        for _ in range(3):
+            connection.channel().basic_publish("", message.queue_name, message.encode())
+    until(lambda: blocked() == 3, 30)
+
+    proxy.resume()
+    until(lambda: blocked() == 0, 60)
+
+
+def test_a_silent_connection_blocks_neither_a_scrape_nor_the_stop(start_worker):
+    worker, port = start_worker("--metrics-host", "localhost")
+    until(lambda: scrape("127.0.0.1", port), 30)
+
+    with socket.create_connection(("127.0.0.1", port)):
+        assert "dramatiq_messages" in scrape("127.0.0.1", port)
+        assert worker.stop() == 0
+
+
+@pytest.mark.skipif(not has_ipv6(), reason="this host has no IPv6 loopback address")
+def test_metrics_are_served_on_an_ipv6_address(start_worker):
+    _, port = start_worker("--metrics-host", "::1")
+
+    until(lambda: "dramatiq_messages" in scrape("[::1]", port), 30)
