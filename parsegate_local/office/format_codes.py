@@ -38,7 +38,7 @@ _OTHER_CALENDAR: Final = re.compile(r"\[\$-(?:F[48]00|x-sys\w+|[0-9A-F]{5,8}|[\w
 
 def simplify_code(code: str) -> str:
     """Return a code with the same meaning in the grammar that anydoc knows. It shows any date in ISO 8601."""
-    return ";".join(map(_simplify_section, _SECTION.findall(code)))
+    return ";".join(map(_simplify_section, sections(code)))
 
 
 def iso_code(section: str) -> str | None:
@@ -51,9 +51,14 @@ def iso_code(section: str) -> str | None:
     return DATE_AND_TIME if set("ydegrabj") & set(letters) else TIME
 
 
+def sections(code: str) -> list[str]:
+    """Return the parts of a code, which apply to positive numbers, negative numbers, zero and text."""
+    return _SECTION.findall(code)
+
+
 def first_section(code: str) -> str:
     """Return the part of a code that applies to positive numbers."""
-    return str(_SECTION.findall(code)[0])
+    return sections(code)[0]
 
 
 def is_plain_date(section: str) -> bool:

@@ -17,6 +17,7 @@ from anydoc import Document
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.file_types.archives import xml_parser
+from parsegate_local.office.escapes import unescape
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
@@ -37,7 +38,6 @@ MAX_CHARACTERS: Final = 32_000_000
 """Per workbook. Any number of cells can refer to one long text."""
 
 _TRUE: Final = frozenset({"1", "true"})
-_ESCAPE: Final = re.compile(r"_x([0-9A-Fa-f]{4})_")
 
 _SCRIPTS: Final[dict[str, Script]] = {"superscript": "sup", "subscript": "sub"}
 _RANGE: Final = re.compile(r"([A-Z]{1,3})([0-9]{1,7}):([A-Z]{1,3})([0-9]{1,7})")
@@ -304,13 +304,13 @@ class _CellReader:
 
     def _string(self) -> str | _Runs:
         text = "".join(self._value)
-        return [(None, text), *self._runs] if self._runs else _unescape(text).strip()
+        return [(None, text), *self._runs] if self._runs else unescape(text).strip()
 
     def _marked(self, string: str | _Runs) -> str:
         font = self._fonts.get(int(self._attributes.get("s", 0)), _PLAIN)
         if isinstance(string, str):
             return font.apply(string)
-        return "".join((own or font).apply(_unescape(text)) for own, text in string).strip()
+        return "".join((own or font).apply(unescape(text)) for own, text in string).strip()
 
     def _cell(self) -> Cell:
         value, kind = "".join(self._value), self._attributes.get("t", "n")
@@ -362,10 +362,6 @@ class _CellReader:
             )
         row += [""] * added
         row[self._column - 1] = cell
-
-
-def _unescape(text: str) -> str:
-    return clean(_ESCAPE.sub(lambda escape: chr(int(escape[1], 16)), text))
 
 
 def _is_set(workbook: Element, element: str, name: str) -> bool:

@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, first_section, is_clock, iso_code
+from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, first_section, iso_code
+from parsegate_local.office.graphics.chart_digits import is_moment, with_all_decimals
 from parsegate_local.office.graphics.chart_points import GENERAL, Number, Points
 from parsegate_local.office.graphics.content import TooLarge
 from parsegate_local.office.number_formats import NumberFormats
@@ -16,14 +17,8 @@ from parsegate_local.office.package import child
 _FIRST_CUSTOM_ID: Final = 164
 _MAX_CODE_LENGTH: Final = 255
 """Excel's limit. The text in a longer code would be repeated for every point."""
-_MAX_DECIMALS: Final = 6
-"""Further decimals are finer than an axis can show, and often only the error of binary arithmetic."""
 _LOCALIZED_CODES: Final = {"m/d/yyyy": DATE, "m/d/yyyy\\ h:mm": DATE_AND_TIME}
 """How a chart stores the formats that follow the reader's locale."""
-_LITERAL: Final = r'"[^"]*"|\[[^]]*\]|[\\_*].'
-_LAST_DIGITS: Final = re.compile(rf"({_LITERAL})|[0#](?:\.([0#]*))?(?![0#,.])")
-_SCALED: Final = re.compile(r",(?![0#])|[Ee][+-]|/")
-"""In thousands, with an exponent, or as a fraction."""
 _COLOUR_FOR_SIGN: Final = re.compile(r"(?:\[\w+\])?([^;]+?)(?:_.)?;\[\w+\]\1(?:_.)?(?:;|$)")
 """Such as ``0.0;[Red]0.0``. Without a colour, the sign is dropped on purpose, as in a population pyramid."""
 
@@ -47,21 +42,9 @@ def with_axis_unit(point: str | Number, axis_code: str) -> str | Number:
     """Give a number without a format that of its axis, but keep its decimals: an axis shows only round numbers."""
     if not axis_code or isinstance(point, str) or point.code != GENERAL:
         return point
-    section = first_section(axis_code)
-    if iso_code(section) or is_clock(section):
+    if is_moment(axis_code):
         return Number(point.value, axis_code)
-    signs = re.sub(_LITERAL, "", axis_code)
-    if _SCALED.search(signs):
-        return point
-    shown = point.value * 100 if "%" in signs else point.value
-    decimals = len(f"{shown:.{_MAX_DECIMALS}f}".rstrip("0").partition(".")[2])
-
-    def widen(digits: re.Match[str]) -> str:
-        if digits[1] or len(digits[2] or "") >= decimals:
-            return digits[0]
-        return "0." + "0" * decimals
-
-    return Number(point.value, _LAST_DIGITS.sub(widen, axis_code))
+    return with_all_decimals(point.value, axis_code)
 
 
 def category_formats(categories: Points, axis_code: str) -> list[Points]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 from xml.etree.ElementTree import Element
 
-from parsegate_local.office.graphics.chart_formats import own_code, with_code
+from parsegate_local.office.graphics.chart_formats import own_code
 from parsegate_local.office.graphics.chart_points import Number, Points, read_points, read_text
 from parsegate_local.office.graphics.elements import children, is_on, setting, whole_number
 from parsegate_local.office.graphics.warnings import note_incomplete_chart
@@ -36,6 +36,13 @@ class LabelStyle(NamedTuple):
         )
 
 
+class ValueLabel(NamedTuple):
+    """The label of a value. Without a code it has the format of the cell. The author may have typed over the value."""
+
+    code: str
+    is_printed: bool = True
+
+
 class Labels:
     """The labels of one series."""
 
@@ -46,14 +53,15 @@ class Labels:
         self._own = {whole_number(setting(label, "idx")): label for label in children(settings, "dLbl")}
         self._cells = read_points(next(iter(descendants(series, "datalabelsRange")), None))
 
-    def formatted(self, values: Points) -> Points:
-        """Give each value the format of its label. If that shows a share, the format is the share's."""
-        formatted = dict(values)
-        for index, point in values.items():
+    def of_values(self, values: Points) -> dict[int, ValueLabel]:
+        """Return the labels that are set to show a value. If one shows a share too, its format is the share's."""
+        labels = {}
+        for index in values:
             style = self._style(index)
-            if style.shows_value and not (self._is_pie and style.shows_share):
-                formatted[index] = with_code(point, style.code)
-        return formatted
+            if style.shows_value:
+                code = "" if self._is_pie and style.shows_share else style.code
+                labels[index] = ValueLabel(code, is_printed=not _is_typed_over(self._own.get(index)))
+        return labels
 
     def shares(self, values: Points) -> Points:
         """Return the percentages that a pie prints. They are not stored."""
@@ -80,6 +88,14 @@ class Labels:
         if index in self._own:
             return self._common_style.overridden_by(self._own[index])
         return self._common_style
+
+
+def _is_typed_over(label: Element | None) -> bool:
+    """Whether a label has a text of its own, in which no field stands for the value."""
+    text = child(label, "tx")
+    if text is None:
+        return False
+    return not any(field.get("type") in {"VALUE", "YVALUE"} for field in descendants(text, "fld"))
 
 
 def _typed_text(label: Element | None, cell: str) -> str:

@@ -7,8 +7,9 @@ from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
 from parsegate_local.office.drawing_text import body_text
-from parsegate_local.office.graphics.elements import children, whole_number
-from parsegate_local.office.package import child, descendants, local_name
+from parsegate_local.office.escapes import unescape
+from parsegate_local.office.graphics.elements import children, shown_descendants, whole_number
+from parsegate_local.office.package import child, local_name
 
 GENERAL: Final = "General"
 _TRANSLATED_GENERAL: Final = frozenset(
@@ -17,6 +18,7 @@ _TRANSLATED_GENERAL: Final = frozenset(
 """Some versions of Office store the name of that format in the author's language."""
 _NUMBER_LISTS: Final = ("numCache", "numLit", "numDim")
 _TEXT_LISTS: Final = ("strCache", "strLit", "strDim", "multiLvlStrCache", "dlblRangeCache")
+_LISTS: Final = _NUMBER_LISTS + _TEXT_LISTS
 
 
 class Number(NamedTuple):
@@ -39,8 +41,9 @@ def read_levels(source: Element | None) -> list[Points]:
     """Return the points of each level: the categories first, then their groups. Values have only one level."""
     if source is None:
         return []
+    lists = [source] if local_name(source) in _LISTS else shown_descendants(source, *_LISTS)
     levels = []
-    for stored in descendants(source, *_NUMBER_LISTS, *_TEXT_LISTS):
+    for stored in lists:
         for level in children(stored, "lvl") or [stored]:
             levels.append(_read_level(level, is_numeric=local_name(stored) in _NUMBER_LISTS))
     return list(filter(None, levels))
@@ -56,7 +59,8 @@ def read_text(owner: Element | None) -> str:
     source = child(owner, "tx")
     if source is None:
         return ""
-    return body_text(source) or " ".join(map(_text, descendants(source, "v"))).strip()
+    text = body_text(source) or " ".join(map(_text, shown_descendants(source, "v")))
+    return unescape(text).strip()
 
 
 def _read_level(level: Element, *, is_numeric: bool) -> Points:
@@ -69,7 +73,7 @@ def _read_level(level: Element, *, is_numeric: bool) -> Points:
         if is_numeric:
             points[index] = _as_number(_text(point), point.get("formatCode") or level_code)
         else:
-            points[index] = _text(point)
+            points[index] = unescape(_text(point)).strip()
     return points
 
 
@@ -77,7 +81,7 @@ def _as_number(text: str, code: str) -> str | Number:
     try:
         value = float(text)
     except ValueError:
-        return "" if text == "#N/A" else text  # authors write #N/A to leave a gap
+        return "" if text == "#N/A" else unescape(text).strip()  # authors write #N/A to leave a gap
     return Number(value, code) if math.isfinite(value) else ""
 
 

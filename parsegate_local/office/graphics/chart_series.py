@@ -7,27 +7,36 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
-from parsegate_local.office.graphics.chart_formats import own_code, with_axis_unit, with_code
-from parsegate_local.office.graphics.chart_labels import Labels, LabelStyle
+from parsegate_local.office.graphics.chart_formats import own_code
+from parsegate_local.office.graphics.chart_labels import Labels, LabelStyle, ValueLabel
 from parsegate_local.office.graphics.chart_points import Points, read_levels, read_points, read_text
-from parsegate_local.office.graphics.elements import children, setting, whole_number
+from parsegate_local.office.graphics.elements import children, is_on, setting, shown_descendants, whole_number
 from parsegate_local.office.graphics.warnings import note_incomplete_chart
-from parsegate_local.office.package import child, descendants, local_name
+from parsegate_local.office.package import child, local_name
 
 _PIES: Final = frozenset({"pieChart", "pie3DChart", "ofPieChart", "doughnutChart"})
 _XY_PLOTS: Final = frozenset({"scatterChart", "bubbleChart"})
 _LAYOUTS_OF_VALUES: Final = frozenset({"waterfall", "funnel", "treemap", "sunburst", "regionMap"})
 """The other new types, such as histograms and box plots, draw statistics of their values."""
 _NOT_IN_TABLE: Final = {"trendline": "a trend line", "errBars": "error bars"}
+_TRUE: Final = frozenset({"1", "true"})
 
 
 class Axis(NamedTuple):
-    """An axis. On a scale, a point is placed by its date or number, and otherwise by its index."""
+    """An axis.
+
+    Attributes:
+        is_scale: a point is placed by its date or number, and not by its index.
+        is_hidden: the chart prints no numbers along it.
+        has_units: it and the labels of its points show their numbers in thousands or another display unit.
+    """
 
     id: str = ""
     title: str = ""
     code: str = ""
     is_scale: bool = False
+    is_hidden: bool = False
+    has_units: bool = False
 
 
 @dataclass(frozen=True)
@@ -35,8 +44,11 @@ class Series:
     """One set of bars, slices or points.
 
     Attributes:
+        values: in the format of their cells.
         categories: its categories or X values, followed by each level of their groups.
         details: further columns by their names, such as the sizes of bubbles.
+        labels: those of its values, by index.
+        has_dots: it belongs to a scatter or bubble chart.
     """
 
     name: str
@@ -45,6 +57,8 @@ class Series:
     category_axis: Axis
     value_axis: Axis
     details: dict[str, Points] = field(default_factory=dict)
+    labels: dict[int, ValueLabel] = field(default_factory=dict)
+    has_dots: bool = False
 
 
 def read_series(root: Element) -> list[Series]:
@@ -59,11 +73,24 @@ def read_series(root: Element) -> list[Series]:
 
 
 def _read_axis(axis: Element) -> Axis:
-    if children(axis, "dispUnits", "units"):
+    has_units = bool(children(axis, "dispUnits", "units"))
+    if has_units:
         note_incomplete_chart("its numbers in thousands or another unit")
-    title = read_text(child(axis, "title"))
     kind = local_name(axis)
-    return Axis(setting(axis, "axId") or kind, title, own_code(axis), is_scale=kind in {"valAx", "dateAx"})
+    return Axis(
+        id=setting(axis, "axId") or axis.get("id", kind),
+        title=read_text(child(axis, "title")),
+        code="" if has_units else own_code(axis),
+        is_scale=kind in {"valAx", "dateAx"},
+        is_hidden=_is_hidden(axis),
+        has_units=has_units,
+    )
+
+
+def _is_hidden(axis: Element) -> bool:
+    if local_name(axis) == "axis":  # of the newer types
+        return axis.get("hidden") in _TRUE or child(axis, "tickLabels") is None
+    return is_on(axis, "delete") or setting(axis, "tickLblPos") == "none"
 
 
 def _plot_series(plot: Element, axes: dict[str, Axis]) -> Iterator[Series]:
@@ -71,7 +98,8 @@ def _plot_series(plot: Element, axes: dict[str, Axis]) -> Iterator[Series]:
     used_axes = (axes.get(reference.get("val", ""), Axis()) for reference in children(plot, "axId"))
     category_axis = next(used_axes, axes.get("catAx", Axis()))
     value_axis = next(used_axes, axes.get("valAx", Axis()))
-    if local_name(plot) in _XY_PLOTS:
+    has_dots = local_name(plot) in _XY_PLOTS
+    if has_dots:
         category_axis = category_axis._replace(title=category_axis.title or "X", is_scale=True)
     if setting(plot, "grouping") == "percentStacked":  # the axis shows shares, which the values need not be
         value_axis = value_axis._replace(code="")
@@ -80,15 +108,23 @@ def _plot_series(plot: Element, axes: dict[str, Axis]) -> Iterator[Series]:
     for series in sorted(children(plot, "ser"), key=lambda found: whole_number(setting(found, "order"))):
         _note_omissions(series)
         labels = Labels(series, plot_style, is_pie=local_name(plot) in _PIES)
-        stored = read_points(child(series, "val")) or read_points(child(series, "yVal"))
-        values = {index: with_axis_unit(point, value_axis.code) for index, point in stored.items()}
+        values = read_points(child(series, "val")) or read_points(child(series, "yVal"))
         categories = read_levels(child(series, "cat")) or read_levels(child(series, "xVal"))
         details = {
             "size": read_points(child(series, "bubbleSize")),
             "share": labels.shares(values),
             "label": labels.texts(values),
         }
-        yield Series(read_text(series), labels.formatted(values), categories, category_axis, value_axis, details)
+        yield Series(
+            read_text(series),
+            values,
+            categories,
+            category_axis,
+            value_axis,
+            details,
+            labels=labels.of_values(values),
+            has_dots=has_dots,
+        )
 
 
 def _note_omissions(series: Element) -> None:
@@ -99,8 +135,8 @@ def _note_omissions(series: Element) -> None:
 
 def _note_missing_cells(sources: list[Element]) -> None:
     for source in sources:
-        is_reference = any(formula.text for formula in descendants(source, "f"))
-        if is_reference and not descendants(source, "v", "ptCount", "lvl"):
+        is_reference = any(formula.text for formula in shown_descendants(source, "f"))
+        if is_reference and not shown_descendants(source, "v", "ptCount", "lvl"):
             note_incomplete_chart("names or numbers that are stored only in its workbook")
 
 
@@ -109,7 +145,7 @@ def _extended_series(root: Element, area: Element) -> Iterator[Series]:
     category_axis = _extended_axis(area, "catScaling")
     value_axis = _extended_axis(area, "valScaling")
     for series in children(child(area, "plotAreaRegion"), "series"):
-        if series.get("hidden") in {"1", "true"}:
+        if series.get("hidden") in _TRUE:
             continue
         data = unused_data.pop(setting(series, "dataId"), None)
         if data is None or series.get("layoutId") not in _LAYOUTS_OF_VALUES:
@@ -120,12 +156,20 @@ def _extended_series(root: Element, area: Element) -> Iterator[Series]:
         source = next((by_type[kind] for kind in ("val", "size", "colorVal", "colorStr") if kind in by_type), None)
         if source is None:
             continue
-        label_code = own_code(child(series, "dataLabels"))
-        values = {
-            index: with_code(with_axis_unit(point, value_axis.code), label_code)
-            for index, point in read_points(source).items()
-        }
-        yield Series(read_text(series), values, read_levels(by_type.get("cat")), category_axis, value_axis)
+        values = read_points(source)
+        categories = read_levels(by_type.get("cat"))
+        labels = _extended_labels(child(series, "dataLabels"), values)
+        yield Series(read_text(series), values, categories, category_axis, value_axis, labels=labels)
+
+
+def _extended_labels(settings: Element | None, values: Points) -> dict[int, ValueLabel]:
+    if settings is None:
+        return {}
+    visibility = child(settings, "visibility")
+    shows_values = visibility is None or visibility.get("value", "1") in _TRUE
+    hidden = {whole_number(label.get("idx")) for label in children(settings, "dataLabelHidden")}
+    code = own_code(settings)
+    return {index: ValueLabel(code, is_printed=shows_values and index not in hidden) for index in values}
 
 
 def _extended_axis(area: Element, scaling: str) -> Axis:

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from typing import Final
 from xml.etree.ElementTree import Element
 
 from parsegate_local.office.drawing_text import body_text, is_hidden
-from parsegate_local.office.graphics.chart_points import read_text
+from parsegate_local.office.graphics.chart_points import Number, read_text
 from parsegate_local.office.graphics.chart_series import Series, read_series
 from parsegate_local.office.graphics.chart_tables import chart_tables
+from parsegate_local.office.graphics.chart_values import with_formats
 from parsegate_local.office.graphics.content import Allowance, Content, Paragraph
 from parsegate_local.office.graphics.elements import is_on
-from parsegate_local.office.graphics.warnings import note_unread_graphic
+from parsegate_local.office.graphics.warnings import note_unread_graphic, note_unread_series
 from parsegate_local.office.package import child, descendants
+
+MAX_DOTS: Final = 1000
+"""Per series. More make a cloud, whose rows would bury the document's text."""
 
 
 def read_chart(root: Element, drawings: list[Element], allowance: Allowance) -> Content:
@@ -26,11 +31,24 @@ def read_chart(root: Element, drawings: list[Element], allowance: Allowance) -> 
     content: Content = [Paragraph(title.replace("\n", " "), is_bold=True)] if title else []
     content += map(Paragraph, axis_titles)
     if any(series.values or series.categories for series in all_series):
-        content += chart_tables(all_series, allowance, date1904=is_on(root, "date1904"))
+        listed = _without_clouds(with_formats(all_series))
+        content += chart_tables(listed, allowance, date1904=is_on(root, "date1904"))
     else:
         note_unread_graphic("its numbers are not stored with it")
     content += map(Paragraph, filter(None, boxes))
     return content
+
+
+def _without_clouds(all_series: list[Series]) -> list[Series]:
+    """Leave out each series that has too many dots, with a warning."""
+    kept = []
+    for series in all_series:
+        count = sum(isinstance(point, Number) for point in series.values.values())
+        if series.has_dots and count > MAX_DOTS:
+            note_unread_series(MAX_DOTS)
+        else:
+            kept.append(series)
+    return kept
 
 
 def _axis_titles(all_series: list[Series]) -> list[str]:

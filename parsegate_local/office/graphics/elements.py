@@ -14,6 +14,18 @@ def children(parent: Element | None, *names: str) -> list[Element]:
     return [found for found in parent if local_name(found) in names]
 
 
+def shown_descendants(parent: Element, *names: str) -> list[Element]:
+    """Return the elements with these local names, except in extensions, where a chart keeps what a filter hides."""
+    found = []
+    for element in parent:
+        name = local_name(element)
+        if name in names:
+            found.append(element)
+        elif name != "extLst":
+            found += shown_descendants(element, *names)
+    return found
+
+
 def setting(parent: Element | None, name: str) -> str:
     """Return the value of a child such as ``<c:grouping val="stacked"/>``, or an empty string."""
     found = child(parent, name)

@@ -14,6 +14,13 @@ def note_unread_graphic(reason: str) -> None:
     note_caveat(Caveat.UNREAD_GRAPHIC, f"A chart or SmartArt diagram was left out, because {reason}. {_ADVICE}")
 
 
+def note_unread_series(max_dots: int) -> None:
+    """Note that a series of a scatter or bubble chart is missing from the result."""
+    note_caveat(
+        Caveat.UNREAD_GRAPHIC, f"A chart's series was left out, because it has over {max_dots:,} dots. {_ADVICE}"
+    )
+
+
 def note_incomplete_chart(missing: str) -> None:
     """Note that a chart shows something that its table does not."""
     note_caveat(Caveat.INCOMPLETE_CHART, f"A chart shows more than its table does, such as {missing}. {_ADVICE}")

@@ -103,6 +103,238 @@ def test_values_have_the_format_of_their_label_cell_or_axis(read, code, labels, 
     assert read(chart(rates, y=axis))[1:] == [f"Jan|{shown[0]}", f"Feb|{shown[1]}"]
 
 
+def values_of(table):
+    return [row.rpartition("|")[2] for row in table[1:]]
+
+
+def labelled(code=""):
+    return f"<dLbls>{own_format(code) if code else ''}<showVal/></dLbls>"
+
+
+def dots(x_values, y_values, name="Score"):
+    return f"<ser><tx><v>{name}</v></tx><xVal>{x_values}</xVal><yVal>{y_values}</yVal></ser>"
+
+
+def second_plot(content, axis):
+    return f'<lineChart>{content}<axId val="1"/><axId val="4"/></lineChart><valAx><axId val="4"/>{axis}</valAx>'
+
+
+def new_chart(value, *, layout="waterfall", code="General", labels="", axis=""):
+    data = '<strDim type="cat"><lvl><pt idx="0">Jan</pt><pt idx="1">Feb</pt></lvl></strDim>'
+    data += f'<numDim type="val"><lvl formatCode="{code}"><pt idx="1">{value}</pt></lvl></numDim>'
+    plot = f'<series layoutId="{layout}"><tx><txData><v>Rent</v></txData></tx>{labels}<dataId val="0"/></series>'
+    return (
+        f'<chartSpace xmlns="{NEW_CHART}"><chartData><data id="0">{data}</data></chartData>'
+        f"<chart><plotArea><plotAreaRegion>{plot}</plotAreaRegion>{axis}</plotArea></chart></chartSpace>"
+    )
+
+
+PERCENT = own_format("0%")
+HIDDEN_PERCENT = f"<delete/>{PERCENT}"
+MILLIONS = '<dispUnits><builtInUnit val="millions"/></dispUnits>'
+DOLLAR_MILLIONS = "$0.0&quot;M&quot;"
+
+
+@pytest.mark.parametrize(
+    ("axis", "stored", "shown"),
+    [
+        (HIDDEN_PERCENT, (12, 0.5), ["12", "0.5"]),
+        (HIDDEN_PERCENT, (-12, 0.5), ["-12", "0.5"]),
+        (f'{PERCENT}<tickLblPos val="none"/>', (12, 0.5), ["12", "0.5"]),
+        (HIDDEN_PERCENT, ("1.0000000000000002", 0.5), ["100%", "50%"]),
+        (f'<delete val="0"/>{PERCENT}', (1.2, 0.5), ["120%", "50%"]),
+        ("<delete/>" + own_format("0&quot;%&quot;"), (12, 0.5), ["12%", "0.5%"]),
+        ("<delete/>" + own_format("$0"), (12, 0.5), ["$12", "$0.5"]),
+    ],
+)
+def test_a_hidden_axis_makes_percentages_only_of_values_up_to_one(read, axis, stored, shown):
+    assert values_of(read(chart(series(MONTHS, numbers(*stored)), y=axis))) == shown
+
+
+def test_one_large_value_decides_for_all_series_of_a_hidden_axis(read):
+    line = f'<lineChart>{series(MONTHS, numbers(0.2, 0.4), name="Fees")}<axId val="1"/><axId val="2"/></lineChart>'
+    assert read(chart(RENT, y=HIDDEN_PERCENT, more=line))[1:] == ["Jan|1|0.2", "Feb|3|0.4"]
+
+
+def test_a_hidden_second_axis_keeps_its_true_percentages(read):
+    line = second_plot(series(MONTHS, numbers(0.2, 0.4), name="Use"), HIDDEN_PERCENT)
+    assert read(chart(RENT, y=HIDDEN_PERCENT, more=line))[1:] == ["Jan|1|20%", "Feb|3|40%"]
+
+
+@pytest.mark.parametrize(("code", "labels"), [("0%", ""), ("General", labelled("0%"))])
+def test_cells_and_labels_keep_their_percentages_beside_a_hidden_axis(read, code, labels):
+    growth = series(MONTHS, numbers(1.2, 0.5, code=code), labels)
+    assert values_of(read(chart(growth, y=HIDDEN_PERCENT))) == ["120%", "50%"]
+
+
+@pytest.mark.parametrize(("grouping", "shown"), [("percentStacked", ["1", "3"]), ("stacked", ["100%", "300%"])])
+def test_an_axis_of_shares_does_not_make_the_values_percentages(read, grouping, shown):
+    assert values_of(read(chart(f'<grouping val="{grouping}"/>{RENT}', y=PERCENT))) == shown
+
+
+def test_a_duration_on_an_axis_of_dates_stays_a_number(read):
+    gantt = chart(series(MONTHS, numbers(46023, 12)), y=own_format("m/d/yyyy"))
+    assert values_of(read(gantt)) == ["2026-01-01", "12"]
+
+
+@pytest.mark.parametrize(
+    ("code", "labels", "axis", "shown"),
+    [
+        ("General", labelled(DOLLAR_MILLIONS), "", "1234567"),
+        ("General", "", own_format(DOLLAR_MILLIONS), "1234567"),
+        (DOLLAR_MILLIONS, labelled(), "", "1234567"),
+        ("0,", "", "", "1234567"),
+        ("$#,##0", labelled(DOLLAR_MILLIONS), "", "$1,234,567"),
+    ],
+)
+def test_display_units_give_the_stored_number(read, code, labels, axis, shown):
+    revenue = chart(series(words("Jan"), numbers(1234567, code=code), labels), y=axis + MILLIONS)
+    assert values_of(read(revenue, warns="INCOMPLETE_CHART")) == [shown]
+
+
+def test_display_units_leave_the_other_axis_alone(read):
+    line = second_plot(series(MONTHS, numbers(2e6, 4e6), name="Sales"), own_format(DOLLAR_MILLIONS) + MILLIONS)
+    combined = chart(series(MONTHS, numbers(1, 3), labelled(DOLLAR_MILLIONS)), more=line)
+    assert read(combined, warns="INCOMPLETE_CHART")[1] == "Jan|$1.0M|2000000"
+
+
+@pytest.mark.parametrize(
+    ("code", "stored", "shown"),
+    [
+        ("0", (0.4, 0.6, 1.45, 12.4, 3, 0, -0.449), ["0.4", "0.6", "1.5", "12", "3", "0", "-0.45"]),
+        ("0%", (0.004, 0.074, 0.07), ["0.4%", "7.4%", "7%"]),
+        ("$#,##0;($#,##0)", (1234.5, -2.5), ["$1,235", "($2.5)"]),
+        ("#", (0.6,), ["0.6"]),
+        ("0.00", (0.00000042, 0.30000000000000004), ["0.00000042", "0.30"]),
+        ("0,,", (1234567, 400000), ["1234567", "400000"]),
+        ("$#,##0,", (1234567,), ["$1,234,567"]),
+        ('0," EUR"', (1234567,), ["1234567"]),
+        ('$0,,"M"', (1234567, 40000, 25e6), ["$1.2M", "$0.04M", "$25M"]),
+        ('[>=1000000]0,,"M";[>=1000]0,"K";0', (1234567, 1500, 1.5), ["1.2M", "1.5K", "1.5"]),
+        ("0E+00", (1234567,), ["1234567"]),
+        ("0.0E+00", (1234567,), ["1.2E+06"]),
+        ("# ?/?", (0.04,), ["0.04"]),
+        ('"up";"down"', (2, -3), ["2", "-3"]),
+        ("h:mm", (0.25,), ["6:00"]),
+        ("m/d/yyyy", (46023,), ["2026-01-01"]),
+    ],
+)
+def test_a_value_without_a_label_keeps_its_size_and_two_digits(read, code, stored, shown):
+    assert values_of(read(chart(series("", numbers(*stored, code=code))))) == shown
+
+
+def test_a_tiny_value_keeps_its_digits_in_the_format_of_its_axis(read):
+    assert values_of(read(chart(series("", numbers(4.2e-7)), y=own_format("$0")))) == ["$0.00000042"]
+
+
+@pytest.mark.parametrize(("code", "labels"), [("0", labelled()), ("General", labelled("0"))])
+def test_a_label_stays_as_it_is_printed(read, code, labels):
+    assert values_of(read(chart(series(MONTHS, numbers(0.4, 0.6, code=code), labels)))) == ["0", "1"]
+
+
+def test_a_value_whose_label_was_deleted_or_typed_over_keeps_two_digits(read):
+    deleted = '<dLbl><idx val="0"/><delete/></dLbl>'
+    typed = f'<dLbl><idx val="1"/><tx><rich>{lines("Peak")}</rich></tx><showVal/></dLbl>'
+    bars = series(MONTHS, numbers(0.4, 0.6, code="0"), f"<dLbls>{deleted}{typed}<showVal/></dLbls>")
+    assert read(chart(bars))[1:] == ["Jan|0.4|", "Feb|0.6|Peak"]
+
+
+@pytest.mark.parametrize(
+    ("x_values", "axis", "warning", "row"),
+    [
+        (numbers(0.4, code="0"), "", None, "0.4|5"),
+        (numbers(12), HIDDEN_PERCENT, None, "12|5"),
+        (numbers(1234567), own_format(DOLLAR_MILLIONS) + MILLIONS, "INCOMPLETE_CHART", "1234567|5"),
+    ],
+    ids=["rounded", "hidden axis", "display units"],
+)
+def test_no_format_changes_an_x_value(read, x_values, axis, warning, row):
+    assert read(chart(dots(x_values, numbers(5)), kind="scatter", x=axis), warns=warning)[1] == row
+
+
+@pytest.mark.parametrize(
+    ("value", "options", "warning", "shown"),
+    [
+        (12, {"axis": f'<axis id="1" hidden="1"><valScaling/><tickLabels/>{PERCENT}</axis>'}, None, "12"),
+        (1.2, {"axis": f'<axis id="1"><valScaling/><tickLabels/>{PERCENT}</axis>'}, None, "120%"),
+        (0.4, {"code": "0"}, None, "0.4"),
+        (0.4, {"code": "0", "labels": '<dataLabels><visibility value="1"/></dataLabels>'}, None, "0"),
+        (
+            1234567,
+            {"code": DOLLAR_MILLIONS, "axis": '<axis id="1"><valScaling/><units unit="millions"/></axis>'},
+            "INCOMPLETE_CHART",
+            "1234567",
+        ),
+    ],
+)
+def test_no_format_changes_a_value_of_the_newer_types(read, value, options, warning, shown):
+    assert read(new_chart(value, **options), warns=warning)[2] == f"Feb|{shown}"
+
+
+CLOUD = dots(numbers(*range(1001)), numbers(*range(1001)))
+
+
+@pytest.mark.parametrize("kind", ["scatter", "bubble"])
+def test_a_cloud_of_dots_is_left_out_with_a_warning(read, kind):
+    cloud = chart(CLOUD, kind=kind, head=title("Survey"), y=title("Points"))
+    assert read(cloud, warns="UNREAD_GRAPHIC") == ["**Survey**", "Points"]
+
+
+def test_a_short_series_beside_a_cloud_stays(read):
+    both = chart(CLOUD + dots(numbers(2), numbers(5), name="Mean"), kind="scatter")
+    assert read(both, warns="UNREAD_GRAPHIC") == ["X|Mean", "2|5"]
+
+
+def test_a_thousand_dots_and_a_longer_line_stay(read):
+    assert len(read(chart(dots("", numbers(*range(1000))), kind="scatter"))) == 1 + 1000
+    assert len(read(chart(series("", numbers(*range(1001))), kind="line"))) == 1 + 1001
+
+
+def with_filtered(reference, cache):
+    """Add the points that a filter hides, before those that are shown, as Office does."""
+    return reference.replace("<f>", f"<extLst><ext><filteredLitCache>{cache}</filteredLitCache></ext></extLst><f>")
+
+
+def test_filtered_points_do_not_replace_the_shown_ones(read):
+    hidden_words = f"<strCache>{points('Dec')}</strCache>"
+    values = with_filtered(numbers(1, 3), f"<numCache>{points(99)}</numCache>")
+    name = with_filtered(words("Rent"), hidden_words)
+    filtered = f"<ser><tx>{name}</tx><cat>{with_filtered(MONTHS, hidden_words)}</cat><val>{values}</val></ser>"
+    assert read(chart(filtered)) == RENT_TABLE
+
+
+def test_filtered_points_do_not_stand_in_for_values_that_are_not_stored(read):
+    values = with_filtered("<numRef><f>Sheet1!B1:B2</f></numRef>", f"<numCache>{points(99)}</numCache>")
+    assert read(chart(series(MONTHS, values)), warns="INCOMPLETE_CHART") == ["|Rent", "Jan|", "Feb|"]
+
+
+def test_a_filtered_series_is_left_out(read):
+    hidden = f"<extLst><ext><filteredBarSeries>{series(MONTHS, numbers(8, 9))}</filteredBarSeries></ext></extLst>"
+    assert read(chart(RENT + hidden)) == RENT_TABLE
+
+
+@pytest.mark.parametrize(
+    ("stored", "shown"),
+    [
+        ("Hall_x000d_\nWest", "Hall<br>West"),
+        ("Hall_x000D__x000A_West_x000d_", "Hall<br>West"),
+        ("Hall_x0001__xD83D_", "Hall"),
+        ("Hall _xD83D__xDE00_", "Hall \U0001f600"),
+    ],
+)
+def test_escaped_characters_are_decoded(read, stored, shown):
+    assert read(chart(series(words(stored), numbers(1), name=stored))) == [f"|{shown}", f"{shown}|1"]
+
+
+def test_an_escaped_underscore_starts_no_escape(read):
+    assert "x0041" in read(chart(series(words("_x005f_x0041_"), numbers(1))))[1]
+
+
+def test_signs_that_xml_reserves_are_kept(read):
+    graphic = chart(series(words("R&amp;D"), numbers(1), name="1 &lt; 2"))
+    assert [line.replace("\\", "") for line in read(graphic)] == ["|1 < 2", "R&D|1"]
+
+
 def test_a_typed_value_has_its_own_format(read):
     values = '<numLit><pt idx="1" formatCode="0%"><v>0.5</v></pt><pt idx="0"><v>0.5</v></pt></numLit>'
     assert read(chart(series(f"<strLit>{points('A', 'B')}</strLit>", values))) == ["|Rent", "A|0.5", "B|50%"]
@@ -149,14 +381,7 @@ def test_typed_labels_and_text_boxes_are_kept(read):
 
 @pytest.mark.parametrize(("layout", "warning"), [("waterfall", None), ("boxWhisker", "INCOMPLETE_CHART")])
 def test_the_newer_types_are_read(read, layout, warning):
-    data = '<strDim type="cat"><lvl><pt idx="0">Jan</pt><pt idx="1">Feb</pt></lvl></strDim>'
-    data += '<numDim type="val"><lvl formatCode="0%"><pt idx="1">0.5</pt></lvl></numDim>'
-    plot = f'<series layoutId="{layout}"><tx><txData><v>Rent</v></txData></tx><dataId val="0"/></series>'
-    graphic = (
-        f'<chartSpace xmlns="{NEW_CHART}"><chartData><data id="0">{data}</data></chartData>'
-        f"<chart><plotArea><plotAreaRegion>{plot}</plotAreaRegion></plotArea></chart></chartSpace>"
-    )
-    assert read(graphic, warns=warning) == ["|Rent", "Jan|", "Feb|50%"]
+    assert read(new_chart(0.5, layout=layout, code="0%"), warns=warning) == ["|Rent", "Jan|", "Feb|50%"]
 
 
 @pytest.mark.parametrize(

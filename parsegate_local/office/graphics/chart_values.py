@@ -1,0 +1,81 @@
+"""Chooses the format of each value: that of its label, its cell or its axis, unless it would change the value."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final
+
+from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, first_section, iso_code
+from parsegate_local.office.graphics.chart_digits import at_full_size, is_percentage, with_enough_digits
+from parsegate_local.office.graphics.chart_formats import with_axis_unit, with_code
+from parsegate_local.office.graphics.chart_labels import ValueLabel
+from parsegate_local.office.graphics.chart_points import GENERAL, Number, Points
+from parsegate_local.office.graphics.chart_series import Axis, Series
+
+_MIN_DATE_DAYS: Final = 3653
+"""Ten years after the calendar's start. A smaller value on an axis of dates is a duration, as in a Gantt chart."""
+_NO_LABEL: Final = ValueLabel("", is_printed=False)
+
+
+def with_formats(all_series: list[Series]) -> list[Series]:
+    """Return the series of one chart, with each number in the format that its table shows."""
+    leftovers = _leftover_percent_axes(all_series)
+
+    def checked(axis: Axis) -> Axis:
+        return axis._replace(code="") if axis.id in leftovers else axis
+
+    return [_formatted(series, checked(series.category_axis), checked(series.value_axis)) for series in all_series]
+
+
+def _leftover_percent_axes(all_series: list[Series]) -> set[str]:
+    """Return the ids of the hidden axes whose percent format does not suit their numbers.
+
+    An author who reuses a chart for other numbers never sees that format. One number over 1 decides for all series.
+    """
+    leftovers = set()
+    for series in all_series:
+        columns = [(series.value_axis, series.values), *((series.category_axis, level) for level in series.categories)]
+        for axis, points in columns:
+            if axis.is_hidden and is_percentage(axis.code) and _exceeds_one(points):
+                leftovers.add(axis.id)
+    return leftovers
+
+
+def _exceeds_one(points: Points) -> bool:
+    """Whether any number does, of either sign. Shares that add up to 1 may exceed it in their 16th digit."""
+    return any(abs(float(point.stored)) > 1 for point in points.values() if isinstance(point, Number))
+
+
+def _formatted(series: Series, category_axis: Axis, value_axis: Axis) -> Series:
+    values = {
+        index: _formatted_value(point, series.labels.get(index, _NO_LABEL), value_axis)
+        for index, point in series.values.items()
+    }
+    categories = series.categories
+    if series.has_dots:  # X values, which no label prints either
+        change = at_full_size if category_axis.has_units else with_enough_digits
+        categories = [_each(change, level) for level in categories]
+    details = series.details | {"size": _each(with_enough_digits, series.details.get("size", {}))}
+    return replace(series, values=values, categories=categories, category_axis=category_axis, details=details)
+
+
+def _formatted_value(point: str | Number, label: ValueLabel, axis: Axis) -> str | Number:
+    if isinstance(point, str):
+        return point
+    if axis.has_units:
+        return at_full_size(point)
+    if label.code or point.code != GENERAL:
+        shown = with_code(point, label.code)
+        return shown if label.is_printed else with_enough_digits(shown)
+    if _is_duration_among_dates(point, axis):
+        return point
+    return with_enough_digits(with_axis_unit(point, axis.code))
+
+
+def _is_duration_among_dates(number: Number, axis: Axis) -> bool:
+    return number.value < _MIN_DATE_DAYS and iso_code(first_section(axis.code)) in {DATE, DATE_AND_TIME}
+
+
+def _each(change: Callable[[str | Number], str | Number], points: Points) -> Points:
+    return {index: change(point) for index, point in points.items()}
