@@ -58,6 +58,11 @@ def test_a_clause_that_was_moved_from_before_a_table_takes_no_number():
     assert text_of(clause(MOVED_TEXT, end=DELETED_END), prices, clause(run("Rent"))) == "Tea\t3\n1. Rent"
 
 
+def test_a_table_with_a_deleted_row_keeps_its_other_rows():
+    prices = table([paragraph(DELETED_TEXT)] * 2, [paragraph(run("Tea")), paragraph(run("3"))], first_row="<w:del/>")
+    assert text_of(prices) == "Tea\t3"
+
+
 def test_a_deleted_cell_is_left_out():
     deleted = "<w:tcPr><w:cellDel/></w:tcPr>" + paragraph(run("2"))
     assert text_of(table([paragraph(run("Tea")), deleted, paragraph(run("3"))])) == "Tea\t3"
