@@ -24,6 +24,7 @@ class Caveat(Enum):
     OUTDATED_TEXT = auto()
     HIDDEN_TEXT = auto()
     UNREAD_PART = auto()
+    UNREAD_MESSAGE = auto()
     UNREAD_ADDRESS = auto()
     UNREAD_CELL = auto()
     UNREAD_CONTROL = auto()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from email import message_from_bytes
 from email.errors import HeaderParseError
 from email.header import decode_header
@@ -13,7 +13,9 @@ from typing import BinaryIO, Final
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
+from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.text.encoding import declared_encoding, decode_text
+from parsegate_local.text.mailbox import has_message, split_messages
 from parsegate_local.text.reader import read_all
 from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
@@ -21,19 +23,6 @@ from parsegate_local.writing.clean_text import clean, text_page
 
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
-_SENDER_AND_TIME: Final = (
-    rb"\S++(?: at \S++)? ++"  # the sender, whose "@" a list's archive spells out
-    rb"(?=.*(?:\d{4}|:\d\d:\d\d))"  # a year or seconds, which a timetable lacks
-    rb"\w{3} \w{3} ++\d{1,2} ++(?:\d{4} )?\d{1,2}:\d\d.*"  # a date and a time of day
-)
-_ADDRESS_AND_DAY: Final = rb"(?:-|[^\s@]++@\S++) ++(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? .*"
-"""No sentence starts like this, so the rest of the date may have any form."""
-_NO_SENDER: Final = rb"-? *+\r?"
-_FIRST_HEADER: Final = rb">From |[!-9;-~]++:"
-_MAILBOX_SEPARATOR: Final = re.compile(
-    rb"^From (?:%s|%s|%s)\n(?=%s)" % (_SENDER_AND_TIME, _ADDRESS_AND_DAY, _NO_SENDER, _FIRST_HEADER), re.M
-)
-"""The line before each message. Many programs do not escape a sentence that starts with "From"."""
 _BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
 """With spaces, it would continue the last header instead of ending the headers."""
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
@@ -44,19 +33,50 @@ def read_mail(content: BinaryIO) -> list[ParsedPage]:
     """Return the headers, the body and the names of the attachments.
 
     Raises:
-        DocumentRefused: UNSUPPORTED_FILE_TYPE (encrypted or damaged) or DOCUMENT_TOO_LARGE.
+        DocumentRefused: UNSUPPORTED_FILE_TYPE (encrypted or damaged) or DOCUMENT_TOO_LARGE, if no message can be read.
     """
     raw = read_all(content)
     if b"\0" in raw[:4]:  # an editor saved it as UTF-16
         raw = decode_text(raw).encode()
+    if b"\n" not in raw:  # the line ends of the classic Mac OS
+        raw = raw.replace(b"\r", b"\n")
     raw = _BLANK_LINE.sub(b"", raw.removeprefix(b"\xef\xbb\xbf").lstrip())
-    sources = filter(None, _MAILBOX_SEPARATOR.split(raw)) if raw.startswith(b"From ") else [raw]
-    try:
-        sections = [section for source in sources for section in _message(message_from_bytes(source))]
-    except RecursionError:
-        raise DocumentRefused("The e-mail is too deeply nested.", reason="DOCUMENT_TOO_LARGE") from None
+    sections = _read_messages(split_messages(raw))
     markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
     return [ParsedPage(1, markdown, "\n\n".join(section.text for section in sections if section.text))]
+
+
+def _read_messages(sources: Iterable[bytes]) -> list[ParsedPage]:
+    """Return the sections of all messages. One that cannot be read keeps its headers, and gets a warning."""
+    sections: list[ParsedPage] = []
+    unread: list[int] = []
+    first_refusal: DocumentRefused | None = None
+    count = 0
+    for count, source in enumerate(sources, start=1):
+        try:
+            _add_message(source, sections)
+        except DocumentRefused as refusal:
+            unread.append(count)
+            first_refusal = first_refusal or refusal
+    if first_refusal is None:
+        return sections
+    if len(unread) == count:
+        raise first_refusal
+    note_caveat(
+        Caveat.UNREAD_MESSAGE,
+        f"{len(unread):,} of the mailbox's {count:,} messages could not be read in full. "
+        f"The first is message {unread[0]:,}: {first_refusal}",
+    )
+    return sections
+
+
+def _add_message(source: bytes, sections: list[ParsedPage]) -> None:
+    """Add the sections of a message, up to the part for which it raises `DocumentRefused`."""
+    try:
+        for section in _message(message_from_bytes(source)):
+            sections.append(section)
+    except RecursionError:
+        raise DocumentRefused("The e-mail is too deeply nested.", reason="DOCUMENT_TOO_LARGE") from None
 
 
 def _message(message: Message) -> Iterator[ParsedPage]:
@@ -68,10 +88,12 @@ def _message(message: Message) -> Iterator[ParsedPage]:
     attachments: list[str] = []
     yield from _parts(message, attachments)
     yield _fields([("Attachment (not read)", name) for name in attachments])
-    # After a separator of an unknown form, the rest of a mailbox passes for the unseen text after the last part.
-    rest = (message.epilogue or "").lstrip()
-    if rest.startswith("From "):
-        yield from _message(message_from_bytes(rest.encode(errors="surrogateescape")))
+    if has_message(message.epilogue or ""):  # the unseen text after the last part
+        note_caveat(
+            Caveat.UNREAD_PART,
+            'Messages were left out, because no line that starts with "From " divides them from the one before. '
+            "Export them again as MBOX or EML.",
+        )
 
 
 def _is_web_page(message: Message) -> bool:

@@ -2,7 +2,9 @@
 
 import pytest
 
-from tests.support.samples.local_parsing import one_page
+from parsegate_local.caveats import Caveat, collect_caveats
+from parsegate_local.text import mail
+from tests.support.samples.local_parsing import one_page, refused
 
 
 def mailbox(body, separator="From a@example.org Mon Mar  2 08:00:00 2026", line_end="\n"):
@@ -18,6 +20,10 @@ def mailbox(body, separator="From a@example.org Mon Mar  2 08:00:00 2026", line_
         "From Berlin Mon Mar 2 08:00 by train\nArrival: 10:00",
         "From a@example.org you get 2 keys.\nNote: bring both.",
         "From next Mon Mar 2 2026 08:00 the hall is closed.",
+        "From Ann, 2 March 2026 08:00\nTo: all\nSubject: Keys",
+        "From the log at 08:00:\nReceived: by relay\nMessage-ID: 1",
+        "From the bounce that I got\nReceived: by relay\nMessage-ID: 1",
+        "-----Original Message-----\nFrom Ann\nSent: Monday",
     ],
 )
 def test_a_sentence_that_starts_with_from_stays(body):
@@ -48,3 +54,80 @@ def test_the_separators_of_mail_programs_divide_the_messages(separator, line_end
 def test_an_unknown_separator_loses_no_message_after_one_with_parts():
     message = 'From "A B"@example.org\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\nGrüße aus Köln\n--b--\n\n'
     assert one_page(message * 3, "a.mbox").text.count("Grüße aus Köln") == 3
+
+
+USUAL = "From a@example.org Mon Mar  2 08:00:00 2026"
+UNKNOWN = ['From "Ann Lee" Mon Mar  2 08:00:00 2026', "From ann 2026-03-02T08:00:00Z", "From unknown"]
+WITH_PARTS = "Content-Type: multipart/mixed; boundary=b\n\n--b\n\nHello\n--b--\n"
+ENCODED = "Content-Transfer-Encoding: base64\n\nSGVsbG8=\n"
+UNREADABLE = {
+    "encrypted": "Content-Type: application/pkcs7-mime\n\nAAAA\n",
+    "without parts": "Content-Type: multipart/mixed; boundary=x\n\nAAAA\n",
+    "nested": "Content-Type: message/rfc822\n\n" * 2000,
+}
+
+
+def joined(separator, *messages):
+    return "".join(f"{separator}\nSubject: No. {number}\n{rest}\n" for number, rest in enumerate(messages, start=1))
+
+
+def read(content):
+    """Return a mailbox's text and its caveats."""
+    with collect_caveats() as caveats:
+        return one_page(content, "a.mbox").text, list(caveats)
+
+
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("separator", [*UNKNOWN, "From Ann Lee Jr."])
+def test_each_message_is_parsed_once_after_an_unknown_separator(monkeypatch, separator, line_end):
+    sizes = []
+    parse_message = mail.message_from_bytes
+    monkeypatch.setattr(mail, "message_from_bytes", lambda source: sizes.append(len(source)) or parse_message(source))
+    content = joined(separator, *[WITH_PARTS] * 20).replace("\n", line_end)
+    assert read(content)[0].count("Hello") == 20
+    assert sum(sizes) <= len(content)
+
+
+@pytest.mark.parametrize("separator", UNKNOWN)
+def test_an_unknown_separator_divides_messages_without_parts(separator):
+    text = "Subject: No. 1\n\nHello\n\nSubject: No. 2\n\nHello"
+    assert read(joined(separator, ENCODED, ENCODED)) == (text, [])
+
+
+def test_an_unknown_separator_among_usual_ones_divides_the_messages():
+    text, _ = read(joined(USUAL, ENCODED) + joined(UNKNOWN[0], WITH_PARTS) + joined(USUAL, ENCODED))
+    assert text.count("Hello") == 3
+
+
+def test_a_sentence_stays_in_a_mailbox_with_unknown_separators():
+    body = "From Berlin by train\nArrival: 10:00"
+    assert read(joined(UNKNOWN[0], f"\n{body}\n", f"\n{body}\n"))[0].count(body) == 2
+
+
+def test_a_sentence_after_the_quoted_source_of_a_message_stays():
+    assert "From this I learn nothing" in mailbox(f"{WITH_PARTS}\nFrom this I learn nothing").text
+
+
+def test_a_message_that_nothing_divides_from_the_last_part_gets_a_warning():
+    assert read(joined(USUAL, WITH_PARTS + WITH_PARTS)) == ("Subject: No. 1\n\nHello", [Caveat.UNREAD_PART])
+
+
+def test_a_footer_after_the_last_part_gets_no_warning():
+    assert read(joined(USUAL, WITH_PARTS + "Sent through the list\n"))[1] == []
+
+
+@pytest.mark.parametrize("separator", [USUAL, UNKNOWN[0]])
+@pytest.mark.parametrize("kind", UNREADABLE)
+def test_a_message_that_cannot_be_read_gets_a_warning_and_the_others_stay(separator, kind):
+    text, caveats = read(joined(separator, WITH_PARTS, UNREADABLE[kind], ENCODED))
+    assert text.count("Hello") == 2
+    assert caveats == [Caveat.UNREAD_MESSAGE]
+
+
+def test_an_encrypted_message_keeps_its_headers():
+    text, _ = read(joined(USUAL, UNREADABLE["encrypted"], ENCODED))
+    assert text == "Subject: No. 1\n\nSubject: No. 2\n\nHello"
+
+
+def test_a_mailbox_without_a_readable_message_is_refused():
+    assert refused(joined(USUAL, *[UNREADABLE["encrypted"]] * 2), "a.mbox") == "UNSUPPORTED_FILE_TYPE"
