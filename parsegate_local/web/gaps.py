@@ -27,6 +27,15 @@ _MAX_ABBREVIATION_LETTERS: Final = 3
 """As for months and weekdays. A longer text is more often a whole word, such as the label of a button."""
 _MIN_OWN_WORD_LETTERS: Final = 4
 """Many shorter endings of other languages are English words by chance, such as "tag" in "Montag"."""
+_PHRASE: Final = re.compile(rf"{_WORD.pattern}\s+{_WORD.pattern}")
+_ENGLISH_ENDINGS: Final = frozenset({"ed", "en", "er", "ers", "es", "est", "ies", "ing", "ion", "ions"})
+"""The word list has these too, but they do not start a text."""
+_DATE_WORDS: Final = re.compile(
+    r"(?:mon|tues|wednes|thurs|fri|satur|sun)?days?|(?:second|minute|hour|week|month|year)s?"
+    r"|january|february|march|april|june|july|august|september|october|november|december",
+    re.I,
+)
+"""Pages shorten these most often, and their parts may be words, as in "Sun" and "day"."""
 
 
 class Gaps:
@@ -110,8 +119,12 @@ def _completes_word(text_before: str, read_aloud: str, language: str) -> bool:
     word = stem[0] + ending[0]
     if not ending[0].islower() and not word.isupper():
         return False
-    if is_word(word, "en") or is_word(word, language):
-        return True
+    if language != "en" and is_word(word, language):
+        # The dates and endings of other languages are not known, so only a phrase counts as a text of its own.
+        return not (_PHRASE.match(read_aloud) and _are_words(stem[0], ending[0], language))
+    if is_word(word, "en"):
+        is_one_word = _DATE_WORDS.fullmatch(word) is not None or ending[0].lower() in _ENGLISH_ENDINGS
+        return is_one_word or not _are_words(stem[0], ending[0], "en")
     # Without a word list, only a short text passes for an abbreviation.
     if language or len(stem[0]) > _MAX_ABBREVIATION_LETTERS:
         return False
@@ -119,6 +132,11 @@ def _completes_word(text_before: str, read_aloud: str, language: str) -> bool:
     is_phrase = len(_WORD.findall(read_aloud)) > 1
     is_own_word = len(ending[0]) >= _MIN_OWN_WORD_LETTERS and is_word(ending[0], "en")
     return not (is_copy or is_phrase or is_own_word)
+
+
+def _are_words(stem: str, ending: str, language: str) -> bool:
+    """Whether both parts are words, as "Edit" and "or" are. The word lists have every single letter too."""
+    return all(len(part) > 1 and is_word(part, language) for part in (stem, ending))
 
 
 def _is_for_screen_readers(tag: Tag, properties: Mapping[str, str]) -> bool:

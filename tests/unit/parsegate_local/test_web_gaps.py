@@ -64,6 +64,18 @@ def test_an_inline_block_is_set_apart_only_if_it_has_a_width(style, expected):
         ("5<span>stars</span>", "5 stars"),
         ("Inbox<span>12</span>", "Inbox 12"),
         ("IV<span>IV</span>", "IV IV"),
+        ("Edit<span>or delete</span>", "Edit or delete"),
+        ("Edit<span>or <b>delete</b></span>", "Edit or delete"),
+        ("No<span>table found</span>", "No table found"),
+        ("No<span>table</span>", "No table"),
+        ("<span>Edit</span>or delete", "Edit or delete"),
+        ("<span>No</span>table<span>found</span>", "No table found"),
+        ("Sun<span>day morning</span>", "Sunday morning"),
+        ("5 min<span>utes ago</span>", "5 minutes ago"),
+        ("Load<span>ing the fees</span>", "Loading the fees"),
+        ("Comment<span>s on this post</span>", "Comments on this post"),
+        ("Prof<span>essor of law</span>", "Professor of law"),
+        ("W<span>on</span>", "Won"),
     ],
 )
 def test_text_for_screen_readers_joins_only_the_word_that_it_ends(markup, expected):
@@ -72,7 +84,13 @@ def test_text_for_screen_readers_joins_only_the_word_that_it_ends(markup, expect
 
 @pytest.mark.parametrize(
     ("language", "stem", "ending", "expected"),
-    [("fr-CA", "févr", "ier", "février"), ("en", "Add", "tag", "Add tag"), ("sv", "mån", "dag", "måndag")],
+    [
+        ("fr-CA", "févr", "ier", "février"),
+        ("en", "Add", "tag", "Add tag"),
+        ("sv", "mån", "dag", "måndag"),
+        ("de", "Frei", "tag, 6. März", "Freitag, 6. März"),
+        ("es", "Ver", "de nuevo", "Ver de nuevo"),
+    ],
 )
 def test_the_language_of_a_page_decides_which_words_are_completed(language, stem, ending, expected):
     markup = f"<html lang={language}><p>{stem}<span style='position: absolute; width: 1px'>{ending}</span>"
