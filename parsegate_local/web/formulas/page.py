@@ -19,6 +19,7 @@ from parsegate_local.web.formulas.sources import (
     mathjax_copies,
     picture_beside,
     read_source,
+    resolve_references,
 )
 from parsegate_local.web.formulas.tex import on_one_line
 from parsegate_local.web.soup import BLOCK_TAGS, DROPPED_TAGS, LATEX, child_tags, local_name
@@ -108,6 +109,7 @@ def _drop_mathjax_copies(script: Tag, source: Source) -> Source:
     for copy in mathjax_copies(script):
         if not source.tex and not source.mathml:
             source = read_source(copy)
+        source = resolve_references(source, copy)
         _reset(copy)
     return source
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from bs4.element import PageElement, Tag
 
 from parsegate_local.web.formulas.mathml import convertible_xml, own_tex
+from parsegate_local.web.formulas.references import has_reference, with_numbers
 from parsegate_local.web.formulas.tex import has_open_comment, without_delimiters
 from parsegate_local.web.soup import child_tags, has_own_text, local_name, parse_html
 
@@ -56,7 +57,7 @@ def read_source(formula: Tag) -> Source:
         stands_alone = tex.startswith(r"\[") or _is_environment(formula, tex)
         return Source(tex, is_block=stands_alone or _has_class(formula, _DISPLAY_CLASSES))
     if tex := _drawing_tex(formula):
-        return Source(tex, is_block=formula.get("display") == "true")
+        return resolve_references(Source(tex, is_block=formula.get("display") == "true"), formula)
     math = _find_mathml(formula)
     is_in_display = formula.parent is not None and _has_class(formula.parent, {"katex-display"})
     if math is None:
@@ -65,6 +66,17 @@ def read_source(formula: Tag) -> Source:
     if tex := own_tex(math):
         return Source(tex, is_block=is_block)
     return Source(mathml=convertible_xml(math), is_block=is_block)
+
+
+def resolve_references(source: Source, drawing: Tag) -> Source:
+    """Give a formula's references the numbers that MathJax drew. If only its MathML has them, return that."""
+    if not has_reference(source.tex):
+        return source
+    math = _find_mathml(drawing)
+    tex = with_numbers(source.tex, drawing, math)
+    if has_reference(tex) and math is not None and (mathml := convertible_xml(math)):
+        return Source(mathml=mathml, is_block=source.is_block)
+    return source._replace(tex=tex)
 
 
 def mathjax_copies(script: Tag) -> list[Tag]:

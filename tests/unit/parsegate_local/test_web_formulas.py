@@ -264,6 +264,57 @@ def test_mathjax_4_without_usable_tex_gets_a_warning(tex):
     assert read(f"<p>Take {mathjax_4(tex, 'chtml')}</p>") == ("Take", [Caveat.UNREAD_EQUATION])
 
 
+def reference(tex, number, output):
+    """The part of MathJax 4's drawing that shows an equation's number."""
+    if output == "svg":
+        glyphs = "".join(f'<use data-c="{ord(character):X}"></use>' for character in number)
+        return f'<g data-mml-node="mrow" data-latex="{tex}">{glyphs}</g>'
+    glyphs = "".join(f"<mjx-c>{character}</mjx-c>" for character in number)
+    return f'<mjx-mrow data-latex="{tex}">{glyphs}</mjx-mrow>'
+
+
+def with_reference(tex, drawn="", mathml="", output="chtml"):
+    drawing = f'<mjx-math data-latex="{tex}">{drawn}</mjx-math>'
+    if output == "svg":
+        drawing = f'<svg><g data-mml-node="math" data-latex="{tex}">{drawn}</g></svg>'
+    spoken = f"<mjx-assistive-mml><math>{mathml}</math></mjx-assistive-mml>" if mathml else ""
+    return f'<mjx-container class="MathJax">{drawing}{spoken}</mjx-container>'
+
+
+@pytest.mark.parametrize("output", ["chtml", "svg"])
+@pytest.mark.parametrize(
+    ("tex", "command", "number", "shown"),
+    [
+        (r"\eqref{a}", r"\eqref{a}", "(1)", "(1)"),
+        (r"\ref{eq:a_b}", r"\ref{eq:a_b}", "2.3", "2.3"),
+        (r"\eqref{a}", r"\eqref{a}", "(A.1)", r"\text{(A.1)}"),
+        (r"x \overset{\eqref{a}}{=} y", r"\eqref{a}", "(1)", r"x \overset{(1)}{=} y"),
+    ],
+)
+def test_a_reference_has_the_number_that_mathjax_drew(output, tex, command, number, shown):
+    formula = with_reference(tex, reference(command, number, output), output=output)
+    assert read(f"<p>See {formula}") == (f"See ${shown}$", [])
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_a_reference_has_the_number_in_its_mathml(monkeypatch, is_large):
+    if is_large:
+        monkeypatch.setattr(reader, "SMALL_PAGE_CHARACTERS", 0)
+    alone = with_reference(r"\eqref{a}", mathml="<mtext>(1)</mtext>")
+    within = with_reference(r"x = \ref{a}", mathml="<mi>x</mi><mo>=</mo><mtext>1</mtext>")
+    assert read(f"<p>See {alone} and {within}") == (r"See $(1)$ and $x=\text{1}$", [])
+
+
+def test_a_reference_of_mathjax_2_has_its_number():
+    formula = mathjax_2("<math><mtext>(1)</mtext></math>") + r'<script type="math/tex">\eqref{a}</script>'
+    assert read(f"<p>See {formula}") == ("See $(1)$", [])
+
+
+@pytest.mark.parametrize("tex", [r"\eqref{a}", r"\reflectbox{a}"])
+def test_tex_without_a_known_number_stays(tex):
+    assert read(f"<p>See {with_reference(tex)}") == (f"See ${tex}$", [])
+
+
 ALIGNED = r"\begin{align*} a = 1 \end{align*}"
 
 
