@@ -27,6 +27,7 @@ from domain.errors import (
     ProviderUnavailable,
     error_for_status,
 )
+from parsegate_client.certificates import with_certificate_advice
 
 Model = TypeVar("Model", bound=BaseModel)
 
@@ -98,7 +99,8 @@ class ResponsePolicy:
         """The error for a missing or incomplete response."""
         cause = self.printable(f"{type(error).__name__}: {error}" if str(error) else type(error).__name__)
         if isinstance(error, NOTHING_SENT):
-            return ProviderUnavailable(f"the provider could not be reached and nothing was sent ({cause})")
+            message = f"the provider could not be reached and nothing was sent ({cause})"
+            return ProviderUnavailable(with_certificate_advice(message))
         if self.paid:
             return ProviderResponseLost(f"the request may have reached the provider, but no response arrived ({cause})")
         return ProviderUnavailable(f"the provider did not respond ({cause})")

@@ -12,13 +12,14 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from email.utils import mktime_tz, parsedate_tz
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import httpx
 
 from parsegate_client import errors
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
 from parsegate_client._uploads import UploadStream, can_resend
+from parsegate_client.certificates import VERIFY_FAILED, with_certificate_advice
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 TIMEOUT_S: Final = 60.0
@@ -30,6 +31,9 @@ MAX_DELAY_S: Final = 8.0
 MAX_RETRY_AFTER_S: Final = 120.0
 """If the server asks for a longer pause, the error goes to the caller."""
 
+_Http = TypeVar("_Http", httpx.Client, httpx.AsyncClient)
+
+_PROXY_VARIABLES: Final = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY")
 _ROUTES_WITH_KEYS: Final = frozenset({"v1/documents", "v1/batches"})
 _TEMPORARY: Final = frozenset({408, 502, 503, 504})
 _REQUEST_TIMEOUT: Final = "request_timeout"
@@ -56,19 +60,20 @@ class Connection:
         self._token = _parse_token(os.environ.get("PARSEGATE_TOKEN", "") if token is None else token)
         self._timeout, self._max_retries, self._is_identified = timeout, max_retries, not check_server
 
-    def http_options(self, verify: ssl.SSLContext | bool) -> dict[str, Any]:
-        """Return the arguments for an httpx client."""
+    def open_http(self, kind: type[_Http], verify: ssl.SSLContext | bool) -> _Http:
+        """Return a new httpx client. Raises `ConfigurationError` if it cannot use the environment's settings."""
         if verify is True:
             # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
             is_https = self._url.scheme == "https"
-            verify = httpx.create_ssl_context() if is_https else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        return {
-            "verify": verify,
+            verify = _load_certificates() if is_https else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # Idle connections expire before the server's five seconds, so that it never closes one under a request.
+        limits = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=3)
+        try:
             # A proxy set in the environment cannot reach this host's loopback address.
-            "trust_env": not _is_loopback(self._url.host),
-            # Idle connections expire before the server's five seconds, so that it never closes one under a request.
-            "limits": httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=3),
-        }
+            return kind(verify=verify, limits=limits, trust_env=not _is_loopback(self._url.host))
+        except (httpx.InvalidURL, ValueError, ImportError):
+            # The cause is left out, because it may quote a proxy's password.
+            raise errors.ConfigurationError(_describe_proxy_problem()) from None
 
     def identify(self) -> Operation[None]:
         """Check, without the token, that the server is Parsegate."""
@@ -186,7 +191,8 @@ class Connection:
         try:
             response: httpx.Response = yield Send(request)
         except httpx.RequestError as error:
-            raise errors.ConnectionFailed(f"Cannot reach Parsegate at {self.base_url} ({_describe(error)}).") from error
+            message = with_certificate_advice(f"Cannot reach Parsegate at {self.base_url} ({_describe(error)})")
+            raise errors.ConnectionFailed(f"{message}.") from error
         return response
 
 
@@ -213,6 +219,22 @@ def _parse_token(text: str) -> str:
     if not (token.isascii() and token.isprintable()):
         raise errors.ConfigurationError("The API token has invalid characters. Use one from 'parsegate token create'.")
     return token
+
+
+def _load_certificates() -> ssl.SSLContext:
+    try:
+        return httpx.create_ssl_context()
+    except OSError as error:
+        raise errors.ConfigurationError(f"SSL_CERT_FILE must be a readable file of PEM certificates: {error}") from None
+
+
+def _describe_proxy_problem() -> str:
+    names = sorted(name for name, value in os.environ.items() if value and name.upper() in _PROXY_VARIABLES)
+    return (
+        f"Cannot use the proxy settings in {' or '.join(names) or 'the system'}. "
+        "NO_PROXY may have single IPv6 addresses, without brackets, but no IPv6 network. "
+        "A proxy must be an HTTP URL, such as http://proxy:3128."
+    )
 
 
 def _is_loopback(host: str) -> bool:
@@ -268,6 +290,6 @@ def _retry_delay(error: errors.ConnectionFailed | errors.APIError, retries: int,
         delay = max(backoff, error.retry_after or 0)
         may_repeat = had_no_effect or (repeatable and is_temporary)
         return delay if may_repeat and delay <= MAX_RETRY_AFTER_S else None
-    if isinstance(error, errors.UnexpectedResponse) or "CERTIFICATE_VERIFY_FAILED" in str(error):
+    if isinstance(error, errors.UnexpectedResponse) or VERIFY_FAILED in str(error):
         return None
     return backoff if repeatable or isinstance(error.__cause__, _NEVER_SENT) else None

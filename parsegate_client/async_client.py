@@ -43,7 +43,7 @@ class AsyncClient:
             base_url, token, timeout=timeout, max_retries=max_retries, check_server=check_server
         )
         self.base_url = self._connection.base_url
-        self._http = httpx.AsyncClient(**self._connection.http_options(verify))
+        self._http = self._connection.open_http(httpx.AsyncClient, verify)
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.base_url!r})"

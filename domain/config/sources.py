@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 import io
+import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -17,6 +18,11 @@ from domain.errors import BadSetting
 PREFIX: Final = "PARSEGATE_"
 IGNORED_PREFIXES: Final = ("PARSEGATE_DEBUG", "PARSEGATE_PORT", "PARSEGATE_TEST_")
 """Variables that are read elsewhere: by the command line, docker-compose.yml and the tests."""
+_SERVICE_HOST: Final = "_SERVICE_HOST"
+_SERVICE_SUFFIX: Final = re.compile(
+    r"_SERVICE_HOST|_SERVICE_PORT(_\w+)?|_PORT(_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)?"
+)
+"""The endings of the variables that Kubernetes gives every pod for each Service, after that Service's name."""
 MAX_SHOWN_CHARS: Final = 60
 
 DATABASE_FILE: Final = "parsegate.db"
@@ -70,8 +76,17 @@ def read_secret(name: str, path: str) -> str:
 def describe_unknown_names(given: Iterable[str], known: Iterable[str]) -> list[str]:
     """Return a message for each name that has Parsegate's prefix but is not a setting."""
     names = {variant for name in known for variant in (name, f"{name}_FILE")}
-    candidates = (name for name in given if name.startswith(PREFIX) and not name.startswith(IGNORED_PREFIXES))
-    return [_describe_unknown(name, names) for name in sorted(set(candidates) - names)]
+    candidates = {name for name in given if name.startswith(PREFIX) and not name.startswith(IGNORED_PREFIXES)}
+    unknown = candidates - names - _find_service_variables(candidates)
+    return [_describe_unknown(name, names) for name in sorted(unknown)]
+
+
+def _find_service_variables(names: set[str]) -> set[str]:
+    """The names that Kubernetes added for a Service such as `parsegate-gateway`. One always names its host."""
+    found = set()
+    for service in (name.removesuffix(_SERVICE_HOST) for name in names if name.endswith(_SERVICE_HOST)):
+        found |= {name for name in names if _SERVICE_SUFFIX.fullmatch(name.removeprefix(service))}
+    return found
 
 
 def _describe_unknown(name: str, known: Iterable[str]) -> str:

@@ -14,6 +14,7 @@ from domain.settings import Settings, read_settings
 from parsegate.cli.data_choice import LIVE_NOTE, ONLY_TRIAL_NOTE, TRIAL_NOTE, DataChoice, data_choice
 from parsegate.runtime.data_folder import is_locked, read_line
 from parsegate_client import AuthenticationError, Client, ConnectionFailed, ParsegateError, UnexpectedResponse
+from parsegate_client.certificates import VERIFY_FAILED
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
 RESPONSE_TIMEOUT_S: Final = 20.0
@@ -182,6 +183,7 @@ def describe_error(error: ParsegateError) -> str:
             "The API token is invalid, expired or revoked. Set PARSEGATE_TOKEN to a token from "
             "'parsegate token create', or unset it in the directory where 'parsegate up' runs."
         )
-    if isinstance(error, ConnectionFailed) and not isinstance(error, UnexpectedResponse):
+    has_answered = isinstance(error, UnexpectedResponse) or VERIFY_FAILED in str(error)
+    if isinstance(error, ConnectionFailed) and not has_answered:
         return f"{error} Start it with 'parsegate up', or set PARSEGATE_URL."
     return str(error)

@@ -46,6 +46,7 @@ from parsegate.egress.address_guard import check_url
 from parsegate.egress.transport import DeadlineTransport
 from parsegate.runtime.data_folder import check_database_file, read_line, read_secret_keys, with_secret_key
 from parsegate.runtime.local_work import describe_leaving_work
+from parsegate_client.certificates import VERIFY_FAILED
 from parsegate_local.pdf.tessdata import choose_languages, find_program, install_command, installed_languages
 from parsegate_local.pool import ParserPool
 
@@ -378,7 +379,8 @@ def _check_public_url(url: str, proxies: Proxies) -> str:
         with httpx.Client(transport=DeadlineTransport(proxies=proxies), timeout=TIMEOUT_S) as http:
             response = http.get(f"{url}/healthz")
     except httpx.HTTPError as error:
-        raise StoreUnavailable(f"Cannot reach {redact_url(url)} ({type(error).__name__}).") from None
+        cause = error if VERIFY_FAILED in str(error) else type(error).__name__
+        raise StoreUnavailable(f"Cannot reach {redact_url(url)} ({cause}).") from None
     if response.status_code != 200 or response.text != '{"status": "ok"}':
         raise StoreUnavailable(f"{redact_url(url)} is not a Parsegate gateway (HTTP {response.status_code}).")
     return f"{redact_url(url)} reaches a gateway from this host"

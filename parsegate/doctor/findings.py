@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from domain.errors import BadSetting, CredentialRefused, ParsegateError
+from parsegate_client.certificates import certificate_advice
 
 
 @dataclass(frozen=True)
@@ -28,4 +29,6 @@ def run_check(name: str, check: Callable[[], str], fix: str) -> Finding:
     except BadSetting as error:
         return Finding(name, False, str(error))
     except ParsegateError as error:
+        if (advice := certificate_advice(str(error))) is not None:
+            return Finding(name, False, str(error).removesuffix(f"; {advice}"), advice)
         return Finding(name, False, str(error), fix)

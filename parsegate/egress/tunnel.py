@@ -14,6 +14,7 @@ import httpcore
 import httpx
 
 from domain.config.proxies import Proxy, authority
+from parsegate_client.certificates import VERIFY_FAILED, certificate_advice
 
 T = TypeVar("T")
 READ_BYTES: Final = 64 * 1024
@@ -39,9 +40,10 @@ def proxy_errors(proxy: Proxy) -> Iterator[None]:
     except httpcore.TimeoutException:
         raise ProxyFailed(proxy, "it did not respond in time") from None
     except httpcore.ConnectError as error:
-        is_untrusted = "CERTIFICATE_VERIFY_FAILED" in str(error)
-        problem = "its certificate is not trusted; set SSL_CERT_FILE" if is_untrusted else "cannot connect to it"
-        raise ProxyFailed(proxy, problem) from None
+        if VERIFY_FAILED not in str(error):
+            raise ProxyFailed(proxy, "cannot connect to it") from None
+        advice = certificate_advice(str(error)) or "check its name and dates"
+        raise ProxyFailed(proxy, f"its certificate is not trusted; {advice}") from None
     except (httpcore.NetworkError, httpcore.ProtocolError):
         raise ProxyFailed(proxy, "it closed the connection or sent an invalid response") from None
 

@@ -169,6 +169,17 @@ def test_a_misspelt_name_is_noticed(tmp_path: Path) -> None:
     assert "docs/settings.md" in strange
 
 
+@pytest.mark.parametrize("service", ["PARSEGATE", "PARSEGATE_GATEWAY", "PARSEGATE_RABBITMQ"])
+def test_the_variables_of_a_kubernetes_service_are_no_misspelt_settings(service: str) -> None:
+    endings = ["SERVICE_HOST", "SERVICE_PORT", "SERVICE_PORT_HTTP_METRICS", "PORT", "PORT_80_TCP", "PORT_80_TCP_ADDR"]
+    given = {f"{service}_{ending}": "x" for ending in endings}
+    mistakes = [f"{service}_MOED", "PARSEGATE_WORKER_PORT"]
+
+    assert find_unknown_settings(given, None) == []
+    reported = find_unknown_settings(given | dict.fromkeys(mistakes, "x"), None)
+    assert [message.split()[0] for message in reported] == mistakes
+
+
 @pytest.mark.parametrize(
     ("url", "shown"),
     [
