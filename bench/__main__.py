@@ -18,6 +18,7 @@ import structlog
 from bench import (
     ceilings,
     db_import,
+    distance,
     flight,
     folder,
     growth,
@@ -49,6 +50,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "import": db_import.run,
     "scale": scale.run,
     "ceilings": ceilings.run,
+    "distance": distance.run,
     "memory": memory.run,
     "large-results": large_results.run,
     "store": store.run,

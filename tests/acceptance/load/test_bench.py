@@ -28,6 +28,7 @@ EXPECTED_OUTPUT = {
         "| Parsegate without webhooks, jobs of 3 s |",
         "| SDK, jobs of 3 s |",
     ],
+    "distance": ["| 2 workers, 20 ms away |"],
     "scale": ["| 1 worker |", "| 2 gateways |", "jobs in flight cost no thread"],
     "ceilings": [
         "| commits of one row |",
