@@ -10,6 +10,7 @@ from parsegate_local.pdf.addresses import is_new_address, may_be_new_address, mu
 from parsegate_local.pdf.layout.blocks import Block, Kind
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.markers import is_bullet, is_number
+from parsegate_local.pdf.layout.repeated_hyphens import is_split_compound
 from parsegate_local.pdf.writing_systems import UNSPACED, is_east_asian, is_unspaced
 
 _SENTENCE_END: Final = re.compile(r"[.!?:。．！？：][\"'”’)\]」』）]*[\d,*†–-]{0,7}$")
@@ -240,6 +241,7 @@ def _is_split_word(upper: Line, lower: Line) -> bool:
     """Whether an address goes on, or a word after a hyphen. Before a capital, as in "E-Mail", it takes a long line."""
     goes_on = lower.text[0].islower() or (lower.text[0].isalpha() and upper.width > _MIN_FULL_WIDTH_EM * upper.size)
     is_hyphenated = upper.text.endswith("-") and upper.text[-2:-1].isalpha() and goes_on and not list_marker(lower)
+    is_hyphenated |= is_split_compound(upper.text, lower.text)
     is_split = is_hyphenated or must_continue(upper.text.rpartition(" ")[2], lower.text)
     return is_split and not lower.marker and _pitch_em(upper, lower) < _MAX_WRAP_PITCH_EM
 
@@ -494,7 +496,7 @@ def continues(block: Block, following: Block) -> bool:
         return False
     if ends_sentence(last):
         return _continues_after_sentence(block, following)
-    if line.text[0].islower():
+    if line.text[0].islower() or is_split_compound(last.text, line.text):
         return len(last.words) > 2 or _is_split_word(last, line)
     if runs_into(last, line, max(other.right for other in (*block.lines[-2:], *following.lines))):
         return True

@@ -14,6 +14,7 @@ from parsegate_local.pdf.layout.blocks import Block, Kind, Table
 from parsegate_local.pdf.layout.cells import cells_with_room, is_figure
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.paragraphs import ends_clause, have_one_size, list_marker, would_have_fitted
+from parsegate_local.pdf.layout.repeated_hyphens import is_split_compound
 from parsegate_local.pdf.layout.words import HYPHENS
 from parsegate_local.pdf.writing_systems import is_unspaced
 
@@ -33,6 +34,8 @@ def has_unsure_break(parts: Sequence[Block | Table], body: Box) -> bool:
     lines = [line for block in blocks for line in block.lines]
     for block, following in pairwise(blocks):
         upper, lower = block.lines[-1], following.lines[0]
+        if is_split_compound(upper.text, lower.text):
+            return True
         is_set_apart = block.kind is Kind.HEADING and upper.is_bold != lower.is_bold
         if not is_set_apart and _may_divide_word(upper, lower, lines):
             return True

@@ -23,6 +23,9 @@ _ANY_CONJUNCTIONS: Final = frozenset({"and", "or", "und", "oder", "en", "of", "o
 """Also those of Dutch and the Nordic languages, which suspend hyphens too, but have no word list here."""
 _HYPHENATING_LANGUAGES: Final = frozenset({"en", "fr", "pt"})
 """They often join two words with a hyphen. Elsewhere, two words are as likely the parts of an unlisted one."""
+_NON_REPEATING_LANGUAGES: Final = frozenset({"de", "en", "fr", "it"})
+"""They do not repeat a hyphen on the next line. Portuguese and Spanish do, and so do Polish and its neighbours."""
+_SIGNED_NUMBER: Final = re.compile(r"\W*[-−–+]\d")
 _GERMAN_ADJECTIVE: Final = re.compile(
     "(?:iert|isch|lich|ig|bar|los|frei|nah|weit|konform|end|zogen|recht|tern|eigen|[ae]nt|iv|al|ell)(?:e[mnrs]?)?$"
 )
@@ -148,6 +151,20 @@ class Vocabulary:
         if hyphen in {Hyphen.LIKELY_DROPPED, Hyphen.LIKELY_KEPT} and self._added_forms and form == PLAIN_HYPHEN:
             hyphen = Hyphen.KEPT
         return Hyphen.LIKELY_KEPT if hyphen is Hyphen.KEPT and after in _ANY_CONJUNCTIONS else hyphen
+
+    def judge_repeated(self, before: str, after: str) -> Hyphen:
+        """Judge a hyphen at the end of a line if the next line begins with another. The words come without them."""
+        may_repeat = self._language not in _NON_REPEATING_LANGUAGES
+        if after[0].isdecimal():
+            # The second may be a minus, as in "-10--5".
+            is_repeated = may_repeat and not _SIGNED_NUMBER.match(before)
+            return Hyphen.LIKELY_DROPPED if is_repeated else Hyphen.LIKELY_KEPT
+        if may_repeat:
+            return Hyphen.DROPPED
+        # Two hyphens are a typed dash, unless they are in a foreign word.
+        parts = _parts(before, after)
+        is_foreign = parts is not None and not any(is_word(part, self._language) for part in parts)
+        return Hyphen.DROPPED if is_foreign else Hyphen.LIKELY_KEPT
 
     def _judge_by_words(self, before: str, after: str, *, has_space: bool) -> Hyphen:
         parts = _parts(before, after)

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from parsegate_local.pdf.addresses import must_continue
 from parsegate_local.pdf.layout.lines import Line, is_spaced
+from parsegate_local.pdf.layout.repeated_hyphens import is_split_compound
 from parsegate_local.pdf.layout.words import Word
 from parsegate_local.pdf.output.line_ends import Joiner, Joint, LineEnd
 from parsegate_local.writing.inline_marks import Marks, Script, marks_to_plain
@@ -92,6 +93,8 @@ class RunningText:
 
 def _is_cut_off(word: str, following: Line) -> bool:
     """Whether the last word of a line goes on in the next one, however much room the line has left."""
+    if is_split_compound(word, following.text):
+        return True
     if word.endswith("-") and word[-2:-1].isalpha():
         return following.text[0].islower()
     return must_continue(word, following.text) or (word.endswith("_") and word[-2:-1].isalnum())

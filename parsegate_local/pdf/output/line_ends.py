@@ -22,6 +22,7 @@ from parsegate_local.pdf.addresses import (
 )
 from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.layout.lines import Line
+from parsegate_local.pdf.layout.repeated_hyphens import has_two_hyphens
 from parsegate_local.pdf.layout.words import HYPHENS
 from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Hyphen, Vocabulary
@@ -100,6 +101,8 @@ class Joiner:
             return self._judge_address(end)
         if begins_address(before, after):
             return Joint.NOTHING
+        if has_two_hyphens(before, after):
+            return self._joint_for(self.vocabulary.judge_repeated(before[:-1], after[1:]))
         if len(before) > 1 and before.endswith(HYPHENS):
             return self._judge_hyphen(end)
         # Some programs end every line with a space character, so one after these signs says nothing.
@@ -145,6 +148,7 @@ class Joiner:
             # Some programs hyphenate the words in an address too.
             self.has_guessed |= self.vocabulary.knows_joined(end.before[:-1], end.after)
             self.has_guessed |= self.vocabulary.seems_added(end.line)
+            self.has_guessed |= has_two_hyphens(end.before, end.after)
             return Joint.NOTHING
         verdict = continues_address(end.before, end.after, is_line_full=end.is_full)
         if verdict is Continuation.UNSURE:
@@ -159,7 +163,9 @@ class Joiner:
     def _judge_hyphen(self, end: LineEnd) -> Joint:
         if end.before.endswith("_-"):
             return self._guess(Joint.SPLIT_WORD)
-        hyphen = self.vocabulary.judge(end.before[:-1], end.after, end.line)
+        return self._joint_for(self.vocabulary.judge(end.before[:-1], end.after, end.line))
+
+    def _joint_for(self, hyphen: Hyphen) -> Joint:
         self.has_guessed |= hyphen in {Hyphen.LIKELY_DROPPED, Hyphen.LIKELY_KEPT}
         if hyphen in {Hyphen.DROPPED, Hyphen.LIKELY_DROPPED}:
             return Joint.SPLIT_WORD
