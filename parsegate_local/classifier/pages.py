@@ -35,6 +35,7 @@ _REASONS: Final = {
     Doubt.WRONG_CHARACTERS: PageReason.GARBLED,
     Doubt.UNCLEAR_TEXT: PageReason.LAYOUT,
     Doubt.TURNED_TEXT: PageReason.LAYOUT,
+    Doubt.VERTICAL_TEXT: PageReason.LAYOUT,
     Doubt.SPACING: PageReason.LAYOUT,
     Doubt.LINE_END: PageReason.LAYOUT,
     Doubt.STRUCK_CODE: PageReason.LAYOUT,

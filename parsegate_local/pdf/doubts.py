@@ -12,6 +12,7 @@ class Doubt(Enum):
     WRONG_CHARACTERS = "some characters do not match their printed shapes"
     UNCLEAR_TEXT = "some text is faint, cut off, crossed, overprinted or mixed with drawn signs"
     TURNED_TEXT = "it has sideways or right-to-left text"
+    VERTICAL_TEXT = "it has vertical lines of text, which were not read in their order"
     READING_ORDER = "it has text side by side, in an uncertain order"
     SPACING = "it has a gap that may or may not be a space between words"
     LINE_END = "a word or web address at the end of a line could be joined in two ways"

@@ -23,7 +23,9 @@ from parsegate_local.pdf.layout.headings.outline import Outline
 from parsegate_local.pdf.layout.lines import Line
 from parsegate_local.pdf.layout.rough_words import steady_words
 from parsegate_local.pdf.layout.running import find_bodies
+from parsegate_local.pdf.layout.tex_ligatures import repair_ligatures
 from parsegate_local.pdf.layout.underlines import mark_underlined
+from parsegate_local.pdf.layout.vertical_lines import has_misread_vertical_lines
 from parsegate_local.pdf.layout.words import Word, build_words
 from parsegate_local.pdf.output.breaks import has_unsure_break
 from parsegate_local.pdf.output.habits import Habits
@@ -149,7 +151,34 @@ def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:
         return draft
 
     upright = [glyph for glyph in glyphs if not glyph.style.angle]
+    _add_words(draft, upright, evidence)
+    if len(upright) < len(glyphs):
+        _add_turned_text(draft, [glyph for glyph in glyphs if glyph.style.angle])
+    draft.words, has_stray_stroke = with_drawn_signs(draft.words, evidence.marks)
+    if has_stray_stroke:
+        draft.doubts.add(Doubt.UNCLEAR_TEXT)
+    draft.grids = find_grids(evidence.marks, draft.words)
+    if not all(grid.is_verified for grid in draft.grids):
+        draft.doubts.add(Doubt.TABLE)
+    draft.arrange([grid.table for grid in draft.grids])
+    if has_misread_vertical_lines(draft.parts):
+        draft.doubts.add(Doubt.VERTICAL_TEXT)
+    return draft
+
+
+def set_running_lines_apart(drafts: Mapping[int, Draft]) -> None:
+    """Set the running headers and footers of some pages apart from their text. The keys are the pages' numbers."""
+    pages = {number: (draft.page, draft.arrangement.lines) for number, draft in drafts.items()}
+    for number, body in find_bodies(pages).items():
+        drafts[number].set_body(body)
+
+
+def _add_words(draft: Draft, upright: list[Glyph], evidence: Evidence) -> None:
+    """Add the words of the upright glyphs to the draft, with the doubts about them."""
     draft.words = build_words(upright)
+    has_only_known_words = repair_ligatures(draft.words, upright)
+    if not has_only_known_words:
+        draft.doubts.add(Doubt.WRONG_CHARACTERS)
     for word in draft.words:
         word.colour = evidence.colours.get(word.source)
         word.heading_tag = evidence.heading_tags.get(word.source)
@@ -160,23 +189,6 @@ def draft_page(evidence: Evidence, bookmarks: Sequence[Bookmark] = ()) -> Draft:
         draft.doubts.add(Doubt.SPACING)
     if _has_ruby(draft.words):
         draft.doubts.add(Doubt.READING_ORDER)
-    if len(upright) < len(glyphs):
-        _add_turned_text(draft, [glyph for glyph in glyphs if glyph.style.angle])
-    draft.words, has_stray_stroke = with_drawn_signs(draft.words, evidence.marks)
-    if has_stray_stroke:
-        draft.doubts.add(Doubt.UNCLEAR_TEXT)
-    draft.grids = find_grids(evidence.marks, draft.words)
-    if not all(grid.is_verified for grid in draft.grids):
-        draft.doubts.add(Doubt.TABLE)
-    draft.arrange([grid.table for grid in draft.grids])
-    return draft
-
-
-def set_running_lines_apart(drafts: Mapping[int, Draft]) -> None:
-    """Set the running headers and footers of some pages apart from their text. The keys are the pages' numbers."""
-    pages = {number: (draft.page, draft.arrangement.lines) for number, draft in drafts.items()}
-    for number, body in find_bodies(pages).items():
-        drafts[number].set_body(body)
 
 
 def _has_ruby(words: list[Word]) -> bool:

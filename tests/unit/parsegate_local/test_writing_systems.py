@@ -194,3 +194,49 @@ def test_arabic_is_read_from_right_to_left_whatever_the_order_of_its_glyphs(liga
 @pytest.mark.parametrize("text", ["Բարի գալուստ մեր այգի", "კეთილი იყოს თქვენი მობრძანება", "እንኳን ደህና መጡ", "ㄅㄆㄇ"])
 def test_a_script_that_the_typeset_check_does_not_cover_is_not_kept(text):
     assert is_garbled(text)
+
+
+def vertical(*lines, left=300.0, line_pitch=17.0, letter_pitch=10.0):
+    """Lines that run from top to bottom, the first on the right."""
+    return [
+        glyph
+        for column, line in enumerate(lines)
+        for row, letter in enumerate(line)
+        for glyph in glyphs_of(letter, left=left - line_pitch * column, baseline=300 + letter_pitch * row)
+    ]
+
+
+@pytest.mark.parametrize(
+    "glyphs",
+    [
+        vertical("駅前の店は休みです", "来週また開きます"),
+        vertical("駅前の店は休みです", "来週また開きます", line_pitch=80),
+        vertical("駅前の店は休みです", "来週また開きます", letter_pitch=15),
+        vertical("駅前の店は休みです", "以上"),
+        vertical("山田", "太郎"),
+        vertical("春眠不覺曉", "處處聞啼鳥", "夜來風雨聲"),
+        vertical("오늘은쉽니다", "내일엽니다"),
+    ],
+    ids=["close", "far apart", "spaced out", "uneven", "short", "Chinese", "Korean"],
+)
+def test_vertical_lines_side_by_side_are_a_doubt(glyphs):
+    _, doubts = written(glyphs)
+    assert doubts - {Doubt.LINE_END}, "any other doubt gives a warning"
+    assert Doubt.VERTICAL_TEXT in doubts
+
+
+def test_one_vertical_line_is_read_in_order():
+    markdown, doubts = written(vertical("駅前の店は休みです"))
+    assert (markdown, Doubt.VERTICAL_TEXT in doubts) == ("駅前の店は休みです", False)
+
+
+def test_columns_of_single_letters_are_no_vertical_lines():
+    rows = ["月晴", "火雨", "水雪"]
+    glyphs = [
+        glyph
+        for row, letters in enumerate(rows)
+        for column, letter in enumerate(letters)
+        for glyph in glyphs_of(letter, left=60 + 50 * column, baseline=300 + 12 * row)
+    ]
+    _, doubts = written(glyphs)
+    assert Doubt.VERTICAL_TEXT not in doubts
