@@ -10,7 +10,7 @@ from parsegate_local.caveats import collect_caveats
 from parsegate_local.file_types.file_kind import FileKind
 from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.reader import PageSelector, read_office
-from parsegate_local.office.xml_workbook import read_xml_workbook
+from parsegate_local.office.sheets.xml_workbook import read_xml_workbook
 from parsegate_local.text.mail import read_mail
 from parsegate_local.text.reader import read_csv, read_html, read_markdown, read_text
 

@@ -16,7 +16,7 @@ import xlrd
 from domain.job.documents import PageCount
 from parsegate_local.estimates.layout import Layout, slide_count
 from parsegate_local.estimates.upper_bounds import spreadsheet_count
-from parsegate_local.office.old_word_text import text_pieces
+from parsegate_local.office.binary.word_text import text_pieces
 
 _PAGE_COUNT_PROPERTY: Final = 14
 _SLIDE_RECORD: Final = 1006

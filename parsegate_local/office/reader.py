@@ -31,21 +31,21 @@ from parsegate_local.file_types.archives import (
     too_deep_error,
 )
 from parsegate_local.file_types.file_kind import FileKind, file_size
-from parsegate_local.office.binary_dates import repair_xlsb_dates
+from parsegate_local.office.binary.dates import repair_xlsb_dates
+from parsegate_local.office.binary.prepare import prepare_old_format
+from parsegate_local.office.binary.workbook import check_xlsb
 from parsegate_local.office.epub import mark_chapters
 from parsegate_local.office.expansion import check_expansion
 from parsegate_local.office.markdown import render_page
 from parsegate_local.office.numerals import use_stored_rtf_numbers
-from parsegate_local.office.old_formats import prepare_old_format
-from parsegate_local.office.old_workbook import check_xlsb
-from parsegate_local.office.opendocument import mark_sheets, read_odp, read_odt
+from parsegate_local.office.opendocument.document import mark_sheets, read_odp, read_odt
 from parsegate_local.office.package import MAX_DEPTH, Package, descendants, relationships_xml
-from parsegate_local.office.rtf import mark_rtf
-from parsegate_local.office.slides import read_slides, visible_slides
+from parsegate_local.office.rtf.document import mark_rtf
+from parsegate_local.office.sheets.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
+from parsegate_local.office.slides.presentation import read_slides, visible_slides
 from parsegate_local.office.unread import note_private_characters
-from parsegate_local.office.word import read_word
-from parsegate_local.office.word_ruby import restore_rtf_ruby
-from parsegate_local.office.workbook import read_sheets, sheet_page, sheets_in, visible_sheets
+from parsegate_local.office.word.document import read_word
+from parsegate_local.office.word.ruby import restore_rtf_ruby
 
 _UNSUPPORTED: Final = "UNSUPPORTED_FILE_TYPE"
 _READ_ERRORS: Final = (ConvertError, ExpatError, LookupError, StopIteration, ValueError, *ARCHIVE_ERRORS)

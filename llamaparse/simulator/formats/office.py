@@ -27,12 +27,12 @@ from llamaparse.simulator.formats.pages import (
 )
 from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.office.markdown import plain_text, render_page, table_rows
-from parsegate_local.office.opendocument import convert_odp, convert_odt
+from parsegate_local.office.opendocument.document import convert_odp, convert_odt
 from parsegate_local.office.package import Package
 from parsegate_local.office.reader import detect_format, load_package, translated_errors
-from parsegate_local.office.slides import convert_slides, split_slides, visible_slides
-from parsegate_local.office.word import convert_word
-from parsegate_local.office.workbook import read_rows, sheets_in, visible_sheets
+from parsegate_local.office.sheets.workbook import read_rows, sheets_in, visible_sheets
+from parsegate_local.office.slides.presentation import convert_slides, split_slides, visible_slides
+from parsegate_local.office.word.document import convert_word
 from parsegate_local.writing.inline_marks import marks_to_plain
 
 

@@ -22,7 +22,7 @@ from parsegate_local.classifier.files.checks import (
 )
 from parsegate_local.classifier.files.shapes import area_of, is_plain_shape
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.slide_layout import (
+from parsegate_local.office.slides.layout import (
     FOOTERS,
     TITLES,
     Slide,
@@ -32,7 +32,7 @@ from parsegate_local.office.slide_layout import (
     kind_of,
     placeholder_of,
 )
-from parsegate_local.office.slides import read_slides, visible_slides
+from parsegate_local.office.slides.presentation import read_slides, visible_slides
 from parsegate_local.writing.clean_text import clean
 from parsegate_local.writing.symbol_fonts import private_characters
 

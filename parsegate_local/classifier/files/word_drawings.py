@@ -9,7 +9,7 @@ from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import MAX_LOGO_SHARE, MAX_WORDLESS_SHAPES, NeedsProvider, names
 from parsegate_local.classifier.files.shapes import area_of, is_plain_shape
 from parsegate_local.office.package import attribute, child, descendants, local_name
-from parsegate_local.office.word_omissions import MAX_TEXT_BOXES
+from parsegate_local.office.word.omissions import MAX_TEXT_BOXES
 
 PAGE_AREA_EMU: Final = 7_560_000 * 10_692_000
 """A4, of which US Letter differs by 3%."""

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import NeedsProvider
 from parsegate_local.office.package import Package
-from parsegate_local.office.word_headers import enabled_types, margins_of
+from parsegate_local.office.word.headers import enabled_types, margins_of
 
 
 def running_margins(package: Package, main: str, body: Element) -> set[str]:

@@ -13,8 +13,8 @@ from domain.job.page_classes import PageReason
 from parsegate_local.classifier.files.checks import Elements, NeedsProvider, check_links, names
 from parsegate_local.file_types.xml_stream import Attributes, XmlReader, read_xml
 from parsegate_local.office.package import Package, child, descendants
-from parsegate_local.office.sheet_visibility import style_entries
-from parsegate_local.office.workbook import read_sheets, visible_sheets
+from parsegate_local.office.sheets.visibility import style_entries
+from parsegate_local.office.sheets.workbook import read_sheets, visible_sheets
 from parsegate_local.writing.symbol_fonts import is_symbol_font
 
 _WORKBOOK_LINKS: Final = names(

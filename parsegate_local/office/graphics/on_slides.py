@@ -10,7 +10,7 @@ from xml.sax.saxutils import escape
 from parsegate_local.office.graphics.content import Content, Paragraph, Table
 from parsegate_local.office.graphics.reader import REFERENCES, GraphicReader
 from parsegate_local.office.package import descendants, local_name, parse_xml, sibling
-from parsegate_local.office.slide_layout import FOOTERS, TITLES, Slide, has_text, kind_of
+from parsegate_local.office.slides.layout import FOOTERS, TITLES, Slide, has_text, kind_of
 
 _NAMESPACES: Final = (
     'xmlns:p="http://schemas.openxmlformats.org/presentationml/2006/main" '

@@ -7,7 +7,8 @@ import pytest
 
 from domain.errors import DocumentRefused
 from parsegate_local.estimates.page_count import count_pages
-from parsegate_local.office import expansion, workbook
+from parsegate_local.office import expansion
+from parsegate_local.office.sheets import workbook
 from parsegate_local.parser import parse_locally
 from tests.support.samples.bombs import office, part_of, with_parts
 

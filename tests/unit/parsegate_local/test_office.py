@@ -25,7 +25,7 @@ from PIL import Image
 
 from domain.errors import DocumentRefused
 from parsegate_local.file_types import archives
-from parsegate_local.office import workbook as sheets
+from parsegate_local.office.sheets import workbook as sheets
 from tests.support.samples.documents import make_documents
 from tests.support.samples.local_parsing import one_page, parse, refused, saved
 

@@ -370,7 +370,7 @@ def test_an_error_in_a_check_does_not_fail_the_file(monkeypatch):
     def overflow(stream):
         raise RecursionError
 
-    monkeypatch.setattr("parsegate_local.office.old_formats.check_old_slides", overflow)
+    monkeypatch.setattr("parsegate_local.office.binary.prepare.check_old_slides", overflow)
     assert read(ppt("Fee"), "a.ppt") == ("Fee", [])
 
 

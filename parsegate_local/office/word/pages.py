@@ -14,8 +14,8 @@ from xml.etree.ElementTree import Element
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import BEFORE_LINE, BEFORE_ROW, NO_TEXT, PAGE_BREAK, TAB, render_with_notes
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.word import convert_simplified, simplify_word
-from parsegate_local.office.word_fields import fields_in
+from parsegate_local.office.word.document import convert_simplified, simplify_word
+from parsegate_local.office.word.fields import fields_in
 
 _FALSE: Final = frozenset({"0", "false", "off"})
 _NOTE_MARK: Final = re.compile(r"\[\^[^\s\[\]]+\]")

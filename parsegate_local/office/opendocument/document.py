@@ -9,17 +9,17 @@ from anydoc import Document, to_document
 
 from domain.job.documents import ParsedPage
 from parsegate_local.office.markdown import render_page
-from parsegate_local.office.opendocument_numerals import mark_list_styles
-from parsegate_local.office.opendocument_shapes import (
+from parsegate_local.office.opendocument.numerals import mark_list_styles
+from parsegate_local.office.opendocument.shapes import (
     NAMESPACE,
     expose_slide_shapes,
     expose_text_shapes,
     note_objects,
     note_sheet_shapes,
 )
-from parsegate_local.office.opendocument_styles import apply_styles
+from parsegate_local.office.opendocument.styles import apply_styles
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.slides import SEPARATOR, slide_pages
+from parsegate_local.office.slides.presentation import SEPARATOR, slide_pages
 
 _CONTENT: Final = "content.xml"
 _STYLES: Final = "styles.xml"

@@ -12,9 +12,9 @@ from typing import Final
 
 import xlrd
 
-from parsegate_local.office.binary_dates import xls_records, xlsb_records
+from parsegate_local.office.binary.dates import xls_records, xlsb_records
 from parsegate_local.office.package import Package
-from parsegate_local.office.sheet_text_boxes import text_boxes
+from parsegate_local.office.sheets.text_boxes import text_boxes
 from parsegate_local.office.unread import note_filtered_rows, note_misread_signs, note_text_box
 from parsegate_local.writing.symbol_fonts import is_misread, is_symbol_font
 

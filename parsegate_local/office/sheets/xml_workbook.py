@@ -15,7 +15,7 @@ from domain.job.documents import ParsedPage
 from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, TIME, first_section, iso_code
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import attribute, child, descendants, local_name, parse_xml
-from parsegate_local.office.workbook import MAX_CELLS, Cell, sheet_page, too_many_cells_error
+from parsegate_local.office.sheets.workbook import MAX_CELLS, Cell, sheet_page, too_many_cells_error
 from parsegate_local.text.encoding import declared_encoding, decode_text
 from parsegate_local.text.reader import read_all
 from parsegate_local.writing.clean_text import clean

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing_text import is_hidden
 from parsegate_local.office.package import descendants
-from parsegate_local.office.slide_layout import Slide, is_on_slide
+from parsegate_local.office.slides.layout import Slide, is_on_slide
 from parsegate_local.office.unread import note_controls
 
 MAX_RUNNING_CHARACTERS: Final = 120

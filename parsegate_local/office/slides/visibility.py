@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing import is_opaque, own_fill, shape_fill
 from parsegate_local.office.package import child, descendants, local_name
-from parsegate_local.office.slide_layout import Box, Slide, has_text
+from parsegate_local.office.slides.layout import Box, Slide, has_text
 
 _MIN_COVER_EMU: Final = 110_000
 """A shape that reaches less far into a text box is a rule, or covers little more than the box's inner margin."""

@@ -10,7 +10,7 @@ from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.drawing_text import decode_runs
 from parsegate_local.office.markdown import number_mark
 from parsegate_local.office.package import child, descendants, local_name
-from parsegate_local.office.slide_layout import has_text
+from parsegate_local.office.slides.layout import has_text
 from parsegate_local.writing.symbol_fonts import tick
 
 _LEVELS: Final = {str(level): level for level in range(9)}

@@ -10,7 +10,7 @@ from xml.etree.ElementTree import Element
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.unread import note_computed_field, note_controls, note_word_art
-from parsegate_local.office.word_fields import Field, fields_in
+from parsegate_local.office.word.fields import Field, fields_in
 
 MAX_TEXT_BOXES: Final = 2
 """They are read where they are anchored. With more, their places on the page probably say how they belong together."""

@@ -27,12 +27,12 @@ from parsegate_local.office.package import (
     sibling,
 )
 from parsegate_local.office.unread import note_objects_in_xml
-from parsegate_local.office.word_changes import join_paragraphs, remove_deletions
-from parsegate_local.office.word_headers import shown_margins
-from parsegate_local.office.word_lists import check_clauses, join_lists
-from parsegate_local.office.word_notes import label_notes
-from parsegate_local.office.word_omissions import may_have_omissions, note_omissions
-from parsegate_local.office.word_runs import RunFormatter, literal_text, symbol_text
+from parsegate_local.office.word.changes import join_paragraphs, remove_deletions
+from parsegate_local.office.word.headers import shown_margins
+from parsegate_local.office.word.lists import check_clauses, join_lists
+from parsegate_local.office.word.notes import label_notes
+from parsegate_local.office.word.omissions import may_have_omissions, note_omissions
+from parsegate_local.office.word.runs import RunFormatter, literal_text, symbol_text
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(

@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.office.package import child, descendants
-from parsegate_local.office.sheet_visibility import style_entries
+from parsegate_local.office.sheets.visibility import style_entries
 
 _PADDING: Final = re.compile(r'[_*].|\[[^]]*\]|[@\s"\\]')
 

@@ -13,9 +13,9 @@ from typing import Final
 import olefile
 
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.office.binary.word_text import Piece, pieces_between, text_pieces
 from parsegate_local.office.computed_fields import is_equation_field, symbol_field
 from parsegate_local.office.numerals import CODES_KNOWN_TO_ANYDOC
-from parsegate_local.office.old_word_text import Piece, pieces_between, text_pieces
 from parsegate_local.office.unread import (
     note_equation,
     note_misread_signs,

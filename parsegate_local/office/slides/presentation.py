@@ -28,10 +28,10 @@ from parsegate_local.office.package import (
     local_name,
     relationships_part,
 )
-from parsegate_local.office.slide_layout import Slide, kind_of
-from parsegate_local.office.slide_omissions import note_omissions
-from parsegate_local.office.slide_text import rewrite_paragraphs
-from parsegate_local.office.slide_visibility import remove_invisible_text
+from parsegate_local.office.slides.layout import Slide, kind_of
+from parsegate_local.office.slides.omissions import note_omissions
+from parsegate_local.office.slides.text import rewrite_paragraphs
+from parsegate_local.office.slides.visibility import remove_invisible_text
 from parsegate_local.office.unread import note_objects_in_xml
 from parsegate_local.writing.symbol_fonts import is_symbol_font
 

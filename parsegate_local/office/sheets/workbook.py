@@ -21,10 +21,10 @@ from parsegate_local.office.escapes import unescape
 from parsegate_local.office.markdown import plain_text, table_rows
 from parsegate_local.office.number_formats import NumberFormats
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
-from parsegate_local.office.sheet_formats import LostFormats
-from parsegate_local.office.sheet_links import SheetLinks
-from parsegate_local.office.sheet_text_boxes import text_boxes
-from parsegate_local.office.sheet_visibility import SheetVisibility, column_number
+from parsegate_local.office.sheets.formats import LostFormats
+from parsegate_local.office.sheets.links import SheetLinks
+from parsegate_local.office.sheets.text_boxes import text_boxes
+from parsegate_local.office.sheets.visibility import SheetVisibility, column_number
 from parsegate_local.office.unread import note_controls, note_embedded_files, note_objects_in_xml, note_rich_value
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import clean, plain_table

@@ -7,12 +7,12 @@ from contextlib import suppress
 
 import olefile
 
-from parsegate_local.office.binary_dates import repair_xls_dates
-from parsegate_local.office.old_slides import check_old_slides
-from parsegate_local.office.old_word import check_old_word
-from parsegate_local.office.old_workbook import check_xls
+from parsegate_local.office.binary.dates import repair_xls_dates
+from parsegate_local.office.binary.slides import check_old_slides
+from parsegate_local.office.binary.word import check_old_word
+from parsegate_local.office.binary.workbook import check_xls
 from parsegate_local.office.unread import note_stored_objects
-from parsegate_local.office.word_ruby import restore_doc_ruby
+from parsegate_local.office.word.ruby import restore_doc_ruby
 
 
 def prepare_old_format(data: bytes, format_name: str) -> bytes:

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from parsegate_local.office.computed_fields import computed_text
-from parsegate_local.office.rtf_fonts import decode_rtf_symbols, escaped, used_symbol_fonts
+from parsegate_local.office.rtf.fonts import decode_rtf_symbols, escaped, used_symbol_fonts
 from parsegate_local.office.unread import note_object
-from parsegate_local.office.word_runs import MIN_SHIFT_HALF_POINTS
+from parsegate_local.office.word.runs import MIN_SHIFT_HALF_POINTS
 from parsegate_local.writing.inline_marks import Marks, Script
 
 _FORMATTING: Final = re.compile(rb"\\(?:super|sub|up|dn|v|deleted|dptxbxtext)(?![a-z])")

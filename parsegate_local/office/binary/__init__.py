@@ -1,0 +1,1 @@
+"""The binary formats: DOC, PPT, XLS and XLSB."""

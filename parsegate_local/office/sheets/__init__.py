@@ -1,0 +1,1 @@
+"""Workbooks (XLSX and XML Spreadsheet 2003)."""
