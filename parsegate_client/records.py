@@ -86,11 +86,16 @@ class Job(Record):
 
 @dataclass(frozen=True, kw_only=True)
 class Page(Record):
-    """A page of a result. A failed page keeps its position. `items` is None unless it was included."""
+    """A page of a result. A failed page keeps its position. `items` is None unless it was included.
+
+    `warnings` says why the page may be wrong. It is empty if the local parser verified the page without a doubt, and
+    None if nothing is known, as for the provider's pages.
+    """
 
     page_number: int
     success: bool = True
     error: str | None = None
+    warnings: list[str] | None = field(default=None, repr=False)
     provenance: str | None = field(default=None, repr=False)
     reason: str | None = field(default=None, repr=False)
     markdown: str = field(default="", repr=False)

@@ -22,6 +22,7 @@ from domain.job.offers import Offer
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part
 from domain.job.states import FROM_LOCAL_PARSER, FROM_PROVIDER, Provenance
+from domain.result.page_warnings import with_current_summary
 from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
@@ -70,7 +71,8 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
     if has_outdated_pages(source):
         outdated = pages_from(stored.pages, FROM_LOCAL_PARSER, default=Provenance.REAL)
         renewed, new_reasons = _parse_again(context, job, stored, remaining)
-        stored = replace(stored, pages=tuple(page for page in stored.pages if page.page_number not in outdated))
+        current = tuple(page for page in stored.pages if page.page_number not in outdated)
+        stored = with_current_summary(replace(stored, pages=current), [stored.pages])
         remaining |= outdated - PageSet.of(page.page_number for page in renewed.pages)
         reasons |= new_reasons
     why = f"{len(stored.pages):,} pages taken over from job {source.job_id}"

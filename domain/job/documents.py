@@ -28,6 +28,8 @@ class ParsedPage:
         provenance: None if it is that of the whole result.
         reason: why the page was parsed where it was.
         header, footer: what the provider returned beside `markdown`; see `domain.result.margins`.
+        warnings: why the page may be wrong; see `domain.result.page_warnings`. Empty if it was verified without a
+            doubt, and None if nothing is known.
     """
 
     page_number: int
@@ -40,6 +42,11 @@ class ParsedPage:
     reason: str | None = None
     header: str = ""
     footer: str = ""
+    warnings: tuple[str, ...] | None = None
+
+    def __post_init__(self) -> None:
+        if self.warnings is not None:
+            object.__setattr__(self, "warnings", tuple(self.warnings))  # A page that came as JSON has a list.
 
     @property
     def whole_markdown(self) -> str:

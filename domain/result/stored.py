@@ -57,7 +57,8 @@ def _encode_in_slices(fields: Mapping[str, object]) -> Iterator[bytes]:
 
 def page_fields(page: ParsedPage) -> dict[str, Any]:
     """A page as it is stored."""
-    origin = {"provenance": page.provenance, "reason": page.reason}
+    warnings = None if page.warnings is None else list(page.warnings)
+    optional = {"provenance": page.provenance, "reason": page.reason, "warnings": warnings}
     margins = {"header": page.header, "footer": page.footer}
     return {
         "page_number": page.page_number,
@@ -65,7 +66,7 @@ def page_fields(page: ParsedPage) -> dict[str, Any]:
         "text": page.text,
         "success": page.success,
         "error": page.error,
-        **{name: value for name, value in origin.items() if value is not None},
+        **{name: value for name, value in optional.items() if value is not None},
         **{name: value for name, value in margins.items() if value},
     }
 
@@ -90,6 +91,7 @@ def pages_of(stored: dict[str, Any]) -> ParsedDocument:
                     reason=page.get("reason"),
                     header=page.get("header", ""),
                     footer=page.get("footer", ""),
+                    warnings=page.get("warnings"),
                 )
                 for page in stored["pages"]
             )

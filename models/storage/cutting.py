@@ -19,6 +19,7 @@ from domain.job.states import FROM_PROVIDER
 from domain.result.artifacts import FILES_PART, IMAGE, IMAGES_PART, Artifact, has_links
 from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.missing_files import with_missing_files
+from domain.result.page_warnings import with_current_summary
 from domain.result.stored import pages_of
 from models.storage.archive_format import ArchiveWriter, ResultArchive, open_archive_at, write_archive
 from models.storage.archive_merge import (
@@ -80,8 +81,10 @@ def cut_pages(
         StoreUnavailable: the store cannot be read or written now.
     """
     with ExitStack() as stack:
-        cut = _choose(_open_stored(stack, store, source, pages), pages, source.options, same_selection)
-        yield stack.enter_context(_staged(store, job_id, cut, tuple(source.warnings or ())))
+        whole = _open_stored(stack, store, source, pages)
+        cut = _choose(whole, pages, source.options, same_selection)
+        parsed = stack.enter_context(_staged(store, job_id, cut, tuple(source.warnings or ())))
+        yield with_current_summary(parsed, [whole.pages])
 
 
 @contextmanager

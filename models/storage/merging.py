@@ -16,6 +16,7 @@ from domain.job.states import FROM_LOCAL_PARSER, Provenance
 from domain.job.submission import result_paths
 from domain.result.margins import with_margins
 from domain.result.missing_files import with_missing_files
+from domain.result.page_warnings import with_current_summary
 from domain.result.stored import pages_of
 from models.storage.archive_merge import (
     Side,
@@ -118,7 +119,7 @@ def merged(
                 Side(new_archive, [page for page in pages if page.page_number in taken], renamed, numbering),
             ]
             parsed = staged.enter_context(as_one(store, job_id, sides, (*stored.warnings, *new.warnings)))
-        yield parsed
+        yield with_current_summary(parsed, [stored.pages, new.pages])
 
 
 @contextmanager

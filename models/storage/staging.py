@@ -16,6 +16,7 @@ from domain.job.parts import Part, numbers_of
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.missing_files import has_missing_files
+from domain.result.page_warnings import with_current_summary
 from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
 from domain.result.stored import page_chunks, slices
 from models.jobs.records import StoredFile
@@ -201,14 +202,17 @@ def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) 
     if kept:
         require_part(store, kept[-1], job.job_id)
     reasons = part.reasons
+    summarized = [part.parsed.pages]
     with ExitStack() as stack:
         if to_merge or isinstance(parsed.archive, StoredArchive):
             with ExitStack() as sources:
                 opened = [open_part(sources, store, earlier, job.job_id) for earlier in to_merge]
+                summarized += [earlier.pages for earlier in opened]
                 archive = open_archive_of(sources, store, job.job_id, parsed)
                 opened.append(OpenPart(with_provenance(parsed, part.provenance).pages, archive, reasons or {}))
                 sides, reasons = join_parts(opened)
                 parsed = stack.enter_context(as_one(store, job.job_id, sides, warnings))
+        parsed = with_current_summary(parsed, summarized)
         # Unless they have just been bought, the pages may be from an earlier release.
         if to_merge or part.provenance is not Provenance.REAL:
             parsed = with_archived_margins(store, job.job_id, parsed)

@@ -6,7 +6,7 @@ A page is easy only if its result passed verification, and it has nothing else t
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import astuple
+from dataclasses import astuple, replace
 from itertools import starmap
 from typing import Any, BinaryIO, Final
 
@@ -164,7 +164,7 @@ class _Classifier:
             if draft.doubts:
                 reasons[number] = PageReason.LAYOUT
             elif self._with_text:
-                pages.append(astuple(page))
+                pages.append(astuple(replace(page, warnings=())))
         self._reasons = {}
         self._candidates = {}
         return {"reasons": [(number, reason.value) for number, reason in reasons.items()], "pages": pages}

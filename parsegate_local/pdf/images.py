@@ -10,6 +10,7 @@ from PIL import Image
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
+from domain.result.page_warnings import summarize
 from parsegate_local.pdf.document import check_page_count
 from parsegate_local.pdf.engine import OCR_DPI, POINTS_PER_INCH
 from parsegate_local.pdf.geometry import Box
@@ -39,8 +40,8 @@ def read_image(
         if number not in pages:
             steps.begin([number])
             pages[number] = _read_frame(content, number, reader)
-    reader.note([], reader.take_scan_warnings())
-    return ParsedDocument(tuple(pages[number] for number in numbers), warnings=reader.warnings())
+    in_order = tuple(pages[number] for number in numbers)
+    return ParsedDocument(in_order, warnings=summarize(in_order))
 
 
 def _count_frames(content: BinaryIO) -> int:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import astuple, dataclass, field
+from dataclasses import astuple, dataclass, field, replace
 from itertools import starmap
 from typing import Any, BinaryIO, Final
 
@@ -13,6 +13,7 @@ import pypdfium2 as pdfium
 from PIL import Image
 
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
+from domain.result.page_warnings import may_be_wrong, summarize
 from parsegate_local.pdf.bookmarks import Bookmark, Bookmarks
 from parsegate_local.pdf.document import (
     PAGE_ERRORS,
@@ -32,7 +33,7 @@ from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
 from parsegate_local.pdf.layout.headings.outline import Outline
-from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable, with_pages
+from parsegate_local.pdf.ocr.pages import MAX_BLANK_INK, ScannedPages, Unreadable
 from parsegate_local.pdf.ocr.render import render_page
 from parsegate_local.pdf.output.hyphens import Vocabulary
 from parsegate_local.pdf.placeholders import find_placeholder
@@ -45,7 +46,6 @@ _MAX_STAMP_CHARACTERS: Final = 200
 """A scan may carry a little real text, such as a page number or the name of the scanning app."""
 _MIN_SCAN_COVERAGE: Final = 0.4
 """Of the page's area. A scanned receipt or half sheet fills less than the page."""
-_MAX_LISTED_PAGES: Final = 10
 
 
 def read_pdf(
@@ -71,12 +71,14 @@ def read_pdf(
     reader = PageReader(languages, steps, verify)
     pages = {page.page_number: page for page in steps.skipped_pages()}
     for result in steps.read(numbers, _Batches(content, reader)):
-        pages |= {page.page_number: page for page in starmap(ParsedPage, result["pages"])}
-        reader.note(result["doubts"], result["scan_warnings"])
-    warnings = reader.warnings()
+        pages |= {page.page_number: page for page in starmap(ParsedPage, result)}
+    in_order = tuple(pages[number] for number in numbers)
+    warnings = []
     if placeholder := find_placeholder(content):
-        warnings = (placeholder.warning, *warnings)
-    return ParsedDocument(tuple(pages[number] for number in numbers), warnings=warnings)
+        warnings.append(placeholder.warning)
+    if not verify:
+        warnings.append(UNVERIFIED_WARNING)
+    return ParsedDocument(in_order, warnings=(*warnings, *summarize(in_order)))
 
 
 def damaged_page(number: int) -> ParsedPage:
@@ -105,14 +107,12 @@ def open_source(content: BinaryIO, bookmarks: Bookmarks) -> Iterator[Source]:
 
 @dataclass
 class PageReader:
-    """Decides how to read each page of a document, and collects warnings about them."""
+    """Decides how to read each page of a document, and gives it its warnings."""
 
     language_codes: Sequence[str]
     steps: Steps
     verify: bool = True
     _vocabulary: Vocabulary = field(default_factory=Vocabulary)
-    _doubted: defaultdict[Doubt, list[int]] = field(default_factory=lambda: defaultdict(list))
-    _scan_warnings: defaultdict[str, list[int]] = field(default_factory=lambda: defaultdict(list))
     _scans: ScannedPages | None = None
 
     @property
@@ -121,39 +121,29 @@ class PageReader:
         self._scans = self._scans or ScannedPages(self.language_codes)
         return self._scans
 
-    def take_scan_warnings(self) -> list[tuple[int, str]]:
-        """End a batch. The next one finds its languages again, so that it does not matter which child reads it."""
-        warnings = self._scans.warnings if self._scans else []
+    def end_batch(self) -> None:
+        """Let the next batch find its languages again, so that it does not matter which child reads it."""
         self._scans = None
-        return warnings
-
-    def note(self, doubts: Sequence[tuple[int, str]], scan_warnings: Sequence[tuple[int, str]]) -> None:
-        """Keep a batch's reasons for warnings. Each doubt is a page's number and the name of a `Doubt`."""
-        for number, warning in scan_warnings:
-            self._scan_warnings[warning].append(number)
-        for number, name in doubts:
-            self._doubted[Doubt[name]].append(number)
 
     def read_picture(self, picture: Image.Image, page: Box, number: int) -> ParsedPage:
         """Read a grey picture that fills `page`."""
         if share_of_ink(picture) <= MAX_BLANK_INK:
-            return ParsedPage(number)
+            return self.with_warnings(ParsedPage(number))
         try:
             draft = self.scans.read(picture, page, number, "has no text layer")
         except Unreadable as error:
-            return _failed(number, str(error))
+            return self.with_warnings(_failed(number, str(error)))
         self._vocabulary.learn(draft.lines)
-        return draft.write(number, self._vocabulary)
+        return self.with_warnings(draft.write(number, self._vocabulary))
 
-    def warnings(self) -> tuple[str, ...]:
-        """Name the pages that may lack text, with what to install, and those that failed verification."""
-        warnings = [] if self.verify else [UNVERIFIED_WARNING]
-        for warning, numbers in sorted(self._scan_warnings.items(), key=lambda entry: min(entry[1])):
-            warnings.append(with_pages(warning, _listed(numbers)))
-        for doubt in Doubt:
-            if doubt in self._doubted:
-                warnings.append(f"Page {_listed(self._doubted[doubt])} may be wrong: {doubt.value}.")
-        return tuple(warnings)
+    def with_warnings(self, page: ParsedPage, doubts: Collection[Doubt] = ()) -> ParsedPage:
+        """Give a page of this batch the warnings of OCR, and one for each doubt. Only a verified page may have none."""
+        warnings = list(self._scans.warnings[page.page_number]) if self._scans else []
+        warnings += [may_be_wrong(f"{doubt.value}.") for doubt in Doubt if doubt in doubts]
+        is_verified = self.verify and page.success
+        if warnings or is_verified:
+            return replace(page, warnings=tuple(warnings))
+        return page
 
     def draft(self, source: Source, number: int, fonts: FontChecker) -> Draft:
         """Arrange a page from its text layer, or with OCR if that is missing or unusable."""
@@ -239,20 +229,17 @@ class _Batches:
         self._vocabulary.merge(findings["words"])
         self._outline.merge(findings["outline"])
 
-    def write(self) -> dict[str, Any]:
-        pages = self._failed
-        doubts = []
+    def write(self) -> list[tuple[Any, ...]]:
+        pages = [self._reader.with_warnings(page) for page in self._failed]
         for number, draft in self._drafts.items():
             self._reader.steps.begin([number])
-            pages.append(draft.write(number, self._vocabulary, self._outline))
-            doubts += [(number, doubt.name) for doubt in draft.doubts - {Doubt.LINE_END}]  # too slight for a warning
+            page = draft.write(number, self._vocabulary, self._outline)
+            doubts = draft.doubts - {Doubt.LINE_END}  # too slight for a warning
+            pages.append(self._reader.with_warnings(page, doubts))
         self._drafts = {}
         self._failed = []
-        return {
-            "pages": list(map(astuple, pages)),
-            "doubts": doubts,
-            "scan_warnings": self._reader.take_scan_warnings(),
-        }
+        self._reader.end_batch()
+        return list(map(astuple, pages))
 
 
 def _consult(layout: Layout, draft: Draft, hidden_annotations: Collection[int] = ()) -> None:
@@ -280,11 +267,6 @@ def _is_stamped_scan(evidence: Evidence) -> bool:
     if evidence.is_ocr_layer or not 0 < len(evidence.glyphs) <= _MAX_STAMP_CHARACTERS:
         return False
     return image_share(evidence.page, [*evidence.marks, *evidence.background]) >= _MIN_SCAN_COVERAGE
-
-
-def _listed(numbers: Collection[int]) -> str:
-    listed = ", ".join(map(str, sorted(numbers)[:_MAX_LISTED_PAGES]))
-    return f"{listed} and others" if len(numbers) > _MAX_LISTED_PAGES else listed
 
 
 def _failed(number: int, problem: str) -> ParsedPage:

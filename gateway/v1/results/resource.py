@@ -96,6 +96,11 @@ class PageResponse(ResponseModel):
     reason: str | None = Field(
         description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`."
     )
+    warnings: Omittable[list[str]] = Field(
+        default=None,
+        description="Why this page of a PDF or an image may be wrong. Empty if the local parser verified it without "
+        "a doubt. Absent if nothing is known, as for the provider's pages.",
+    )
     header: Omittable[str] = Field(default=None, description="The page's running header.")
     footer: Omittable[str] = Field(default=None, description="The page's running footer.")
 
@@ -271,8 +276,9 @@ def _etag(job: Job, format_name: str, completeness: Completeness) -> str:
     etag = str(job.parsed_sha256) if format_name == "markdown" else f"{job.parsed_sha256}-{format_name}"
     if MEDIA_TYPES[format_name] != JSON or not (job.archive_bytes or completeness["warnings"]):
         return etag
-    # A refetch can change the archive and the warnings without changing the Markdown hash.
-    return f"{etag}-{sha256(json.dumps([job.archive_bytes, completeness]).encode()).hexdigest()[:12]}"
+    # Without changing the Markdown, a refetch can change the archive and the warnings, and a retry those of the pages.
+    version = json.dumps([str(job.job_id), job.archive_bytes, completeness])
+    return f"{etag}-{sha256(version.encode()).hexdigest()[:12]}"
 
 
 def _check_finished(job: Job) -> None:

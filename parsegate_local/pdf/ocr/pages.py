@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
 from PIL import Image
 
+from domain.result.page_warnings import OCR_WARNING, may_be_wrong
 from parsegate_local.pdf.document import share_of_ink
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.geometry import Box
@@ -22,7 +24,6 @@ _MAX_DUST_INK: Final = 0.001
 """A page with no more ink than this, in which OCR finds nothing, is a scan of an empty sheet."""
 _MAX_DUST_PIECES: Final = 1
 """Two specks may be level by chance. One short line in any script has more such pieces."""
-_PAGES: Final = "{pages}"
 
 
 class Unreadable(Exception):
@@ -33,12 +34,12 @@ class ScannedPages:
     """Reads pages with OCR.
 
     Attributes:
-        warnings: each with a page's number. `with_pages` completes one.
+        warnings: by page number.
     """
 
     def __init__(self, language_codes: Sequence[str]) -> None:
         self._scanner = Scanner(language_codes)
-        self.warnings: list[tuple[int, str]] = []
+        self.warnings: defaultdict[int, list[str]] = defaultdict(list)
 
     @property
     def can_read(self) -> bool:
@@ -53,6 +54,7 @@ class ScannedPages:
         scan = self._scan(picture, number, why)
         has_words = any(map(_is_word, scan.reading.words))
         if not (has_words and scan.reading.confidence >= MIN_LEGIBLE_CONFIDENCE) and _is_dust(scan, picture):
+            self.warnings[number].append(OCR_WARNING)
             return Draft(page)
         if has_words and not is_nonsense(scan):
             return self._draft(scan, page, number)
@@ -77,8 +79,8 @@ class ScannedPages:
     def _scan(self, picture: Image.Image, number: int, why: str, *, may_be_photo: bool = False) -> Scan:
         languages = self._scanner.languages
         if languages.missing:
-            warning = f"Scanned text may be missing on page {_PAGES}, because an OCR language is missing."
-            self.warnings.append((number, f"{warning} {languages.advice}"))
+            warning = "Scanned text may be missing on this page, because an OCR language is missing."
+            self.warnings[number].append(f"{warning} {languages.advice}")
         if not languages.available:
             raise Unreadable(f"{why}, and OCR is not available. {languages.advice}")
         try:
@@ -89,10 +91,11 @@ class ScannedPages:
     def _draft(self, scan: Scan, page: Box, number: int) -> Draft:
         if problem := find_problem(scan):
             self._warn(number, problem)
+        self.warnings[number].append(OCR_WARNING)
         return draft_scan(scan, page)
 
     def _warn(self, number: int, problem: str) -> None:
-        self.warnings.append((number, f"Page {_PAGES} may be wrong: {problem}"))
+        self.warnings[number].append(may_be_wrong(problem))
 
 
 def _is_dust(scan: Scan, picture: Image.Image) -> bool:
@@ -102,8 +105,3 @@ def _is_dust(scan: Scan, picture: Image.Image) -> bool:
 def _is_word(word: ReadWord) -> bool:
     """Tesseract finds a stray letter or sign in any drawing."""
     return sum(map(str.isalnum, word.text)) > 1 or is_east_asian(word.text[0])
-
-
-def with_pages(warning: str, pages: str) -> str:
-    """Put a list of page numbers into a warning of `ScannedPages`."""
-    return warning.replace(_PAGES, pages)

@@ -75,3 +75,10 @@ def kept(content):
     classified = classify_pdf(io.BytesIO(content))
     assert classified.classes[0].reason == "plain_text"
     return classified.pages[0]
+
+
+def doubted_pdf(layout: str) -> bytes:
+    """A page for each letter of `layout`: ``p`` is prose, and ``D`` also has faint text, which raises a doubt."""
+    prose = paragraph(60, 200, LEASE)
+    faint = b"q 0.93 g %b Q" % text(60, 300, "Offer 4100")
+    return pdf(*(prose + faint if kind == "D" else prose for kind in layout))

@@ -1,0 +1,51 @@
+"""The warnings of single pages, and the summary of them that a job has among its own warnings.
+
+A page's warning calls it "this page", so that the summary can put a list of pages in that place.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Final
+
+from domain.job.documents import ParsedDocument, ParsedPage
+
+OCR_WARNING: Final = "This page was read with OCR, which is not verified. Check its numbers and names."
+"""Identifies such pages, also in stored results. Never reword it."""
+MAX_LISTED_PAGES: Final = 10
+_THIS_PAGE: Final = re.compile("this page", re.IGNORECASE)
+
+
+def may_be_wrong(problem: str) -> str:
+    """Return a page's warning. `problem` continues its sentence, and ends with a full stop."""
+    return f"This page may be wrong: {problem}"
+
+
+def summarize(pages: Iterable[ParsedPage]) -> tuple[str, ...]:
+    """Return each warning of the pages once, with the first pages that have it and a count of the others.
+
+    `OCR_WARNING` is left out. Programs take a job with warnings for incomplete, and a poor scan must stand out.
+    """
+    numbers: dict[str, list[int]] = {}
+    for page in pages:
+        for warning in page.warnings or ():
+            numbers.setdefault(warning, []).append(page.page_number)
+    numbers.pop(OCR_WARNING, None)
+    return tuple(_with_pages(warning, sorted(found)) for warning, found in numbers.items())
+
+
+def with_current_summary(parsed: ParsedDocument, sources: Iterable[Sequence[ParsedPage]]) -> ParsedDocument:
+    """Return a result that was cut or merged, with the summary of its own pages instead of those of its sources."""
+    earlier = {warning for pages in sources for warning in summarize(pages)}
+    others = [warning for warning in parsed.warnings if warning not in earlier]
+    return replace(parsed, warnings=tuple(dict.fromkeys((*others, *summarize(parsed.pages)))))
+
+
+def _with_pages(warning: str, numbers: Sequence[int]) -> str:
+    listed = ", ".join(map(str, numbers[:MAX_LISTED_PAGES]))
+    if len(numbers) > MAX_LISTED_PAGES:
+        listed += f" and {len(numbers) - MAX_LISTED_PAGES:,} more"
+    noun = "Page" if _THIS_PAGE.match(warning) else "page"
+    return _THIS_PAGE.sub(f"{noun} {listed}", warning, count=1)
