@@ -53,6 +53,8 @@ class Reason(Enum):
     """It is local-only, but its job lacks the tag and would go to the provider."""
     RETRY_NOT_FREE = auto()
     """This run parses locally, and its unsent job or a retry of its failed one would go to the provider."""
+    FAILED_LOCAL_PAGES = auto()
+    """Its result has failed pages, ``--retry-failed`` was given, and no retry of its job can be uploaded."""
     HAS_JOB = auto()
     """Its job is running, has a result to write, or has failed for good."""
     HAS_RESULT = auto()

@@ -29,6 +29,8 @@ class Run:
     """The input must not be uploaded. `origin` is then the local parser, so no rule asks for the provider."""
     local_version: int = FIRST_LOCAL_VERSION
     """See `Server`."""
+    server_mode: Mode = Mode.MOCK
+    """For the jobs that have no mode of their own, and for their retries."""
 
     @property
     def can_resubmit_for_free(self) -> bool:
@@ -71,5 +73,5 @@ def is_unprotected(job: Job, run: Run) -> bool:
 
 def is_needlessly_paid(job: Job, entry: Entry, run: Run) -> bool:
     """Whether the job or its retry would go to the provider, although this run parses locally."""
-    is_for_provider = entry.origin > Origin.LOCAL_PARSER or job.mode == Mode.REAL
+    is_for_provider = entry.origin > Origin.LOCAL_PARSER or (job.mode or run.server_mode) != Mode.MOCK
     return is_for_provider and not job.is_local_only and run.origin == Origin.LOCAL_PARSER

@@ -17,6 +17,8 @@ def fill_gaps(entry: Entry, run: Run, facts: Facts) -> Decision:
         return Decision(Action.COLLECT, Reason.HAS_JOB, latest, result)
     if wants_missing_pages(result, run):
         return Decision(Action.RETRY, Reason.MISSING_PAGES, latest, result)
+    if _can_reread_failed_pages(entry, run, result, latest):
+        return Decision(Action.RETRY, Reason.FAILED_LOCAL_PAGES, latest, result)
     if result.job_id == entry.job_id and facts.is_written:
         return Decision(Action.KEEP, Reason.HAS_RESULT, result=result)
     return Decision(Action.COLLECT, Reason.HAS_JOB, result)
@@ -27,3 +29,12 @@ def wants_missing_pages(job: Job, run: Run) -> bool:
     is_truncated = job.truncated and bool(job.remaining_pages)
     is_wanted = is_truncated or (run.retry_all and job.has_failed_pages)
     return is_wanted and run.origin != Origin.LOCAL_PARSER
+
+
+def _can_reread_failed_pages(entry: Entry, run: Run, result: Job, latest: Job) -> bool:
+    """Whether the local parser gets another try at a result's failed pages.
+
+    The retry takes its mode from `latest`, and not from this run. The server retries only pages that it has counted.
+    """
+    is_wanted = run.retry_all and result.has_failed_pages and not result.pages_guessed
+    return is_wanted and entry.origin == Origin.LOCAL_PARSER and latest.stays_local

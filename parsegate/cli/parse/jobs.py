@@ -15,7 +15,8 @@ from typing import Any, Final
 
 from domain.job.callers import new_command_id
 from domain.job.local_only import with_local_only_tag
-from domain.job.states import FROM_LOCAL_PARSER, Provenance
+from domain.job.states import FROM_LOCAL_PARSER
+from domain.result.page_warnings import OCR_WARNING
 from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
 from parsegate.cli.parse.facts import Facts, Run
@@ -75,6 +76,7 @@ class Jobs:
             has_document_id="document_id" in fields,
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
+            server_mode=server.mode,
         )
 
     def preview(self, task: Task) -> Decision:
@@ -251,7 +253,7 @@ class Jobs:
         entry.state = job.state
         entry.reason = job.reason
         entry.is_local_only = job.is_local_only
-        if job.has_ended and (job.provenance == Provenance.MOCK or job.fallback_pages):
+        if job.has_ended and job.has_fallback_pages:
             entry.origin = Origin.LOCAL_PARSER
         self._manifest.save(entry)
         if job.has_ended:
@@ -270,7 +272,15 @@ class Jobs:
             entry.selection = task.fingerprints.selection
         if entry.origin <= Origin.SIMULATOR and self._has_paid_files(task):
             raise FileFailed(PAID_RESULT_STAYS)  # The job was for the provider, but the server fell back.
+        if not self.writer.is_complete(entry):
+            task.ocr_pages = self._count_ocr_pages(job)
         self.writer.write(entry, may_have_files=job.provenance not in FROM_LOCAL_PARSER)
+
+    def _count_ocr_pages(self, job: Job) -> int:
+        """Only the pages of PDFs and images are counted exactly, and routing never uses OCR."""
+        if job.pages_guessed or not job.has_fallback_pages:
+            return 0
+        return sum(OCR_WARNING in page.get("warnings", ()) for page in self._server.pages_of(job.job_id))
 
     def _describe_other_server(self, entry: Entry) -> str:
         if self._server.is_scratch:

@@ -45,6 +45,7 @@ class Task:
         is_new: no earlier run saw its job finish, so its cost counts in this one.
         is_renewal_free: see `Facts`. It is found out once, for the plan, because that classifies the pages.
         renewal_warning: says that its result is outdated. It is shown, but not recorded.
+        ocr_pages: how many pages OCR read, of a result that this run wrote.
     """
 
     input: Input
@@ -56,6 +57,7 @@ class Task:
     is_new: bool = False
     is_renewal_free: bool = False
     renewal_warning: str | None = None
+    ocr_pages: int = 0
 
     @property
     def shown_entry(self) -> Entry:

@@ -107,6 +107,8 @@ def quote_lines(
         yield f"Documents are parsed by {server.parser}. {rate_note(sample)}"
     if len(billable) < len(parsed):
         yield f"Quote: {local_only}, at no cost."  # Last, because scripts take the first quote for the price.
+    if reread := sum(decision.reason is Reason.FAILED_LOCAL_PAGES for decision in decisions.values()):
+        yield f"Quote: the failed pages of {count(reread, 'local result')}, at no cost."
     if free := sum(_is_free_renewal(task, decision, server) for task, decision in decisions.items()):
         yield f"Quote: {count(free, 'result')} of an earlier local parser to renew, at no cost."
 

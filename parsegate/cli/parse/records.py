@@ -105,6 +105,11 @@ class Job:
         return self.requested_by is Caller.COMMAND and self.joined_by is not Caller.OTHER
 
     @property
+    def stays_local(self) -> bool:
+        """Whether its own mode or tag keeps it and its retries from the provider, whatever the server's mode."""
+        return self.mode == Mode.MOCK or self.is_local_only
+
+    @property
     def price(self) -> JobPrice | None:
         """The server's estimate, if it has one yet."""
         if self.estimate_credits is None:
@@ -130,6 +135,11 @@ class Job:
     @property
     def is_completed(self) -> bool:
         return self.state == JobState.COMPLETED
+
+    @property
+    def has_fallback_pages(self) -> bool:
+        """Whether its result has pages from local mode or a fallback. Those that routing kept do not count."""
+        return self.provenance == Provenance.MOCK or bool(self.fallback_pages)
 
     @property
     def is_all_local(self) -> bool:

@@ -133,6 +133,10 @@ class Report:
         self.note(f"failed    {name}: {message}")
         self._count("failed")
 
+    def read_with_ocr(self, pages: int) -> None:
+        """Count the pages that OCR read, for the summary."""
+        self._counts["ocr_pages"] += pages
+
     def local_only(self, name: str) -> None:
         """Count an input that must not be uploaded."""
         self._local_only.add(name)
@@ -167,6 +171,11 @@ class Report:
         raise_it = "PARSEGATE_DAILY_BUDGET_USD" if is_server_temporary else "'parsegate budget set'"
         if self._counts["warned"]:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
+        if self._counts["ocr_pages"]:
+            self.note(
+                f"OCR read {count(self._counts['ocr_pages'], 'page')}. It is not verified, so check numbers and names. "
+                "--format json has each page's warnings."
+            )
         if self._counts["truncated"]:
             self.note(
                 f"To get the rest of {count(self._counts['truncated'], 'truncated result')}, run this again when there "

@@ -240,6 +240,7 @@ class Runner:
             self._deferred.append(task)
         elif outcome.has_ended:
             self._provider_seen = time.monotonic()  # in hybrid mode, results arrive during an outage too
+            self._report.read_with_ocr(task.ocr_pages)
             self._report.finished(task.input.shown, task.shown_entry, outcome, is_new=task.is_new)
         else:
             self._running[task] = backoff

@@ -96,6 +96,11 @@ class Server:
         """Return a document's jobs, newest first."""
         return [Job.from_json(job.raw) for job in self.client.jobs(document_id=document_id)]
 
+    def pages_of(self, job_id: str) -> list[Mapping[str, Any]]:
+        """Return the pages of a job's JSON result."""
+        response = self.client.request("GET", f"/v1/documents/{job_id}/result", params={"format": "json"})
+        return list(response.json()["pages"])
+
     def find_local_only(self, hashes: Sequence[str], urls: Sequence[str]) -> list[Mapping[str, Any]] | None:
         """Return the local-only documents with one of these contents or URLs. None if the server is too old to say."""
         by_content = self._post_in_batches("/v1/local-only/search", "sha256", hashes)
