@@ -18,6 +18,8 @@ from rich.console import Console
 from rich.table import Table
 
 from tests.chaos.cluster import CLUSTER, clustered
+from tests.chaos.host_scenarios import HOSTS
+from tests.chaos.host_site import on_hosts
 from tests.chaos.run import run
 from tests.chaos.scenarios import DISTRIBUTED, EMBEDDED, LONG, Scenario
 from tests.chaos.site import distributed, embedded
@@ -28,6 +30,7 @@ GROUPS: Final[Sequence[tuple[Any, Sequence[Scenario[Any]]]]] = (
     (distributed, (*DISTRIBUTED, *LONG)),
     (embedded, EMBEDDED),
     (clustered, CLUSTER),
+    (on_hosts, HOSTS),  # last, because this process stays on its test host
 )
 PATIENCE_S: Final = 300.0
 COLUMNS: Final = (
@@ -93,18 +96,23 @@ def main(arguments: Sequence[str]) -> int:
     )
     parser.add_argument("--docs", type=int, default=500, metavar="N", help="documents for each scenario (500)")
     parser.add_argument("--only", action="append", metavar="SCENARIO", help="a part of its name; repeatable")
-    parser.add_argument("--cluster", action="store_true", help="three nodes of RabbitMQ, one killed at a time")
+    group = parser.add_mutually_exclusive_group()
+    group.add_argument("--cluster", action="store_true", help="three nodes of RabbitMQ, one killed at a time")
+    group.add_argument("--hosts", action="store_true", help="silent faults between test hosts; needs root")
     parser.add_argument("--list", action="store_true", help="name the scenarios")
     parser.add_argument("--markdown", type=Path, metavar="FILE", help="write the table there too")
     parser.add_argument("--keep", action="store_true", help="keep the folder with every log")
     args = parser.parse_args(arguments)
     wanted = CLUSTER if args.cluster else (*DISTRIBUTED, *LONG, *EMBEDDED)
+    if args.hosts:
+        wanted = HOSTS
     if args.only:
-        wanted = tuple(each for each in (*wanted, *CLUSTER) if any(part in each.name for part in args.only))
+        candidates = HOSTS if args.hosts else (*wanted, *CLUSTER)
+        wanted = tuple(each for each in candidates if any(part in each.name for part in args.only))
         if not wanted:
-            parser.error("there is no such scenario: --list names them")
+            parser.error("there is no such scenario: --list names them, and those on hosts need --hosts")
     if args.list:
-        print(*(scenario.name for scenario in (*DISTRIBUTED, *LONG, *EMBEDDED, *CLUSTER)), sep="\n")
+        print(*(scenario.name for scenario in (*DISTRIBUTED, *LONG, *EMBEDDED, *CLUSTER, *HOSTS)), sep="\n")
         return 0
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     try:

@@ -105,6 +105,7 @@ def run_scenario(site: Site, scenario: Scenario[Any], documents: int) -> Scenari
         UploadService(site.http, site.amqp_url) as service,
         forging(str(site.http.base_url), service.job_ids, Random(seed)) as forgeries,
     ):
+        scenario.prepare(site)
         sending = service.send(submissions[:first])
         struck = scenario.strike(site, first / DOCUMENTS_PER_S, Random(seed))
         admitted = admitted_within(site, allowed)

@@ -67,12 +67,14 @@ class Scenario(Generic[_S]):
 
     Args:
         strike: injects faults for about the given seconds, with its own random generator.
-        most_recovery_s: how long after the end of the faults the flow may take to be going again.
+        max_recovery_s: how long after the end of the faults the flow may take to be going again.
+        prepare: injects a fault that must be in place before the first document is submitted.
     """
 
     name: str
     strike: Callable[[_S, float, Random], FaultReport]
     max_recovery_s: float = USUAL_S
+    prepare: Callable[[_S], None] = lambda site: None
 
 
 def repeat_fault(
@@ -159,7 +161,7 @@ def kill_database(site: Distributed, seconds: float, random: Random) -> FaultRep
     return repeat_fault(strike, seconds, random, 1, 3)
 
 
-def webhook_returns(site: Distributed, status: int) -> bool:
+def webhook_returns(site: Site, status: int) -> bool:
     """Whether a correctly signed event for an unknown job gets this status."""
     body, job_id = json.dumps({"event_type": "parse.running"}).encode(), str(UUID(int=0, version=4))
     headers = {"LC-Signature": sign(job_id, body, SECRET_KEY)}

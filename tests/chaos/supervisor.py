@@ -64,6 +64,12 @@ class Supervisor:
         with self._lock:
             return [kept.program for kept in self._kept if kept.arguments[0] == command]
 
+    def release(self, program: Program) -> None:
+        """Do not start this program again when it ends."""
+        with self._lock:
+            self._kept = [kept for kept in self._kept if kept.program is not program]
+            self._others.append(program)
+
     def _watch(self) -> None:
         while not self._over.wait(POLL_S):
             with self._lock:

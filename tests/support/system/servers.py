@@ -346,6 +346,7 @@ class Postgres(Server):
         super().__init__(folder)
         self.password = secrets.token_hex(12)
         self.data = folder / "data"
+        self.listen_addresses = "127.0.0.1"
         self.account = unprivileged_account() if os.geteuid() == 0 else None
 
     @classmethod
@@ -407,7 +408,7 @@ class Postgres(Server):
 
     def _start_process(self) -> subprocess.Popen[bytes]:
         settings = {
-            "listen_addresses": "127.0.0.1",
+            "listen_addresses": self.listen_addresses,
             "port": str(self.port),
             "unix_socket_directories": "",
             "fsync": "on",
