@@ -29,6 +29,8 @@ TRUNCATED = replace(PAID, truncated=True, remaining_pages="5-8", warnings=("Trun
 WITH_FAILED_PAGE = replace(PAID, has_failed_pages=True, warnings=("Page 2 failed.",))
 FALLBACK = replace(PAID, provenance=Provenance.MOCK)
 UNVERIFIED = replace(FALLBACK, warnings=(UNVERIFIED_WARNING,))
+KEYLESS_WITH_FAILED_PAGE = replace(WITH_FAILED_PAGE, provenance=Provenance.MOCK)
+LOCAL_WITH_FAILED_PAGE = replace(KEYLESS_WITH_FAILED_PAGE, mode=Mode.MOCK)
 OLD_FALLBACK = replace(FALLBACK, is_outdated=True)
 OLD_ROUTED = replace(PAID, provenance=Provenance.MIXED, local_pages=2, is_outdated=True)
 OLD_TRUNCATED = replace(TRUNCATED, local_pages=2, is_outdated=True)
@@ -205,6 +207,30 @@ CASES = {
         LOCAL,
         written(replace(DEFERRED, job_id="second"), TRUNCATED),
         keep(TRUNCATED),
+    ),
+    "local run, failed page of a local job": (
+        recorded(LOCAL_WITH_FAILED_PAGE),
+        replace(LOCAL, retry_all=True),
+        written(LOCAL_WITH_FAILED_PAGE),
+        retry(Reason.FAILED_LOCAL_PAGES, LOCAL_WITH_FAILED_PAGE, LOCAL_WITH_FAILED_PAGE),
+    ),
+    "local run, failed page of a keyless job": (
+        recorded(KEYLESS_WITH_FAILED_PAGE),
+        replace(LOCAL, retry_all=True),
+        written(KEYLESS_WITH_FAILED_PAGE),
+        keep(KEYLESS_WITH_FAILED_PAGE),
+    ),
+    "local run, failed keyless job": (
+        recorded(BROKEN, origin=Origin.LOCAL_PARSER),
+        replace(LOCAL, retry_all=True),
+        unwritten(BROKEN),
+        retry(Reason.FAILED, BROKEN),
+    ),
+    "local run, failed keyless job on a server that now has a key": (
+        recorded(BROKEN, origin=Origin.LOCAL_PARSER),
+        replace(LOCAL, retry_all=True, server_mode=Mode.REAL),
+        unwritten(BROKEN),
+        submit(Reason.RETRY_NOT_FREE),
     ),
     "local run, renewal that may be billed": (
         recorded(OLD_ROUTED),
