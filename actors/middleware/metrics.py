@@ -11,6 +11,7 @@ import socket
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from dramatiq import Broker, Middleware
@@ -31,7 +32,7 @@ def exporters() -> Sequence[Middleware]:
         """Dramatiq's metrics and the number of blocked threads."""
 
         @property
-        def forks(self) -> list[Callable[[], None]]:
+        def forks(self) -> list[Callable[[], int]]:
             return [serve_metrics]
 
         def after_process_boot(self, broker: Broker) -> None:
@@ -49,12 +50,13 @@ def _count_blocked_threads(broker: Broker) -> None:
     from prometheus_client import Gauge  # noqa: PLC0415
 
     blocked = Gauge("parsegate_worker_blocked_threads", BLOCKED_THREADS, registry=None, multiprocess_mode="livesum")
+    blocked.set(0)  # A killed process with the same id may have left its value behind.
     for middleware in broker.middleware:
         if isinstance(middleware, FailureHandler):
             middleware.track_wait = blocked.track_inprogress
 
 
-def serve_metrics() -> None:
+def serve_metrics() -> int:
     """Serve the metrics of all the worker's processes, until a signal ends this one.
 
     Dramatiq's own server handles one connection at a time, and only over IPv4.
@@ -63,6 +65,7 @@ def serve_metrics() -> None:
     from prometheus_client import CollectorRegistry, start_http_server  # noqa: PLC0415
     from prometheus_client.multiprocess import MultiProcessCollector  # noqa: PLC0415
 
+    _forget_killed_processes(Path(DB_PATH))
     registry = CollectorRegistry()
     MultiProcessCollector(registry, DB_PATH)  # type: ignore[no-untyped-call]
     host = HTTP_HOST
@@ -71,3 +74,17 @@ def serve_metrics() -> None:
         host = socket.gethostbyname(host)
     start_http_server(HTTP_PORT, host, registry)
     threading.Event().wait()
+    return 0
+
+
+def _forget_killed_processes(folder: Path) -> None:
+    """Remove the gauges of processes that are gone. `dramatiq actors` uses the same folder at every start."""
+    from prometheus_client.multiprocess import mark_process_dead  # noqa: PLC0415
+
+    for file in folder.glob("gauge_livesum_*.db"):
+        process_id = int(file.stem.rpartition("_")[2])
+        with suppress(OSError):  # The process or the file may be another user's.
+            try:
+                os.kill(process_id, 0)
+            except ProcessLookupError:
+                mark_process_dead(process_id, str(folder))  # type: ignore[no-untyped-call]

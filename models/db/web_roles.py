@@ -47,7 +47,12 @@ _RIGHTS: Final = """
     WHERE rolname = ANY(%(roles)s::text[]) AND rolname NOT IN (current_user, session_user)
         AND CASE holder WHEN 0 THEN true ELSE pg_has_role(pg_roles.oid, holder, 'USAGE') END
     ORDER BY 1, 2, 3"""
-"""`own` has the named tables and views with their sequences. `holders` has each role with a right on one of them."""
+"""The columns of `_Right`.
+
+`own` has the named tables and views, and the sequences that depend on them automatically (`a`) or as an identity (`i`).
+`holders` has each role with a right on one of them: by a grant on it or on a column, as its owner, or as one of the two
+built-in roles that reach every table. The holder 0 is PUBLIC.
+"""
 
 
 class _Right(NamedTuple):

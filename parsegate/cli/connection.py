@@ -183,7 +183,7 @@ def describe_error(error: ParsegateError) -> str:
             "The API token is invalid, expired or revoked. Set PARSEGATE_TOKEN to a token from "
             "'parsegate token create', or unset it in the directory where 'parsegate up' runs."
         )
-    has_answered = isinstance(error, UnexpectedResponse) or VERIFY_FAILED in str(error)
-    if isinstance(error, ConnectionFailed) and not has_answered:
+    is_running = isinstance(error, UnexpectedResponse) or VERIFY_FAILED in str(error)
+    if isinstance(error, ConnectionFailed) and not is_running:
         return f"{error} Start it with 'parsegate up', or set PARSEGATE_URL."
     return str(error)

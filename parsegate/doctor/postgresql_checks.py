@@ -6,7 +6,15 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from domain.settings import Settings
-from models.db.database import database, is_postgres, is_read_only, reading, server_settings, wrong_encoding
+from models.db.database import (
+    close_connection,
+    database,
+    is_postgres,
+    is_read_only,
+    reading,
+    server_settings,
+    wrong_encoding,
+)
 from models.db.engines import ServerDatabase
 from models.db.startup import database_url
 from models.db.web_roles import find_exposures
@@ -35,6 +43,7 @@ def _check_writes() -> Iterator[Finding]:
 
 def _check_web_roles(settings: Settings) -> Iterator[Finding]:
     # The models may be bound to the trial's schema, and this concerns the configured one too.
+    close_connection()  # The server may have no second connection to spare.
     with closing(ServerDatabase(database_url(settings))) as configured, reading():
         exposures = find_exposures(configured, own_relations())
     for exposure in exposures:

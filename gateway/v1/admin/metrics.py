@@ -28,8 +28,10 @@ from models.money.usage import UsageRow
 from models.storage.write_check import refuses_uploads
 from models.trial.open_data import is_trial
 
-DATABASE_UP: Final = "1 if this gateway can use the database, or 0 if it is unreachable, silent or read-only."
+DATABASE_UP: Final = "1 if this gateway can use the database, or 0 if it is unreachable, stuck or read-only."
 STORE_WRITABLE: Final = "1 if this gateway can store uploads, or 0, as on a full disk."
+MAX_LATE_S: Final = 120.0
+"""A database that gives no figures for this long, as with a locked table, is more than slow."""
 ENDPOINT_UP: Final = {BreakerState.CLOSED: 1.0, BreakerState.HALF_OPEN: 0.5, BreakerState.OPEN: 0.0}
 
 
@@ -62,7 +64,9 @@ class Metrics(Resource, public=True):
             self._saving.get(),
             asyncio.to_thread(self._dependencies.store_status.problem),
         )
-        is_database_up = probe.is_current and bool(probe.value)
+        accepts_writes = probe.is_current and bool(probe.value)
+        is_stuck = gauges.late_s is not None and gauges.late_s > MAX_LATE_S
+        is_database_up = accepts_writes and not is_stuck
         registry = CollectorRegistry()
         Gauge("parsegate_database_up", DATABASE_UP, registry=registry).set(is_database_up)
         # A slow database keeps its previous figures, so that their alerts do not flap.

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
@@ -20,15 +21,19 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Reading(Generic[T]):
-    """The outcome of the last read that ended.
+    """The result of the last read that succeeded.
 
     Attributes:
-        value: None if the database was unavailable, or if no read has ended yet.
-        is_current: False if a later read is overdue.
+        value: None if no read has succeeded yet.
+        late_s: for how long later reads have failed or run without an answer; None if the value is current.
     """
 
     value: T | None
-    is_current: bool
+    late_s: float | None
+
+    @property
+    def is_current(self) -> bool:
+        return self.late_s is None
 
 
 class SharedRead(Generic[T]):
@@ -40,19 +45,26 @@ class SharedRead(Generic[T]):
         self._value: T | None = None
         self._running: asyncio.Future[None] | None = None
         self._deadline_s = 0.0
+        self._asked_at_s: float | None = None
+        """When the first read after the last successful one began."""
 
     async def get(self) -> Reading[T]:
         """Start a read unless one is running, and wait until it ends or is `MAX_WAIT_S` old."""
+        now_s = time.monotonic()
+        if self._asked_at_s is None:
+            self._asked_at_s = now_s
         if self._running is None or self._running.done():
-            self._running = asyncio.ensure_future(run_in(self._pool, self._refresh))
-            self._deadline_s = time.monotonic() + MAX_WAIT_S
-        done, _ = await asyncio.wait([self._running], timeout=max(0.0, self._deadline_s - time.monotonic()))
-        if done:
-            self._running.result()
-        return Reading(self._value, is_current=bool(done))
+            self._running = asyncio.ensure_future(self._refresh())
+            self._deadline_s = now_s + MAX_WAIT_S
+        await asyncio.wait([self._running], timeout=max(0.0, self._deadline_s - now_s))
+        if self._running.done():
+            self._running.result()  # Raise an unexpected error.
+        return Reading(self._value, self._late_s())
 
-    def _refresh(self) -> None:
-        try:
-            self._value = self._read()
-        except StoreUnavailable:
-            self._value = None
+    async def _refresh(self) -> None:
+        with suppress(StoreUnavailable):
+            self._value = await run_in(self._pool, self._read)
+            self._asked_at_s = None
+
+    def _late_s(self) -> float | None:
+        return None if self._asked_at_s is None else time.monotonic() - self._asked_at_s

@@ -7,11 +7,13 @@ from contextlib import suppress
 import psycopg
 import pytest
 
+from gateway.dependencies import host_now
 from models.admin.tokens import TokenScope
 from models.db.database import close_connection, open_database
 from tests.support.database import make_read_only, state_of
 from tests.support.gateway_harness import running_gateway
 from tests.support.metrics import numbers
+from tests.support.money import create_job
 from tests.support.system.sql_proxy import SqlProxy
 from tests.support.waiting import until
 
@@ -79,6 +81,21 @@ def test_a_slow_database_is_up_and_keeps_its_figures(url, short_waits, tmp_path)
         until(lambda: is_healthy(gateway), 3)
 
 
+def test_a_table_that_stays_locked_counts_as_an_outage(url, tmp_path, monkeypatch):
+    open_database(f"{url}?options=-clock_timeout%3D50ms")
+    with running_gateway(tmp_path / "store") as gateway, psycopg.connect(url) as holder:
+        until(lambda: is_healthy(gateway))
+        holder.execute("LOCK TABLE job")
+        assert is_healthy(gateway)
+
+        monkeypatch.setattr("gateway.v1.admin.metrics.MAX_LATE_S", 0)
+        found = numbers(gateway)
+        assert (found[UP], OVERDUE in found) == (0, False)
+
+        holder.rollback()
+        assert is_healthy(gateway)
+
+
 def test_a_busy_gateway_does_not_blame_the_database(url, short_waits, tmp_path):
     may_finish = threading.Event()
     with running_gateway(tmp_path / "store") as gateway:
@@ -93,6 +110,7 @@ def test_a_busy_gateway_does_not_blame_the_database(url, short_waits, tmp_path):
 def test_a_read_only_database_is_down_but_still_serves_reads(url, tmp_path):
     with running_gateway(tmp_path / "store") as gateway:
         reader = gateway.client(TokenScope.READ)
+        job_id = str(create_job(host_now()).job_id)
         assert is_healthy(gateway)
         make_read_only(url, True)
 
@@ -100,6 +118,7 @@ def test_a_read_only_database_is_down_but_still_serves_reads(url, tmp_path):
         assert (found[UP], OVERDUE in found) == (0, True)
         assert reader.get("/readyz").status_code == 200
         assert reader.get("/v1/documents").status_code == 200
+        assert gateway.post_event(job_id).status_code == 204
 
         make_read_only(url, False, disconnect=False)
         assert is_healthy(gateway)

@@ -1,7 +1,9 @@
 """A worker's metrics port, and what it shows while the worker is cut from the database."""
 
 import socket
+import sys
 from contextlib import suppress
+from functools import partial
 
 import httpx
 import pika
@@ -11,6 +13,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from domain.wire.messages import Message
 from gateway.dependencies import host_now
 from tests.support.database import state_of
+from tests.support.system.processes import Program
 from tests.support.system.servers import free_port
 from tests.support.system.sql_proxy import sql_proxy
 from tests.support.waiting import until
@@ -25,14 +28,17 @@ def proxy(tmp_path):
 
 
 @pytest.fixture
-def start_worker(proxy, start_program, fresh_amqp_url):
-    settings = {
+def settings(proxy, fresh_amqp_url):
+    return {
         "PARSEGATE_AMQP_URL": fresh_amqp_url,
         "PARSEGATE_DATABASE_URL": proxy.database_url,
         "PARSEGATE_SECRET_KEY": "0f" * 32,
         "PARSEGATE_MODE": "mock",
     }
 
+
+@pytest.fixture
+def start_worker(settings, start_program):
     def start(*options):
         port = free_port()
         worker = start_program("worker", "--metrics-port", str(port), *options, environment=settings)
@@ -57,22 +63,45 @@ def has_ipv6():
     return False
 
 
+def blocked(port):
+    return scrape("127.0.0.1", port).get("parsegate_worker_blocked_threads")
+
+
+def publish(amqp_url, count):
+    message = Message.for_actor("check_waiting", host_now())
+    with pika.BlockingConnection(pika.URLParameters(amqp_url)) as connection:
+        for _ in range(count):
+            connection.channel().basic_publish("", message.queue_name, message.encode())
+
+
 def test_threads_that_wait_for_the_database_are_counted(start_worker, proxy, fresh_amqp_url):
     _, port = start_worker("--processes", "2")
+    until(lambda: blocked(port) == 0, 30)
 
-    def blocked():
-        return scrape("127.0.0.1", port).get("parsegate_worker_blocked_threads")
-
-    until(lambda: blocked() == 0, 30)
     proxy.cut()
-    with pika.BlockingConnection(pika.URLParameters(fresh_amqp_url)) as connection:
-        message = Message.for_actor("check_waiting", host_now())
-        for _ in range(3):
-            connection.channel().basic_publish("", message.queue_name, message.encode())
-    until(lambda: blocked() == 3, 30)
+    publish(fresh_amqp_url, 3)
+    until(lambda: blocked(port) == 3, 30)
 
     proxy.resume()
-    until(lambda: blocked() == 0, 60)
+    until(lambda: blocked(port) == 0, 60)
+
+
+def test_a_killed_workers_blocked_threads_are_forgotten(settings, proxy, tmp_path):
+    port = free_port()
+    exporter = {"dramatiq_prom_host": "127.0.0.1", "dramatiq_prom_port": str(port), "dramatiq_prom_db": str(tmp_path)}
+    arguments = ("-m", "dramatiq", "actors", "--processes", "1")
+    start = partial(Program, *arguments, folder=tmp_path, environment=settings | exporter, executable=sys.executable)
+    with start() as killed:
+        killed.wait_for("worker ready")
+        proxy.cut()
+        publish(settings["PARSEGATE_AMQP_URL"], 1)
+        until(lambda: blocked(port) == 1, 30)
+        killed.kill()
+    proxy.resume()
+
+    with start() as restarted:
+        restarted.wait_for("worker ready")
+        until(lambda: blocked(port) == 0, 30)
 
 
 def test_a_silent_connection_blocks_neither_a_scrape_nor_the_stop(start_worker):
