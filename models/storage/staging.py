@@ -9,7 +9,7 @@ from functools import cached_property
 
 from domain.job.columns import JobColumns, ResultColumns
 from domain.job.coverage import needed_pages, provenance_of
-from domain.job.documents import ParsedDocument
+from domain.job.documents import ParsedDocument, ParsedPage
 from domain.job.local_version import LOCAL_VERSION, local_version_of
 from domain.job.page_sets import PageSet
 from domain.job.parts import Part, numbers_of
@@ -202,7 +202,7 @@ def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) 
     if kept:
         require_part(store, kept[-1], job.job_id)
     reasons = part.reasons
-    summarized = [part.parsed.pages]
+    summarized: list[Sequence[ParsedPage]] = [part.parsed.pages]
     with ExitStack() as stack:
         if to_merge or isinstance(parsed.archive, StoredArchive):
             with ExitStack() as sources:

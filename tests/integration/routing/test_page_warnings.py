@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from domain.result.page_warnings import summarize
+from domain.job.local_version import FIRST_LOCAL_VERSION
+from domain.result.page_warnings import may_be_wrong, summarize
 from domain.settings import Mode
 from models.admin.tokens import TokenScope
 from models.tables import Job
@@ -131,6 +132,18 @@ def test_a_retry_keeps_the_warnings_and_summarizes_them_once(site, monkeypatch):
     new = run(site, retry(site, old))
 
     assert (new["warnings"], warning_counts(site, old)) == (expected, [1, 0, 1, 1])
+
+
+def test_a_renewal_replaces_the_warnings_of_outdated_pages(site, monkeypatch):
+    with monkeypatch.context() as patch:
+        change_parsed_pages(patch, lambda page: replace(page, warnings=(may_be_wrong("it was misread."),)))
+        old = half_paid(site, "pppp")
+    Job.update(local_version=FIRST_LOCAL_VERSION).execute()
+
+    new = run(site, retry(site, old["job_id"]))
+
+    assert (len(old["warnings"]), new["warnings"]) == (1, [])
+    assert warning_counts(site, new["job_id"]) == [ABSENT, ABSENT, 0, 0]
 
 
 def test_pages_of_an_earlier_release_are_not_taken_for_verified_after_a_merge(site, monkeypatch):
