@@ -84,7 +84,8 @@ def _failed_pages_warning(failed_pages: Sequence[int] | int, failed_locally: boo
     if failed_locally:
         return (
             f"{_pages(count)} failed in the local parser; the JSON result has each page's error. To re-parse fallback "
-            "pages with LlamaParse, run 'parsegate jobs redo --provenance mock'."
+            "pages with LlamaParse, run 'parsegate jobs redo --provenance mock'. If the job was submitted with "
+            "--mode local or is local-only, 'parsegate parse --retry-failed' tries them again for free."
         )
     if 0 < len(ranges) <= MAX_LISTED_RANGES:
         target = f'"{",".join(ranges)}"'

@@ -1,6 +1,9 @@
 """The warnings of single pages, and the summary of them that a job has among its own warnings.
 
 A page's warning calls it "this page", so that the summary can put a list of pages in that place.
+
+Stored jobs have that summary only as text, and `with_current_summary` finds it by building it again. So never change
+how it is built, or a job would keep warnings about pages that it no longer has.
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import Final
 
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
@@ -23,16 +24,19 @@ _UNCLIPPED: Final = frozenset({"auto", "none", "initial", "unset"})
 _WORD: Final = re.compile(r"[^\W\d_]+")
 _LAST_WORD: Final = re.compile(_WORD.pattern + r"\Z")
 _MAX_WORD_LETTERS: Final = 30
+_MAX_STRINGS: Final = 2
+"""Enough of a hidden text to tell a phrase from an ending, even if its second word has a tag of its own."""
 _MAX_ABBREVIATION_LETTERS: Final = 3
 """As for months and weekdays. A longer text is more often a whole word, such as the label of a button."""
 _MIN_OWN_WORD_LETTERS: Final = 4
 """Many shorter endings of other languages are English words by chance, such as "tag" in "Montag"."""
 _PHRASE: Final = re.compile(rf"{_WORD.pattern}\s+{_WORD.pattern}")
-_ENGLISH_ENDINGS: Final = frozenset({"ed", "en", "er", "ers", "es", "est", "ies", "ing", "ion", "ions"})
+_ENGLISH_ENDINGS: Final = frozenset({"al", "ed", "en", "er", "ers", "es", "est", "ies", "ing", "ion", "ions"})
 """The word list has these too, but they do not start a text."""
 _DATE_WORDS: Final = re.compile(
     r"(?:mon|tues|wednes|thurs|fri|satur|sun)?days?|(?:second|minute|hour|week|month|year)s?"
-    r"|january|february|march|april|june|july|august|september|october|november|december",
+    r"|january|february|march|april|june|july|august|september|october|november|december"
+    r"|(?:mon|diens|donners|frei|sams|sonn)tag",
     re.I,
 )
 """Pages shorten these most often, and their parts may be words, as in "Sun" and "day"."""
@@ -99,7 +103,7 @@ class Gaps:
 
     def _has_gap_before(self, tag: Tag, text_before: str) -> bool:
         if id(tag) in self._read_aloud:
-            return not _completes_word(text_before, next(iter(tag.strings), ""), _page_language(tag))
+            return not _completes_word(text_before, "".join(islice(tag.strings, _MAX_STRINGS)), _page_language(tag))
         return id(tag) in self._before
 
 
@@ -119,12 +123,10 @@ def _completes_word(text_before: str, read_aloud: str, language: str) -> bool:
     word = stem[0] + ending[0]
     if not ending[0].islower() and not word.isupper():
         return False
-    if language != "en" and is_word(word, language):
-        # The dates and endings of other languages are not known, so only a phrase counts as a text of its own.
-        return not (_PHRASE.match(read_aloud) and _are_words(stem[0], ending[0], language))
-    if is_word(word, "en"):
-        is_one_word = _DATE_WORDS.fullmatch(word) is not None or ending[0].lower() in _ENGLISH_ENDINGS
-        return is_one_word or not _are_words(stem[0], ending[0], "en")
+    for known in (language, "en"):
+        if is_word(word, known):
+            is_own_phrase = _PHRASE.match(read_aloud) is not None and _are_words(stem[0], ending[0], known)
+            return not is_own_phrase or _DATE_WORDS.fullmatch(word) is not None
     # Without a word list, only a short text passes for an abbreviation.
     if language or len(stem[0]) > _MAX_ABBREVIATION_LETTERS:
         return False
@@ -136,6 +138,8 @@ def _completes_word(text_before: str, read_aloud: str, language: str) -> bool:
 
 def _are_words(stem: str, ending: str, language: str) -> bool:
     """Whether both parts are words, as "Edit" and "or" are. The word lists have every single letter too."""
+    if language == "en" and ending.lower() in _ENGLISH_ENDINGS:
+        return False
     return all(len(part) > 1 and is_word(part, language) for part in (stem, ending))
 
 

@@ -20,10 +20,11 @@ _LITERAL: Final = r'"[^"]*"|\[[^]]*\]|[\\_*].'
 _LAST_DIGITS: Final = re.compile(rf"({_LITERAL})|[0#?](?:\.([0#?]*))?(?!,*[0#?.])")
 _SCALING_COMMA: Final = re.compile(rf"({_LITERAL})|,(?!,*[0#?])")
 """Each divides by a thousand. A comma between digits only groups them."""
-_NAMED_SCALE: Final = re.compile(
-    r'[0#?],+[\\" ]*(?:[kmbt]|mm|mn|mio|mrd|bn|tn|(?:thousand|million|billion)s?)(?![a-z])', re.I
-)
+_SCALE_NAMES: Final = "[kmbt]|mm|mn|mio|mrd|bn|tn|tsd|teur|(?:thousand|million|billion)s?|тыс|млн|млрд|千|百万"
+_SCALE_NAME: Final = rf'[\\" $€£¥₹]*(?:{_SCALE_NAMES})(?![a-z])'
+_NAMED_SCALE: Final = re.compile(rf"[0#?],+(?:\.[0#?]+)?{_SCALE_NAME}", re.I)
 """Such as ``0.0,,"M"``."""
+_NAME_AFTER_DIGITS: Final = re.compile(rf"[0#?]{_SCALE_NAME}", re.I)
 _EXPONENT: Final = re.compile(r"E[+-]", re.I)
 _WITHOUT_WORDS: Final = re.compile(r"\[[^]]*\]|[_*].")
 """Colours, conditions, currencies and padding."""
@@ -32,6 +33,11 @@ _WITHOUT_WORDS: Final = re.compile(r"\[[^]]*\]|[_*].")
 def is_percentage(code: str) -> bool:
     """Whether a format multiplies by 100. A percent sign in quotes does not."""
     return "%" in _signs(code)
+
+
+def only_names_scale(code: str) -> bool:
+    """Whether a format adds a word such as "M" to a number that it does not divide."""
+    return not _thousands(code) and _NAME_AFTER_DIGITS.search(code) is not None
 
 
 @lru_cache

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, first_section, iso_code
-from parsegate_local.office.graphics.chart_digits import at_full_size, is_percentage, with_enough_digits
+from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, TIME, first_section, iso_code
+from parsegate_local.office.graphics.chart_digits import (
+    at_full_size,
+    is_percentage,
+    only_names_scale,
+    with_enough_digits,
+)
 from parsegate_local.office.graphics.chart_formats import with_axis_unit, with_code
 from parsegate_local.office.graphics.chart_labels import ValueLabel
 from parsegate_local.office.graphics.chart_points import GENERAL, Number, Points
@@ -15,12 +21,14 @@ from parsegate_local.office.graphics.chart_series import Axis, Series
 
 _MIN_DATE_DAYS: Final = 3653
 """Ten years after the calendar's start. A smaller value on an axis of dates is a duration, as in a Gantt chart."""
+_MAX_SCALED_VALUE: Final = 100_000
+"""An author writes $25,000M, but gives a larger amount another unit."""
 _NO_LABEL: Final = ValueLabel("", is_printed=False)
 
 
 def with_formats(all_series: list[Series]) -> list[Series]:
     """Return the series of one chart, with each number in the format that its table shows."""
-    leftovers = _leftover_percent_axes(all_series)
+    leftovers = _leftover_axes(all_series)
 
     def checked(axis: Axis) -> Axis:
         return axis._replace(code="") if axis.id in leftovers else axis
@@ -28,23 +36,33 @@ def with_formats(all_series: list[Series]) -> list[Series]:
     return [_formatted(series, checked(series.category_axis), checked(series.value_axis)) for series in all_series]
 
 
-def _leftover_percent_axes(all_series: list[Series]) -> set[str]:
-    """Return the ids of the hidden axes whose percent format does not suit their numbers.
+def _leftover_axes(all_series: list[Series]) -> set[str]:
+    """Return the ids of the hidden axes whose format does not suit their numbers.
 
-    An author who reuses a chart for other numbers never sees that format. One number over 1 decides for all series.
+    An author who reuses a chart for other numbers never sees that format. One such number decides for all series.
     """
     leftovers = set()
     for series in all_series:
         columns = [(series.value_axis, series.values), *((series.category_axis, level) for level in series.categories)]
         for axis, points in columns:
-            if axis.is_hidden and is_percentage(axis.code) and _exceeds_one(points):
+            if axis.is_hidden and _exceeds(points, _largest_suitable(axis.code)):
                 leftovers.add(axis.id)
     return leftovers
 
 
-def _exceeds_one(points: Points) -> bool:
+def _largest_suitable(code: str) -> float:
+    """Return the largest number that a format is likely to be meant for."""
+    is_time_of_day = iso_code(first_section(code)) == TIME
+    if is_percentage(code) or is_time_of_day:
+        return 1
+    if only_names_scale(code):
+        return _MAX_SCALED_VALUE
+    return math.inf
+
+
+def _exceeds(points: Points, limit: float) -> bool:
     """Whether any number does, of either sign. Shares that add up to 1 may exceed it in their 16th digit."""
-    return any(abs(float(point.stored)) > 1 for point in points.values() if isinstance(point, Number))
+    return any(abs(float(point.stored)) > limit for point in points.values() if isinstance(point, Number))
 
 
 def _formatted(series: Series, category_axis: Axis, value_axis: Axis) -> Series:

@@ -151,6 +151,21 @@ def test_a_hidden_axis_makes_percentages_only_of_values_up_to_one(read, axis, st
     assert values_of(read(chart(series(MONTHS, numbers(*stored)), y=axis))) == shown
 
 
+@pytest.mark.parametrize(
+    ("code", "stored", "shown"),
+    [
+        ('$0.0"M"', (1234567, 5), ["1234567", "5"]),
+        ('$0.0"M"', (1.2, 2500), ["$1.2M", "$2500.0M"]),
+        ('0" kg"', (1234567,), ["1234567 kg"]),
+        ("h:mm", (12, 30), ["12", "30"]),
+        ("h:mm", (0.25, 0.5), ["6:00", "12:00"]),
+    ],
+)
+def test_a_hidden_axis_gives_a_scale_or_a_time_only_to_numbers_that_suit_it(read, code, stored, shown):
+    axis = '<delete val="1"/>' + own_format(code.replace('"', "&quot;"))
+    assert values_of(read(chart(series("", numbers(*stored)), y=axis))) == shown
+
+
 def test_one_large_value_decides_for_all_series_of_a_hidden_axis(read):
     line = f'<lineChart>{series(MONTHS, numbers(0.2, 0.4), name="Fees")}<axId val="1"/><axId val="2"/></lineChart>'
     assert read(chart(RENT, y=HIDDEN_PERCENT, more=line))[1:] == ["Jan|1|0.2", "Feb|3|0.4"]
@@ -208,6 +223,9 @@ def test_display_units_leave_the_other_axis_alone(read):
         ("0.00", (0.00000042, 0.30000000000000004), ["0.00000042", "0.30"]),
         ("0,,", (1234567, 400000), ["1234567", "400000"]),
         ("$#,##0,", (1234567,), ["$1,234,567"]),
+        ('0.0,," €m"', (1234567,), ["1.2 €m"]),
+        ('0,.0"K"', (1234567,), ["1234.6K"]),
+        ('0," тыс. ₽"', (1234567,), ["1235 тыс. ₽"]),
         ('0," EUR"', (1234567,), ["1234567"]),
         ('$0,,"M"', (1234567, 40000, 25e6), ["$1.2M", "$0.04M", "$25M"]),
         ('[>=1000000]0,,"M";[>=1000]0,"K";0', (1234567, 1500, 1.5), ["1.2M", "1.5K", "1.5"]),

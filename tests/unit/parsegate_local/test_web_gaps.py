@@ -67,7 +67,9 @@ def test_an_inline_block_is_set_apart_only_if_it_has_a_width(style, expected):
         ("Edit<span>or delete</span>", "Edit or delete"),
         ("Edit<span>or <b>delete</b></span>", "Edit or delete"),
         ("No<span>table found</span>", "No table found"),
-        ("No<span>table</span>", "No table"),
+        ("Pass<span>word</span>", "Password"),
+        ("Pro<span>duct</span>", "Product"),
+        ("Tot<span>al points</span>", "Total points"),
         ("<span>Edit</span>or delete", "Edit or delete"),
         ("<span>No</span>table<span>found</span>", "No table found"),
         ("Sun<span>day morning</span>", "Sunday morning"),
@@ -89,6 +91,7 @@ def test_text_for_screen_readers_joins_only_the_word_that_it_ends(markup, expect
         ("en", "Add", "tag", "Add tag"),
         ("sv", "mån", "dag", "måndag"),
         ("de", "Frei", "tag, 6. März", "Freitag, 6. März"),
+        ("de", "Frei", "tag um neun", "Freitag um neun"),
         ("es", "Ver", "de nuevo", "Ver de nuevo"),
     ],
 )
