@@ -24,6 +24,8 @@ _GENERAL: Final = re.compile(r"G/(?:標準|通用格式|표준)|General", re.I)
 _LITERAL: Final = re.compile(rf"({_QUOTED})|([^\x00-\x7f]+)", re.S)
 _SCALE_BEFORE_POINT: Final = re.compile(rf"({_QUOTED})|(?<=[0#?])(,+)(\.[0#?]+)", re.S)
 """Excel reads ``0,.0`` as ``0.0,``, in thousands. anydoc scales only by a comma after the last digit."""
+_LEADING_POINT: Final = re.compile(rf"^(?:{_QUOTED}|[^0#?.s])*+(?=\.[0#?])", re.S | re.I)
+"""Everything before the point of a format such as ``$.00``, for which anydoc drops a number's whole part."""
 _NUMERALS_OR_COLOUR: Final = re.compile(r"\[(?:(?:DBNum|NatNum)\d+|[^\x00-\x7f]+\d*)\]", re.I)
 _CONDITION: Final = re.compile(r"\[[<=>][^]]*\]")
 _DURATION: Final = re.compile(r"\[(?:h+|m+|s+)\]", re.I)
@@ -94,6 +96,8 @@ def _simplify_section(section: str) -> str:
         section = _GENERAL.sub("General", section)
     elif not set("0#?@") & set(_unquoted(section)) and not _DURATION.search(section):
         return section  # Its letters may be the units of a date in another language, so they are no literals.
+    if not _DURATION.search(section):
+        section = _LEADING_POINT.sub(r"\g<0>#", section)
     section = _SCALE_BEFORE_POINT.sub(lambda part: part[1] or part[3] + part[2], section)
     return _LITERAL.sub(lambda part: part[1] or f'"{part[2]}"', _NUMERALS_OR_COLOUR.sub("", section))
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from email.parser import BytesHeaderParser
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 _SENDER_AND_TIME: Final = (
@@ -27,8 +29,9 @@ _TIME: Final = re.compile(rb"\d:\d\d")
 _TRANSPORT_HEADER: Final = re.compile(rb"^(?:message-id|received|return-path|mime-version|content-type):", re.I | re.M)
 """A memo or a quoted message has none of these."""
 _SENTENCE_ENDS: Final = (b".", b",", b":", b"!", b"?")
-_BOUNDARY: Final = re.compile(rb'boundary\s*+=\s*+(?:"([^"\n]++)"|([^\s";]++))', re.I)
+_SENDER: Final = re.compile(rb'From (?:"|\S*@|(?:-|MAILER-DAEMON)(?!\S))')
 _LAST_DELIMITER: Final = re.compile(rb"^--(.{1,200})--[ \t\r]*+\n\s*+(?=From )", re.M)
+_HEADER_BLOCK: Final = re.compile(rb"(?:(?:%s|[ \t]).*+\n)*+" % _FIRST_HEADER)
 
 
 class _Line(NamedTuple):
@@ -44,14 +47,18 @@ class _Line(NamedTuple):
 
 def split_messages(raw: bytes) -> Iterator[bytes]:
     """Yield each message without its separator. A file that is no mailbox has one."""
-    multipart_ends = _multipart_ends(raw)
+    closed_boundaries = {delimiter.end(): delimiter[1] for delimiter in _LAST_DELIMITER.finditer(raw)}
+    boundary_at = cache(partial(_own_boundary, raw))
     separator: _Line | None = None
     start = 0
     for line in _from_lines(raw):
         if line.start == 0:
             separator = line
             start = line.end
-        elif line.start in multipart_ends or _starts_message(line, separator):
+            continue
+        # Such a line cannot be the message's text. The boundary of an inner or a quoted message proves nothing.
+        follows_last_part = line.start in closed_boundaries and closed_boundaries[line.start] == boundary_at(start)
+        if follows_last_part or _starts_message(line, separator):
             yield raw[start : line.start]
             separator = line
             may_be_text = not line.is_usual_separator and not line.first_header
@@ -76,20 +83,31 @@ def _from_lines(raw: bytes) -> Iterator[_Line]:
         )
 
 
-def _multipart_ends(raw: bytes) -> set[int]:
-    """Return where a line with "From " follows the last part of a message. It cannot be that message's text."""
-    boundaries = {quoted or bare for quoted, bare in _BOUNDARY.findall(raw)}
-    return {delimiter.end() for delimiter in _LAST_DELIMITER.finditer(raw) if delimiter[1] in boundaries}
+def _own_boundary(raw: bytes, start: int) -> bytes | None:
+    """Return the boundary between the parts of the message that begins at `start`, if it has parts."""
+    headers = _HEADER_BLOCK.match(raw, start)
+    boundary = headers and BytesHeaderParser().parsebytes(headers[0]).get_boundary()
+    return boundary.encode(errors="replace") if boundary else None
 
 
 def _starts_message(line: _Line, last_separator: _Line | None) -> bool:
-    """Whether a line of a mailbox is a separator. One of an unknown form is if a message's headers follow it."""
+    """Whether a line of a mailbox is a separator.
+
+    One of an unknown form is if it names a sender or resembles the last one, and a message's headers follow it.
+    """
     if last_separator is None:
         return False
     if line.is_usual_separator:
         return True
     if not line.first_header or line.text.endswith(_SENTENCE_ENDS):
         return False
+    if not _SENDER.match(line.text) and _shape(line.text) != _shape(last_separator.text):
+        return False
     if last_separator.is_usual_separator:  # so the next one has a time too
         return line.has_transport_header and _TIME.search(line.text) is not None
     return line.has_transport_header or line.first_header == last_separator.first_header
+
+
+def _shape(text: bytes) -> bytes:
+    """Reduce a line to its kinds of word. One program writes every separator of a mailbox in the same shape."""
+    return re.sub(rb"\d+", b"0", re.sub(rb"[A-Za-z][\w.-]*", b"a", text))

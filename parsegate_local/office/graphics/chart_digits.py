@@ -17,7 +17,7 @@ _MAX_AXIS_DECIMALS: Final = 6
 _MAX_DECIMALS: Final = 30
 """Excel's limit."""
 _LITERAL: Final = r'"[^"]*"|\[[^]]*\]|[\\_*].'
-_LAST_DIGITS: Final = re.compile(rf"({_LITERAL})|[0#?](?:\.([0#?]*))?(?!,*[0#?.])")
+_LAST_DIGITS: Final = re.compile(rf"({_LITERAL})|(?:[0#?]?\.([0#?]+)|[0#?]\.?)(?!,*[0#?.])")
 _SCALING_COMMA: Final = re.compile(rf"({_LITERAL})|,(?!,*[0#?])")
 """Each divides by a thousand. A comma between digits only groups them."""
 _SCALE_NAMES: Final = "[kmbt]|mm|mn|mio|mrd|bn|tn|tsd|teur|(?:thousand|million|billion)s?|тыс|млн|млрд|千|百万"
@@ -33,6 +33,11 @@ _WITHOUT_WORDS: Final = re.compile(r"\[[^]]*\]|[_*].")
 def is_percentage(code: str) -> bool:
     """Whether a format multiplies by 100. A percent sign in quotes does not."""
     return "%" in _signs(code)
+
+
+def has_words(code: str) -> bool:
+    """Whether a format shows letters beside its number."""
+    return any(character.isalpha() for character in _WITHOUT_WORDS.sub("", code))
 
 
 def only_names_scale(code: str) -> bool:
@@ -53,7 +58,7 @@ def with_all_decimals(value: float, code: str) -> Number:
         return Number(value, GENERAL)
     shown = value * 100 if is_percentage(code) else value
     decimals = len(f"{shown:.{_MAX_AXIS_DECIMALS}f}".rstrip("0").partition(".")[2])
-    return Number(value, _widened(code, decimals))
+    return Number(value, ";".join(_widened(section, decimals) for section in sections(code)))
 
 
 def with_enough_digits(point: str | Number) -> str | Number:
@@ -83,8 +88,8 @@ def at_full_size(point: str | Number) -> str | Number:
 
 
 def _unscaled(number: Number) -> Number:
-    """Remove a format's scale. A format with words is dropped, because they may name that scale."""
-    if any(character.isalpha() for character in _WITHOUT_WORDS.sub("", number.code)):
+    """Remove a format's scale. A format whose words may name a scale is dropped."""
+    if only_names_scale(number.code) or (_thousands(number.code) and has_words(number.code)):
         return Number(number.value, GENERAL)
     return Number(number.value, _SCALING_COMMA.sub(lambda found: found[1] or "", number.code))
 
@@ -98,15 +103,13 @@ def _needed_decimals(number: Number, section: str) -> int:
 
 
 @lru_cache
-def _widened(code: str, decimals: int) -> str:
-    """Return a format with at least so many decimals."""
-
-    def widen(digits: re.Match[str]) -> str:
-        if digits[1] or len(digits[2] or "") >= decimals:
-            return digits[0]
-        return "0." + "0" * decimals
-
-    return _LAST_DIGITS.sub(widen, code)
+def _widened(section: str, decimals: int) -> str:
+    """Return one section of a format with at least so many decimals. A space may divide its digits into groups."""
+    groups = [found for found in _LAST_DIGITS.finditer(section) if not found[1]]
+    if not groups or len(groups[-1][2] or "") >= decimals:
+        return section
+    start, end = groups[-1].span()
+    return f"{section[:start]}0.{'0' * decimals}{section[end:]}"
 
 
 @lru_cache

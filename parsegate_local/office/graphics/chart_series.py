@@ -80,7 +80,7 @@ def _read_axis(axis: Element) -> Axis:
     return Axis(
         id=setting(axis, "axId") or axis.get("id", kind),
         title=read_text(child(axis, "title")),
-        code="" if has_units else own_code(axis),
+        code=own_code(axis),
         is_scale=kind in {"valAx", "dateAx"},
         is_hidden=_is_hidden(axis),
         has_units=has_units,

@@ -10,6 +10,7 @@ from typing import Final
 from parsegate_local.office.format_codes import DATE, DATE_AND_TIME, TIME, first_section, iso_code
 from parsegate_local.office.graphics.chart_digits import (
     at_full_size,
+    has_words,
     is_percentage,
     only_names_scale,
     with_enough_digits,
@@ -23,6 +24,8 @@ _MIN_DATE_DAYS: Final = 3653
 """Ten years after the calendar's start. A smaller value on an axis of dates is a duration, as in a Gantt chart."""
 _MAX_SCALED_VALUE: Final = 100_000
 """An author writes $25,000M, but gives a larger amount another unit."""
+_RESIDUE_SHARE: Final = 1e-10
+"""Of a series' largest value. A smaller one is what binary arithmetic left of a zero, and has no significant digits."""
 _NO_LABEL: Final = ValueLabel("", is_printed=False)
 
 
@@ -31,7 +34,8 @@ def with_formats(all_series: list[Series]) -> list[Series]:
     leftovers = _leftover_axes(all_series)
 
     def checked(axis: Axis) -> Axis:
-        return axis._replace(code="") if axis.id in leftovers else axis
+        may_name_units = axis.has_units and has_words(axis.code)
+        return axis._replace(code="") if axis.id in leftovers or may_name_units else axis
 
     return [_formatted(series, checked(series.category_axis), checked(series.value_axis)) for series in all_series]
 
@@ -66,8 +70,9 @@ def _exceeds(points: Points, limit: float) -> bool:
 
 
 def _formatted(series: Series, category_axis: Axis, value_axis: Axis) -> Series:
+    largest = max((abs(point.value) for point in series.values.values() if isinstance(point, Number)), default=0.0)
     values = {
-        index: _formatted_value(point, series.labels.get(index, _NO_LABEL), value_axis)
+        index: _formatted_value(point, series.labels.get(index, _NO_LABEL), value_axis, largest)
         for index, point in series.values.items()
     }
     categories = series.categories
@@ -78,17 +83,26 @@ def _formatted(series: Series, category_axis: Axis, value_axis: Axis) -> Series:
     return replace(series, values=values, categories=categories, category_axis=category_axis, details=details)
 
 
-def _formatted_value(point: str | Number, label: ValueLabel, axis: Axis) -> str | Number:
+def _formatted_value(point: str | Number, label: ValueLabel, axis: Axis, largest: float) -> str | Number:
     if isinstance(point, str):
         return point
     if axis.has_units:
-        return at_full_size(point)
+        return at_full_size(_with_currency(point, label.code or axis.code))
+    is_printed = False
     if label.code or point.code != GENERAL:
         shown = with_code(point, label.code)
-        return shown if label.is_printed else with_enough_digits(shown)
-    if _is_duration_among_dates(point, axis):
+        is_printed = label.is_printed
+    elif _is_duration_among_dates(point, axis):
         return point
-    return with_enough_digits(with_axis_unit(point, axis.code))
+    else:
+        shown = with_axis_unit(point, axis.code)
+    is_residue = abs(point.value) < largest * _RESIDUE_SHARE
+    return shown if is_printed or is_residue else with_enough_digits(shown)
+
+
+def _with_currency(number: Number, code: str) -> str | Number:
+    """Give a number without a format one that was meant for display units, unless its words may name those."""
+    return with_axis_unit(number, "" if has_words(code) else code)
 
 
 def _is_duration_among_dates(number: Number, axis: Axis) -> bool:

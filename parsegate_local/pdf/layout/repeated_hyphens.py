@@ -15,6 +15,11 @@ def has_two_hyphens(before: str, after: str) -> bool:
     return _FIRST_HYPHEN.match(after) is not None and _LAST_HYPHEN.fullmatch(before[-2:]) is not None
 
 
-def is_split_compound(before: str, after: str) -> bool:
-    """Whether a word goes on after two hyphens. Before a digit, the second may be the sign of another number."""
-    return has_two_hyphens(before, after) and after[1].isalpha()
+def may_be_item(line: str) -> bool:
+    """Whether a line begins like an item of a list or a dialogue, so that the next one's hyphen may begin another."""
+    return _FIRST_HYPHEN.match(line) is not None
+
+
+def is_split_compound(upper: str, lower: str) -> bool:
+    """Whether a word of one line goes on in the next after two hyphens. Before a digit, the second may be a minus."""
+    return has_two_hyphens(upper, lower) and lower[1].isalpha() and not may_be_item(upper)

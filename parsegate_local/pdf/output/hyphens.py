@@ -163,8 +163,12 @@ class Vocabulary:
             return Hyphen.DROPPED
         # Two hyphens are a typed dash, unless they are in a foreign word.
         parts = _parts(before, after)
-        is_foreign = parts is not None and not any(is_word(part, self._language) for part in parts)
-        return Hyphen.DROPPED if is_foreign else Hyphen.LIKELY_KEPT
+        if parts is None:
+            return Hyphen.LIKELY_KEPT
+        are_known = [is_word(part, self._language) for part in parts]
+        if all(are_known):
+            return Hyphen.KEPT
+        return Hyphen.LIKELY_KEPT if any(are_known) else Hyphen.DROPPED
 
     def _judge_by_words(self, before: str, after: str, *, has_space: bool) -> Hyphen:
         parts = _parts(before, after)

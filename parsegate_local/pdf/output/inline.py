@@ -57,7 +57,7 @@ class RunningText:
         right = max((line.right for line in lines), default=0.0)
         for upper, lower in pairwise(lines):
             following = _pieces_of(lower)
-            if upper in breaks and not _is_cut_off(self._last_word(), lower):
+            if upper in breaks and not _is_cut_off(self._last_word(), upper, lower):
                 following[0].separator = "\n"
             elif following[0].marks.script and not self._pieces[-1].marks.script:
                 following[0].separator = _WRAP
@@ -91,9 +91,9 @@ class RunningText:
         return _unwrapped(_emphasized(pieces) if with_emphasis else _written(pieces))
 
 
-def _is_cut_off(word: str, following: Line) -> bool:
+def _is_cut_off(word: str, line: Line, following: Line) -> bool:
     """Whether the last word of a line goes on in the next one, however much room the line has left."""
-    if is_split_compound(word, following.text):
+    if is_split_compound(line.text, following.text):
         return True
     if word.endswith("-") and word[-2:-1].isalpha():
         return following.text[0].islower()

@@ -22,7 +22,7 @@ from parsegate_local.pdf.addresses import (
 )
 from parsegate_local.pdf.dictionary import is_word
 from parsegate_local.pdf.layout.lines import Line
-from parsegate_local.pdf.layout.repeated_hyphens import has_two_hyphens
+from parsegate_local.pdf.layout.repeated_hyphens import has_two_hyphens, may_be_item
 from parsegate_local.pdf.layout.words import HYPHENS
 from parsegate_local.pdf.output.habits import Habits
 from parsegate_local.pdf.output.hyphens import Hyphen, Vocabulary
@@ -102,6 +102,7 @@ class Joiner:
         if begins_address(before, after):
             return Joint.NOTHING
         if has_two_hyphens(before, after):
+            self.has_guessed |= may_be_item(end.line.text)
             return self._joint_for(self.vocabulary.judge_repeated(before[:-1], after[1:]))
         if len(before) > 1 and before.endswith(HYPHENS):
             return self._judge_hyphen(end)

@@ -23,6 +23,8 @@ def mailbox(body, separator="From a@example.org Mon Mar  2 08:00:00 2026", line_
         "From Ann, 2 March 2026 08:00\nTo: all\nSubject: Keys",
         "From the log at 08:00:\nReceived: by relay\nMessage-ID: 1",
         "From the bounce that I got\nReceived: by relay\nMessage-ID: 1",
+        "From the bounce at 9:15\nReceived: by relay\nMessage-ID: 1",
+        "From the 14:05 request\nContent-Type: application/json\n\nPlease fix it.",
         "-----Original Message-----\nFrom Ann\nSent: Monday",
     ],
 )
@@ -99,13 +101,23 @@ def test_an_unknown_separator_among_usual_ones_divides_the_messages():
     assert text.count("Hello") == 3
 
 
-def test_a_sentence_stays_in_a_mailbox_with_unknown_separators():
-    body = "From Berlin by train\nArrival: 10:00"
+@pytest.mark.parametrize("body", ["From Berlin by train\nArrival: 10:00", "From the archive\nSubject: Keys\nSeat: 44"])
+def test_a_sentence_stays_in_a_mailbox_with_unknown_separators(body):
     assert read(joined(UNKNOWN[0], f"\n{body}\n", f"\n{body}\n"))[0].count(body) == 2
 
 
 def test_a_sentence_after_the_quoted_source_of_a_message_stays():
     assert "From this I learn nothing" in mailbox(f"{WITH_PARTS}\nFrom this I learn nothing").text
+
+
+def test_an_attached_mailbox_does_not_divide_its_message():
+    parts = [
+        f"Content-Type: application/mbox; name=old.mbox\n\n{joined(USUAL, WITH_PARTS, ENCODED)}",
+        "Content-Type: application/pdf; name=a.pdf\n\nAAAA",
+    ]
+    body = "".join(f"--outer\n{part}\n" for part in parts)
+    message = f"From: a@example.org\nContent-Type: multipart/mixed; boundary=outer\n\n{body}--outer--\n"
+    assert one_page(message, "a.eml").text.endswith("(not read): old.mbox\nAttachment (not read): a.pdf")
 
 
 def test_a_message_that_nothing_divides_from_the_last_part_gets_a_warning():

@@ -52,14 +52,31 @@ def test_a_compound_goes_on_in_the_next_column():
         (POLISH, "2020-", "-2021", "2020-2021"),
         (POLISH, "-10-", "-5", "-10--5"),
         (POLISH, "https://example.pl/xn-", "-abc", "xn--abc"),
-        (ENGLISH, "owner-", "-who", "owner--who"),
+        (ENGLISH, "owner-", "-feira", "owner--feira"),
     ],
-    ids=["range", "minus", "address", "typed dash"],
+    ids=["range", "minus", "address", "one foreign word"],
 )
 def test_two_hyphens_that_may_both_be_meant_are_paid_for(prose, before, after, expected):
     content = wrapped(prose, before, after)
     assert expected in one_page(content, "a.pdf").text
     assert reasons(content) == ["layout"]
+
+
+def test_a_typed_dash_between_english_words_stays():
+    assert " owner--who " in kept(wrapped(ENGLISH, "owner-", "-who")).markdown
+
+
+@pytest.mark.parametrize(
+    ("prose", "items"),
+    [
+        (ENGLISH, ["-Blood of type O-", "-Plasma of any type", "-Platelets"]),
+        (PORTUGUESE, ["-Ninguém sabe -disse o João-", "-Pois eu sei.", "-Bom."]),
+    ],
+    ids=["list", "dialogue"],
+)
+def test_a_line_that_begins_and_ends_with_a_hyphen_is_not_joined_to_the_next(prose, items):
+    page = kept(pdf(text(60, 200, f"{prose}.") + lines(60, 240, items)))
+    assert page.text.splitlines()[-3:] == items
 
 
 @pytest.mark.parametrize("after", ["-5", "-v", "--verbose"])
