@@ -173,8 +173,8 @@ class Report:
             self.note(f"See the warnings above for {count(self._counts['warned'], 'result')}.")
         if self._counts["ocr_pages"]:
             self.note(
-                f"OCR read {count(self._counts['ocr_pages'], 'page')}. OCR is not verified, so check numbers and "
-                "names. --format json has each page's warnings."
+                f"OCR read {count(self._counts['ocr_pages'], 'page')}. That text is not verified, so check numbers "
+                "and names. --format json has each page's warnings."
             )
         if self._counts["truncated"]:
             self.note(
