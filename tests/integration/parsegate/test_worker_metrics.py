@@ -1,9 +1,10 @@
 """A worker's metrics port, and what it shows while the worker is cut from the database."""
 
+import os
 import socket
+import subprocess
 import sys
 from contextlib import suppress
-from functools import partial
 
 import httpx
 import pika
@@ -86,22 +87,19 @@ def test_threads_that_wait_for_the_database_are_counted(start_worker, proxy, fre
     until(lambda: blocked(port) == 0, 60)
 
 
-def test_a_killed_workers_blocked_threads_are_forgotten(settings, proxy, tmp_path):
+def test_the_blocked_threads_of_a_dead_process_are_forgotten(settings, tmp_path):
+    """`dramatiq actors` keeps its folder of metrics, where a killed process leaves its last value."""
+    gauge = "prometheus_client.Gauge('parsegate_worker_blocked_threads', '', multiprocess_mode='livesum')"
+    leave_value = [sys.executable, "-c", f"import prometheus_client; {gauge}.set(3)"]
+    subprocess.run(leave_value, env=os.environ | {"PROMETHEUS_MULTIPROC_DIR": str(tmp_path)}, check=True)
     port = free_port()
     exporter = {"dramatiq_prom_host": "127.0.0.1", "dramatiq_prom_port": str(port), "dramatiq_prom_db": str(tmp_path)}
     arguments = ("-m", "dramatiq", "actors", "--processes", "1")
-    start = partial(Program, *arguments, folder=tmp_path, environment=settings | exporter, executable=sys.executable)
-    with start() as killed:
-        killed.wait_for("worker ready")
-        proxy.cut()
-        publish(settings["PARSEGATE_AMQP_URL"], 1)
-        until(lambda: blocked(port) == 1, 30)
-        killed.kill()
-    proxy.resume()
 
-    with start() as restarted:
-        restarted.wait_for("worker ready")
-        until(lambda: blocked(port) == 0, 30)
+    with Program(*arguments, folder=tmp_path, environment=settings | exporter, executable=sys.executable) as worker:
+        worker.wait_for("worker ready")
+        until(lambda: scrape("127.0.0.1", port), 30)
+        assert blocked(port) == 0
 
 
 def test_a_silent_connection_blocks_neither_a_scrape_nor_the_stop(start_worker):
