@@ -16,8 +16,7 @@ from typing import Final, NamedTuple
 from peewee import DatabaseError
 
 from domain.config.trial_locations import trial_schema
-from models.db.database import after_commit, database, savepoint
-from models.db.engines import ServerDatabase
+from models.db.database import after_commit, database, reading, savepoint
 
 WEB_ROLES: Final = ("anon", "anonymous", "authenticated")
 _PUBLIC: Final = "PUBLIC"
@@ -90,7 +89,7 @@ def revoke_web_roles(names: Sequence[str]) -> None:
 
     After the commit, it reports on standard error what it revoked and what remains. A refusal raises nothing.
     """
-    before = _find_rights(database.obj, names)
+    before = _find_rights(names)
     if not before:
         return
     roles_by_relation: defaultdict[str, list[str]] = defaultdict(list)
@@ -102,20 +101,29 @@ def revoke_web_roles(names: Sequence[str]) -> None:
         with suppress(DatabaseError), savepoint():
             database.execute_sql(f"REVOKE ALL ON {relation} FROM {', '.join(roles)}".replace("%", "%%"))
     # PostgreSQL only warns of some refusals, so look again.
-    after = _find_rights(database.obj, names)
+    after = _find_rights(names)
     after_commit(partial(_report, revoked=set(before) - set(after), remaining=after))
 
 
-def find_exposures(server: ServerDatabase, names: Sequence[str]) -> list[Exposure]:
-    """Describe each way in which a web role can reach these tables and views, or their sequences."""
-    return _describe(_find_rights(server, names))
+def find_exposures(names: Sequence[str], *, is_aside: bool) -> list[Exposure]:
+    """Describe each way in which a web role can reach these tables and views, or their sequences.
+
+    Args:
+        is_aside: the open schema is a trial's, beside the configured one.
+    """
+    with reading():
+        return _describe(_find_rights(names, is_aside=is_aside))
 
 
-def _find_rights(server: ServerDatabase, names: Sequence[str]) -> list[_Right]:
-    """The web roles' rights in the current schema and in its trial's."""
-    [(schema,)] = server.execute_sql("SELECT current_schema()")
-    values = {"schemas": [schema, trial_schema(schema)], "names": list(names), "roles": list(WEB_ROLES)}
-    return [_Right(*row) for row in server.execute_sql(_RIGHTS, values)]
+def _find_rights(names: Sequence[str], *, is_aside: bool = False) -> list[_Right]:
+    """The web roles' rights in the configured schema and in its trial's."""
+    [(current, existing)] = database.execute_sql("SELECT current_schema(), array_agg(nspname::text) FROM pg_namespace")
+    if is_aside:
+        schemas = [current, *(schema for schema in existing if trial_schema(schema) == current)]
+    else:
+        schemas = [current, trial_schema(current)]
+    values = {"schemas": schemas, "names": list(names), "roles": list(WEB_ROLES)}
+    return [_Right(*row) for row in database.execute_sql(_RIGHTS, values)]
 
 
 def _report(*, revoked: set[_Right], remaining: list[_Right]) -> None:

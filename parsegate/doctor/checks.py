@@ -80,7 +80,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield Finding("SQLite data", True, *unimported, is_warning=True)
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
     if reachable.ok:
-        yield from check_postgresql(settings)
+        yield from check_postgresql()
         mode = effective_mode(mode.mode, mode.source)
         if (leaving := describe_leaving_work(settings)) is not None:
             yield Finding("local work", True, leaving)

@@ -3,31 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing
 
-from domain.settings import Settings
 from models.db.database import (
-    close_connection,
     database,
     is_postgres,
     is_read_only,
-    reading,
     server_settings,
     wrong_encoding,
 )
-from models.db.engines import ServerDatabase
-from models.db.startup import database_url
 from models.db.web_roles import find_exposures
 from models.migrations import own_relations
+from models.trial.open_data import is_aside
 from parsegate.doctor.findings import Finding
 
 
-def check_postgresql(settings: Settings) -> Iterator[Finding]:
+def check_postgresql() -> Iterator[Finding]:
     """Check the open database, unless it is SQLite."""
     if not is_postgres():
         return
     yield from _check_writes()
-    yield from _check_web_roles(settings)
+    yield from _check_web_roles()
     yield from _check_connection()
 
 
@@ -41,12 +36,8 @@ def _check_writes() -> Iterator[Finding]:
         yield Finding("writes", False, message, fix)
 
 
-def _check_web_roles(settings: Settings) -> Iterator[Finding]:
-    # The models may be bound to the trial's schema, and this concerns the configured one too.
-    close_connection()  # The server may have no second connection to spare.
-    with closing(ServerDatabase(database_url(settings))) as configured, reading():
-        exposures = find_exposures(configured, own_relations())
-    for exposure in exposures:
+def _check_web_roles() -> Iterator[Finding]:
+    for exposure in find_exposures(own_relations(), is_aside=is_aside()):
         yield Finding("table rights", False, exposure.problem, exposure.fix)
 
 

@@ -12,6 +12,7 @@ from models.db.database import close_connection, open_database, transaction
 from models.migrations import migrate
 from models.trial.databases import Databases
 from parsegate.doctor.checks import run_checks
+from parsegate.doctor.postgresql_checks import check_postgresql
 from tests.conftest import fresh_database
 
 pytestmark = pytest.mark.both_databases
@@ -129,6 +130,15 @@ def test_a_later_grant_fails_doctor_until_the_next_migration_run(rented, capsys)
         assert rented.names["anon"] in capsys.readouterr().err
         assert rented.reachable("anon") == rented.reachable("anon", "public_trial") == set()
         assert rented.failures() == []
+
+
+def test_the_live_tables_are_checked_while_the_trial_is_open(rented):
+    rented.migrate()
+    Databases(rented.url("owner")).open_trial()
+    rented.run("GRANT SELECT ON token TO {anon}")
+
+    [finding] = [finding for finding in check_postgresql() if not finding.ok]
+    assert "public.token" in finding.message
 
 
 def test_an_inherited_right_is_left_and_reported_with_a_remedy_that_works(rented):
