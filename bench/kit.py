@@ -208,12 +208,17 @@ def publish(table: Table, before: Mapping[str, Any], took_s: float) -> None:
 def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
     """Replace what stands between the table's marks.
 
+    The report names its version once. A table from any other version names its own.
+
     Raises:
         ValueError: the report has no place for it.
     """
+    report = REPORT.read_text()
+    caption = "On {cores} cores of {processor}.".format_map(before)
+    if f"The figures describe version {before['version']}," not in report:
+        caption = f"Version {before['version']}. {caption}"
     mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(<!-- end -->)", re.DOTALL)
-    where = "Version {version} on {cores} cores of {processor}; load average {load_before}.".format_map(before)
-    text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{where}\n\n{found[2]}", REPORT.read_text())
+    text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{caption}\n\n{found[2]}", report)
     if places != 1:
         raise ValueError(f"{REPORT.name} has {places} places for {table.name}")
     REPORT.write_text(text)
