@@ -15,6 +15,7 @@ from typing import Final
 
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.text.delimiter_choice import Choice, choose_delimiter
 from parsegate_local.writing import markdown_writer
 from parsegate_local.writing.clean_text import plain_table
 from parsegate_local.writing.sheet_tables import Row, split_sheet
@@ -32,6 +33,7 @@ _SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
 _SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
 """A comma that cannot be a decimal separator."""
 _QUOTED_CELL: Final = re.compile(r'(?<![^,;\t|\n]) *+"(?:[^"]++|"")*+" *+(?![^,;\t|\n])')
+_ALIGNING_TABS: Final = re.compile(r"(?<=[,;|]) *+\t++|(?<!\t)\t++(?= *+[,;|])")
 _LONG_LINE: Final = re.compile(rf"^[^\n]{{{MAX_LINE_CHARACTERS}}}", re.M)
 _BATCH_ROWS: Final = 1000
 _SAMPLE_ROWS: Final = 50
@@ -86,10 +88,36 @@ def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:
 
 
 def _detect_delimiter(sample: str, default: str) -> str:
+    """Return the delimiter of a file that starts with `sample`. Notes a caveat if it is ambiguous."""
+    favourite = _most_even_delimiter(sample, default)
+    lines = _bare_lines(sample)
+    best = Choice(favourite)
+    for rival in _DELIMITERS.replace(favourite, ""):
+        choice = choose_delimiter(lines, best.delimiter, rival)
+        if choice.delimiter == rival or choice.is_ambiguous:
+            best = choice
+    if best.is_ambiguous:
+        note_caveat(
+            Caveat.UNCERTAIN_COLUMNS,
+            f"The delimiter is ambiguous, and was assumed to be {best.delimiter!r}. "
+            "If the columns are wrong, name it in a first line such as 'sep=;'.",
+        )
+    return best.delimiter
+
+
+def _bare_lines(sample: str) -> list[str]:
+    """Return the first lines, with a letter for each quoted cell, and without padding."""
+    lines = _QUOTED_CELL.sub("x", sample).split("\n")[:_SAMPLE_ROWS]
+    return [_ALIGNING_TABS.sub("", line).rstrip(f"{_DELIMITERS} ") for line in lines]
+
+
+def _most_even_delimiter(sample: str, default: str) -> str:
     """Return the delimiter that splits the most rows into the same number of fields, or `default` if none does."""
     best, best_score = default, (0.0, False, 0)
     is_decimal = _SEPARATING_COMMA.search(sample) is None
-    unquoted = _QUOTED_CELL.sub(lambda cell: cell[0] if "\n" in cell[0] else "", sample)
+    unquoted = _QUOTED_CELL.sub("", sample)
+    if not any(delimiter in unquoted for delimiter in _DELIMITERS):  # two stray quotes may enclose all the rows
+        unquoted = _QUOTED_CELL.sub(lambda cell: cell[0] if "\n" in cell[0] else "", sample)
     for delimiter in sorted(_DELIMITERS, key=lambda candidate: candidate != default):
         if delimiter not in unquoted:
             continue

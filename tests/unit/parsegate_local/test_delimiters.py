@@ -1,0 +1,86 @@
+"""CSV files in which more than one character could be the delimiter."""
+
+import io
+
+import pytest
+
+from parsegate_local.classifier.files.verdict import classify_file
+from tests.support.samples.local_parsing import parse
+
+
+def verdict(written):
+    return classify_file(io.BytesIO(written.encode()), "a.csv").file_reason
+
+
+def assert_free_and_split_at(delimiter, written):
+    parsed = parse(written, "a.csv")
+    assert parsed.markdown == parse(f"sep={delimiter}\n{written}", "a.csv").markdown
+    assert not parsed.warnings
+    assert verdict(written) == "plain_text"
+
+
+@pytest.mark.parametrize("title", ["", "Fees\n\n", "Fees and deposits, by item\n"])
+@pytest.mark.parametrize("value", ["14,50", "1,250.00", "Smith, Ann", "red,green,blue"])
+@pytest.mark.parametrize("delimiter", [";", "\t", "|", "; "])
+def test_rows_without_their_last_cells_are_split_like_the_header(delimiter, value, title):
+    rows = [["Item", "Value", "Note"], ["Locker", value], ["Key", value, "once"], ["Box", value], ["Bin", value, "new"]]
+    assert_free_and_split_at(delimiter[0], title + "\n".join(map(delimiter.join, rows)))
+
+
+@pytest.mark.parametrize(
+    ("delimiter", "written"),
+    [
+        (",", "name,tags,note\nAnn,a;b\nBo,c;d,new\nCy,e;f"),
+        (",", 'id,text,note\n1,"a|b\nc|d\ne|f\ng|h"\n2,plain,new'),
+        (";", "Name;City;Note\nSmith, Ann\nDoe, Bo;Bern\nRoe, Cy"),
+        (";", '"Item";"Fee, net";"Note"\n"Locker";14,50\n"Key";3,20;"two\nlines"\n"Box";7,10\n"Bin";1,10;"a"'),
+        (";", "Item;Fee;Note\nLocker;14,50\nKey;3,20;once\nBox;7,10\nBin, large"),
+    ],
+)
+def test_the_header_decides_among_uneven_rows(delimiter, written):
+    assert_free_and_split_at(delimiter, written)
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        "Locker;14,50\nKey;3,20;once\nBox;7,10",
+        "Item;Fee, net;Note\nLocker;14,50\nKey;3,20;once",
+        "Item;x,y;Note\nLocker;a,b\nKey;c,d;once",
+        "Item;Fee;Note\nNut,bolt\nKey;3,20;once\nBox;7,10",
+        "Name;City\nSmith, Ann\nDoe, Bo",
+    ],
+)
+def test_an_ambiguous_delimiter_gets_a_warning_and_is_paid_for(written):
+    assert parse(written, "a.csv").warnings
+    assert verdict(written) == "table"
+
+
+@pytest.mark.parametrize(
+    ("delimiter", "written"),
+    [
+        (",", "name,tags\nAnn,a;b\nBo,c;d;e\nCy,f;g"),
+        (",", "id,codes\n1,2;3\n2,4;5;6"),
+        (",", "name, tags\nAnn, a;b\nBo, c;d"),
+        (",", "name,tags (a;b;c)\nAnn,a;b\nBo,c;d"),
+        (",", "Staff; by team; draft\nname,tags\nAnn,a;b\nBo,c;d;e"),
+        (",", "Staff;draft\nname,tags\nAnn,a;b\nBo,c;d\nCy,e"),
+        (",", "Staff; draft\nAnn,a;b\nBo,c\nCy,d"),
+        (",", "Staff; draft\nname,age,trips (bus; rail)\nAnn,31,a; b; c\nBo,45,d; e"),
+        (",", "Staff | draft\n\nname,age\nAnn,31"),
+        (",", "Device;A\nMode;B\ntime,value\n1,2\n3,4"),
+        (",", "Ann,a;b;c\nBo,c;d\nCy,e;f"),
+        (",", "1,2,3;4\n5,6,7;8;9"),
+        (",", "Monday, INFO, a|b\nTuesday, WARN, c|d"),
+        (",", "name,\tage\nAnn,\t\t31"),
+        (",", 'name\n"Smith, Ann"\n"Doe; Bo"'),
+        (",", "only\none\ncolumn"),
+        (";", "Fees, by item, net\nItem;Fee\nLocker;14,50\nKey;3,20"),
+        (";", "Fees, net\nLocker;14,50\nKey;3\nBox;7"),
+        (";", "Item;Fee, net;Note\nLocker;14,50;\nKey;3,20;once"),
+        (";", "12,5;13,1\n14,0;15,2"),
+        ("\t", "a,b\tc,d\ne\tf,g"),
+    ],
+)
+def test_titles_and_signs_within_values_do_not_change_the_delimiter(delimiter, written):
+    assert_free_and_split_at(delimiter, written)
