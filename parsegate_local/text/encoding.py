@@ -14,6 +14,7 @@ from domain.errors import DocumentRefused
 from parsegate_local.caveats import Caveat, note_caveat
 from parsegate_local.file_types.file_kind import detect_bomless_utf16, has_few_controls, marked_encoding
 from parsegate_local.text.encoding_guess import MAX_DAMAGE_IN_LEGACY, count_non_ascii, guess_encoding
+from parsegate_local.text.japanese import JAPANESE_ESCAPE, JIS_ENCODINGS, decode_jis
 
 MIN_UTF8_CHARACTERS: Final = 5
 """With fewer distinct non-ASCII characters, legacy text can be valid UTF-8 by chance, as 茅台 is in GBK."""
@@ -26,7 +27,6 @@ _CODING_COMMENT: Final = re.compile(rb"(?:.*\n)?[ \t]*(?:#|//|/\*|--|;|%).*?\b(?
 _SUPERSETS: Final = {"gbk": "gb18030", "iso2022_jp": "iso2022_jp_ext"}
 _NOT_CHARSETS: Final = re.compile(r".*escape|punycode|idna|charmap|undefined|utf-8-sig")
 _WIDE: Final = ("utf-16", "utf-32")
-_JAPANESE_ESCAPE: Final = re.compile(rb"\x1b\$[@B]")
 _NON_ASCII_CHARACTER: Final = re.compile(r"[^\x00-\x7f]")
 
 
@@ -114,7 +114,7 @@ def _likely_encodings(raw: bytes, stated: list[str]) -> Iterator[str]:
     for encoding in stated:
         if not encoding.startswith(_WIDE) and not _is_mislabelled_utf8(raw, encoding):
             yield encoding
-    if raw.isascii() and _JAPANESE_ESCAPE.search(raw):
+    if raw.isascii() and JAPANESE_ESCAPE.search(raw):
         yield "iso2022_jp_ext"
     yield "utf-8"
 
@@ -135,9 +135,14 @@ def _decode_if_fitting(raw: bytes, encoding: str) -> str | None:
     """Decode text in which at most a few bytes are invalid, such as those of a truncated last character."""
     if (text := _try_decode(raw, encoding)) is not None:
         return text
-    text = raw.decode(encoding, errors="replace")
+    text = decode_jis(raw, encoding) if encoding.startswith(JIS_ENCODINGS) else raw.decode(encoding, errors="replace")
+    damage = text.count("\ufffd")
+    if not damage:
+        return text
     max_damage = MAX_DAMAGE_IN_UTF8 if encoding == "utf-8" else MAX_DAMAGE_IN_LEGACY
-    if text.count("\ufffd") > max_damage * count_non_ascii(text):
+    # Any other encoding would turn all the words into escape codes.
+    is_evident = encoding.startswith("iso2022_jp") and JAPANESE_ESCAPE.search(raw) is not None
+    if not is_evident and damage > max_damage * count_non_ascii(text):
         return None
     _note_damage(encoding)
     return text

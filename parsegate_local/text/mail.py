@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import quopri
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from copy import deepcopy
 from email import message_from_bytes
 from email.errors import HeaderParseError
 from email.header import decode_header
@@ -26,6 +28,8 @@ _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", 
 _BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
 """With spaces, it would continue the last header instead of ending the headers."""
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
+_PADDED_SOFT_BREAK: Final = re.compile(rb"=[ \t]++(?=\r?\n|\Z)")
+"""A mail server may add spaces to a quoted-printable line (RFC 2045, 6.7). The library then misses that it goes on."""
 _MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
 
 
@@ -167,12 +171,26 @@ def _body(part: Message) -> ParsedPage:
 
 
 def _text(part: Message) -> str:
-    if encoding := part.get("Content-Transfer-Encoding"):  # the library does not know "base64 " or "base64;"
-        part.replace_header("Content-Transfer-Encoding", str(encoding).strip(' \t\r\n;"'))
-    payload = part.get_payload(decode=True)
-    raw = payload if isinstance(payload, bytes) else b""
+    raw = _payload(part)
     declared = declared_encoding(raw) if part.get_content_type() == "text/html" else None
     return decode_text(raw, part.get_content_charset(), declared)
+
+
+def _payload(part: Message) -> bytes:
+    """Return a part's content without its transfer encoding."""
+    # The library does not know "base64 " or "base64;".
+    encoding = str(part.get("Content-Transfer-Encoding", "")).strip(' \t\r\n;"').lower()
+    if encoding == "quoted-printable":
+        return quopri.decodestring(_PADDED_SOFT_BREAK.sub(b"=", _payload_as(part, "8bit")))
+    return _payload_as(part, encoding)
+
+
+def _payload_as(part: Message, transfer_encoding: str) -> bytes:
+    part = deepcopy(part)  # a saved page's frames are read twice
+    del part["Content-Transfer-Encoding"]
+    part["Content-Transfer-Encoding"] = transfer_encoding
+    payload = part.get_payload(decode=True)
+    return payload if isinstance(payload, bytes) else b""
 
 
 def _decode_header(value: str) -> str:

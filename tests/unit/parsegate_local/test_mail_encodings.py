@@ -1,0 +1,62 @@
+"""Japanese signs and quoted-printable lines in e-mails."""
+
+from base64 import b64encode
+
+import pytest
+
+from tests.support.samples.local_parsing import parse
+
+
+def mail(body, charset="utf-8", transfer="8bit", subject="Fees", kind="plain"):
+    headers = (
+        f"From: a@example.org\nSubject: {subject}\nMIME-Version: 1.0\n"
+        f"Content-Type: text/{kind}; charset={charset}\nContent-Transfer-Encoding: {transfer}\n\n"
+    )
+    return parse(headers.encode() + body, "a.eml")
+
+
+def japanese_mail(raw, charset):
+    return mail(raw, charset, subject=f"=?{charset}?B?{b64encode(raw).decode()}?=")
+
+
+def jis(signs):
+    return b"\x1b$B" + signs + "料金".encode("iso2022_jp").removeprefix(b"\x1b$B")
+
+
+@pytest.mark.parametrize(
+    ("charset", "raw"),
+    [
+        *((charset, jis(b"-!-j|b")) for charset in ("iso-2022-jp", "iso-2022-jp-2", "cp50220")),
+        ("euc-jp", b"\xad\xa1\xad\xea\xfc\xe2" + "料金".encode("euc_jp")),
+        ("shift_jis", "①㈱髙料金".encode("cp932")),
+    ],
+)
+def test_the_japanese_signs_of_windows_are_read(charset, raw):
+    parsed = japanese_mail(raw, charset)
+    assert parsed.text.endswith("Subject: ①㈱髙料金\n\n①㈱髙料金")
+    assert not parsed.warnings
+
+
+@pytest.mark.parametrize("sign", [b")!", b"u!", b"\xb1", b"\x1b$(D-!\x1b$B"])
+def test_an_unknown_sign_leaves_the_words_and_gives_a_warning(sign):
+    parsed = japanese_mail(jis(sign), "iso-2022-jp")
+    assert parsed.text.endswith("Subject: \ufffd料金\n\n\ufffd料金")
+    assert parsed.warnings
+
+
+@pytest.mark.parametrize("encoding", ["iso2022_jp", "utf-8", "cp932"])
+def test_ordinary_and_mislabelled_japanese_is_read(encoding):
+    words = "来月の倉庫の利用について、ご確認ください。-!"
+    assert mail(words.encode(encoding), "iso-2022-jp").text.endswith(words)
+
+
+@pytest.mark.parametrize("kind", ["plain", "html"])
+@pytest.mark.parametrize("line_end", [b" \n", b" \t \r\n"])
+def test_spaces_after_a_soft_line_break_split_no_number(line_end, kind):
+    body = "Gebühr 1=".encode() + line_end + b"250 =E2=82=" + line_end + b"=AC= "
+    assert mail(body, transfer="Quoted-Printable", kind=kind).text.endswith("Gebühr 1250 €")
+
+
+@pytest.mark.parametrize(("transfer", "body"), [("quoted-printable", b"x =3D \n2=\n50"), ("7bit", b"x = \n250")])
+def test_an_equals_sign_at_the_end_of_a_line_stays(transfer, body):
+    assert mail(body, transfer=transfer).text.split()[-3:] == ["x", "=", "250"]
