@@ -1,6 +1,6 @@
 """Applies a page's styles to its text: removes what no reader sees, and marks what is raised or struck out.
 
-It also writes the signs that a symbol font shows, and a space where a style leaves a gap.
+It also writes the signs that a symbol font or an underline shows, and a space where a style leaves a gap.
 The readings of ruby are removed too, because they would run into the words that they annotate.
 """
 
@@ -31,6 +31,7 @@ from parsegate_local.web.soup import (
     LATEX,
     READING_TAGS,
 )
+from parsegate_local.web.underlines import Underlines
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_symbols, is_symbol_font
 
@@ -74,6 +75,7 @@ def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool = Fal
     """Change a page in place. Return whether anything changed."""
     is_changed = False
     gaps = Gaps()
+    underlines = Underlines()
     stylesheet = Stylesheet(soup, files)
     fading = FadingText(soup, stylesheet)
     # Selectors look at an element's neighbours, so all are matched before the first change.
@@ -85,10 +87,12 @@ def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool = Fal
             continue
         apply_list_style(tag, properties)
         gaps.add(tag, properties, is_flex_item=outer.is_flex)
+        underlines.add(tag, properties)
         is_changed |= write_field(tag)
         is_changed |= _rewrite_text(tag, inherited)
     if not is_mail:  # a mail program runs no scripts
         fading.warn()
+    is_changed |= underlines.restore_signs(soup)
     return gaps.insert_spaces(soup) or is_changed
 
 

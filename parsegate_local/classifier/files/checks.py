@@ -13,6 +13,7 @@ from domain.job.page_classes import PageReason
 from parsegate_local.office.addresses import lacks_address
 from parsegate_local.office.package import Package
 from parsegate_local.writing.symbol_fonts import is_symbol_font
+from parsegate_local.writing.underlined_signs import MEANT_SIGNS
 
 MAX_LOGO_SHARE: Final = 0.03
 """Of a page's area, as in a PDF. A larger picture may be a letterhead or a figure."""
@@ -114,4 +115,6 @@ def check_addresses(package: Package, parts: Iterable[str], pages: Iterable[Pars
 def _comparable(text: str) -> str:
     """Undo what the readers do to characters: ⁹ for a raised 9, fi for its ligature, - for a non-breaking hyphen."""
     plain = unicodedata.normalize("NFKD", text).replace("\u2212", "-").replace("\uf0b7", "•")
+    for typed, meant in MEANT_SIGNS.items():
+        plain = plain.replace(typed, meant)
     return _NOT_COMPARED.sub("", plain)

@@ -33,6 +33,7 @@ from parsegate_local.office.word.lists import check_clauses, join_lists
 from parsegate_local.office.word.notes import label_notes
 from parsegate_local.office.word.omissions import may_have_omissions, note_omissions
 from parsegate_local.office.word.runs import RunFormatter, literal_text, symbol_text
+from parsegate_local.office.word.underlines import inserted_runs
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
 _NEEDS_SIMPLIFYING: Final = re.compile(
@@ -81,9 +82,10 @@ def simplify_word(package: Package, main: str) -> list[str]:
             remove_deletions(root)
             note_omissions(package, root)
             _fill_computed_fields(root)
+            inserted = inserted_runs(root)
             _simplify(root)
             join_paragraphs(root)
-            formatter.apply(root)
+            formatter.apply(root, inserted)
             package.write(name, root)
         note_objects_in_xml(package.parts[name])
         package.parts[name] = _TAB.sub(rb"<\1t>%s</\1t>" % TAB.encode(), package.parts[name])

@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element, SubElement
 from parsegate_local.office.markdown import NO_TEXT
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name, sibling
 from parsegate_local.office.unread import note_missing_sign
+from parsegate_local.office.word.underlines import may_have_underlined_sign, restore_signs
 from parsegate_local.writing.inline_marks import Marks, Script
 from parsegate_local.writing.symbol_fonts import decode_mixed, inserted_sign, is_symbol_font
 
@@ -63,7 +64,7 @@ class RunFormatter:
 
     def may_change(self, part: bytes) -> bool:
         """Whether a part is worth parsing. Most have no such formatting."""
-        if _FORMATTING.search(part) or _names_symbol_font(part):
+        if _FORMATTING.search(part) or _names_symbol_font(part) or may_have_underlined_sign(part):
             return True
         if any(map(is_symbol_font, _font_names(self._default_fonts) + _font_names(self._unstyled_fonts))):
             return True
@@ -76,8 +77,13 @@ class RunFormatter:
         may_hide = "vanish" in font or _value(font, "color").upper() == "FFFFFF"
         return may_hide or bool(_script(font)) or any(map(is_symbol_font, _font_names(font)))
 
-    def apply(self, root: Element) -> None:
-        """Decode symbol fonts, mark raised and lowered text, remove hidden text, and fill empty numbered paragraphs."""
+    def apply(self, root: Element, inserted: set[Element]) -> None:
+        """Decode signs, mark raised and lowered text, remove hidden text, and fill empty numbered paragraphs.
+
+        Args:
+            inserted: the runs of tracked insertions.
+        """
+        underlined: set[Element] = set()
         run_tag = root.tag.removesuffix(local_name(root)) + "r"  # equations have runs of their own
         for element, inherited, background in self._walk(root, {}, self._paper):
             if element.tag != run_tag:
@@ -87,10 +93,13 @@ class RunFormatter:
             if _is_hidden(properties, background):
                 element[:] = [part for part in element if local_name(part) in _KEPT_WHEN_HIDDEN]
             _decode_signs(element, properties)
+            if _value(properties, "u") not in {"", "none"}:
+                underlined.add(element)
             marks = Marks(_script(properties))
             for text in element:
                 if local_name(text) == "t":
                     text.text = marks.wrap(text.text or "")
+        restore_signs(root, underlined, inserted)
         self._fill_numbered(root)
 
     def _fill_numbered(self, root: Element) -> None:

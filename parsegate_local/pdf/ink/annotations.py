@@ -10,6 +10,9 @@ from typing import Any, Final
 import pypdfium2 as pdfium
 import pypdfium2.raw as pdfium_c
 
+from parsegate_local.pdf.geometry import Box
+from parsegate_local.pdf.ink.glyphs import to_viewport
+
 _PASSIVE: Final = {pdfium_c.FPDF_ANNOT_LINK, pdfium_c.FPDF_ANNOT_POPUP}
 _MARKUP: Final = {
     pdfium_c.FPDF_ANNOT_HIGHLIGHT,
@@ -51,6 +54,18 @@ def has_annotations(page: pdfium.PdfPage) -> bool:
         elif subtype not in _PASSIVE and not _is_unseen_signature(annotation):
             return True
     return has_markup and _pixels(page, with_annotations=True) != _pixels(page, with_annotations=False)
+
+
+def link_boxes(page: pdfium.PdfPage) -> list[Box]:
+    """Return the places of the page's links."""
+    view = to_viewport(page)
+    boxes = []
+    for annotation in _annotations(page):
+        if pdfium_c.FPDFAnnot_GetSubtype(annotation) == pdfium_c.FPDF_ANNOT_LINK:
+            box = pdfium_c.FS_RECTF()
+            pdfium_c.FPDFAnnot_GetRect(annotation, box)
+            boxes.append(Box(*view.on_rect(box.left, box.bottom, box.right, box.top)))
+    return boxes
 
 
 def _annotations(page: pdfium.PdfPage) -> Iterator[Any]:

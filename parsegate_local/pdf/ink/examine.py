@@ -34,6 +34,7 @@ from parsegate_local.pdf.ink.repeats import restore_repeats
 from parsegate_local.pdf.ink.stamps import Artwork
 from parsegate_local.pdf.ink.substitutes import reset_substitute_fonts
 from parsegate_local.pdf.ink.tags import read_heading_tags
+from parsegate_local.pdf.ink.underlined_signs import restore_signs
 from parsegate_local.pdf.ink.visibility import visible_text
 from parsegate_local.pdf.ink.watermarks import centre_of, find_watermark, is_pale, margin_artwork, read_pale
 from parsegate_local.pdf.style import Colour, HeadingTag
@@ -132,6 +133,7 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
     else:
         _compare_with_picture(evidence, page, glyphs, objects, fonts)
+    restore_signs(page, evidence.glyphs, evidence.marks)
     return evidence
 
 
