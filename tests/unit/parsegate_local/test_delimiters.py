@@ -31,7 +31,7 @@ def test_rows_without_their_last_cells_are_split_like_the_header(delimiter, valu
     ("delimiter", "written"),
     [
         (",", "name,tags,note\nAnn,a;b\nBo,c;d,new\nCy,e;f"),
-        (",", 'id,text,note\n1,"a|b\nc|d\ne|f\ng|h"\n2,plain,new'),
+        (",", 'id,text,note\n1,"a|b\nc|d\ne|f\ng|h\ni|j"\n2,plain,new'),
         (";", "Name;City;Note\nSmith, Ann\nDoe, Bo;Bern\nRoe, Cy"),
         (";", '"Item";"Fee, net";"Note"\n"Locker";14,50\n"Key";3,20;"two\nlines"\n"Box";7,10\n"Bin";1,10;"a"'),
         (";", "Item;Fee;Note\nLocker;14,50\nKey;3,20;once\nBox;7,10\nBin, large"),
