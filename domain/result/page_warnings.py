@@ -17,6 +17,8 @@ from domain.job.documents import ParsedDocument, ParsedPage
 
 OCR_WARNING: Final = "This page was read with OCR, which is not verified. Check its numbers and names."
 """Identifies such pages, also in stored results. Never reword it."""
+PICTURE_WARNING: Final = "This page has a large picture, which was not read. Any words or numbers in it are missing."
+"""Identifies such pages, also in stored results. Never reword it."""
 MAX_LISTED_PAGES: Final = 10
 _THIS_PAGE: Final = re.compile("this page", re.IGNORECASE)
 
@@ -29,13 +31,15 @@ def may_be_wrong(problem: str) -> str:
 def summarize(pages: Iterable[ParsedPage]) -> tuple[str, ...]:
     """Return each warning of the pages once, with the first pages that have it and a count of the others.
 
-    `OCR_WARNING` is left out. Programs take a job with warnings for incomplete, and a poor scan must stand out.
+    `OCR_WARNING` and `PICTURE_WARNING` are left out, because they are common. Programs take a job with warnings for
+    incomplete, and a poor page must stand out.
     """
     numbers: dict[str, list[int]] = {}
     for page in pages:
         for warning in page.warnings or ():
             numbers.setdefault(warning, []).append(page.page_number)
     numbers.pop(OCR_WARNING, None)
+    numbers.pop(PICTURE_WARNING, None)
     return tuple(_with_pages(warning, sorted(found)) for warning, found in numbers.items())
 
 

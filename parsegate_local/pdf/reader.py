@@ -13,7 +13,7 @@ import pypdfium2 as pdfium
 from PIL import Image
 
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
-from domain.result.page_warnings import may_be_wrong, summarize
+from domain.result.page_warnings import OCR_WARNING, PICTURE_WARNING, may_be_wrong, summarize
 from parsegate_local.pdf.bookmarks import Bookmark, Bookmarks
 from parsegate_local.pdf.document import (
     PAGE_ERRORS,
@@ -29,6 +29,7 @@ from parsegate_local.pdf.draft import Draft, draft_page, set_running_lines_apart
 from parsegate_local.pdf.engine import Engine, Layout, open_engine
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.examine import Evidence, examine_page
+from parsegate_local.pdf.ink.figures import has_large_picture
 from parsegate_local.pdf.ink.mapping import FontChecker
 from parsegate_local.pdf.ink.marks import image_share
 from parsegate_local.pdf.ink.visibility import COVERED
@@ -114,6 +115,7 @@ class PageReader:
     verify: bool = True
     _vocabulary: Vocabulary = field(default_factory=Vocabulary)
     _scans: ScannedPages | None = None
+    _pages_with_pictures: set[int] = field(default_factory=set)
 
     @property
     def scans(self) -> ScannedPages:
@@ -137,9 +139,12 @@ class PageReader:
         return self.with_warnings(draft.write(number, self._vocabulary))
 
     def with_warnings(self, page: ParsedPage, doubts: Collection[Doubt] = ()) -> ParsedPage:
-        """Give a page of this batch the warnings of OCR, and one for each doubt. Only a verified page may have none."""
+        """Give a page of this batch its warnings: of OCR, doubts and pictures. Only a verified page may have none."""
         warnings = list(self._scans.warnings[page.page_number]) if self._scans else []
         warnings += [may_be_wrong(f"{doubt.value}.") for doubt in Doubt if doubt in doubts]
+        is_from_text_layer = page.success and OCR_WARNING not in warnings
+        if is_from_text_layer and page.page_number in self._pages_with_pictures:
+            warnings.append(PICTURE_WARNING)
         is_verified = self.verify and page.success
         if warnings or is_verified:
             return replace(page, warnings=tuple(warnings))
@@ -148,6 +153,8 @@ class PageReader:
     def draft(self, source: Source, number: int, fonts: FontChecker) -> Draft:
         """Arrange a page from its text layer, or with OCR if that is missing or unusable."""
         evidence = examine_page(source.document, number, fonts if self.verify else None)
+        if has_large_picture(evidence):
+            self._pages_with_pictures.add(number)
         if evidence.wrong_share > _MAX_WRONG_SHARE:
             return self._read_garbled(source, number)
         draft = draft_page(evidence, source.bookmarks[number])
@@ -156,7 +163,10 @@ class PageReader:
             _consult(layout, draft, evidence.hidden_annotations)
         if _is_stamped_scan(evidence):
             return self._read_stamped_scan(source, number, draft)
-        if draft.parts or draft.notes or ink_share(source.document, number) <= MAX_BLANK_INK:
+        if draft.parts or draft.notes:
+            return draft
+        if ink_share(source.document, number) <= MAX_BLANK_INK:
+            self._pages_with_pictures.discard(number)  # It may be a scan of an empty sheet.
             return draft
         return self._recognize(source, number, "has no text layer")
 

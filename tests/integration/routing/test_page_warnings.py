@@ -15,6 +15,7 @@ from tests.support.dashboard_visitor import Visitor
 from tests.support.page_ranges import daily_budget, result, retry, run, select, submit
 from tests.support.routed_jobs import routed
 from tests.support.samples.drawn_pages import doubted_pdf
+from tests.support.samples.mixed_pdfs import mixed_pdf
 
 ABSENT = "absent"
 
@@ -93,6 +94,18 @@ def test_the_formats_of_other_services_keep_their_shapes(site):
 
 def test_a_page_that_routing_kept_is_free_of_doubt(site):
     assert warning_counts(site, run(site, routed(site, "pT"))["job_id"]) == [0, ABSENT]
+
+
+def test_a_pictures_warning_stays_off_the_job_through_a_renewal_and_goes_with_a_redo(site):
+    site.world.mode = Mode.MOCK
+    old = run(site, submit(site, mixed_pdf("pF"), routing="auto"))
+    assert (old["warnings"], warning_counts(site, old["job_id"])) == ([], [0, 1])
+    Job.update(local_version=FIRST_LOCAL_VERSION).execute()
+
+    new = run(site, retry(site, old["job_id"]))
+
+    assert (new["warnings"], warning_counts(site, new["job_id"])) == ([], [0, 1])
+    assert warning_counts(site, redo(site)["job_id"]) == [0, ABSENT]
 
 
 def test_a_selection_and_a_duplicate_have_the_warnings_of_their_own_pages(site):
