@@ -25,6 +25,7 @@ def parse_locally(
     languages: Sequence[str] = (),
     charset: str | None = None,
     verify: bool = True,
+    require_text: bool = True,
     steps: Steps | None = None,
 ) -> ParsedDocument:
     """Parse a document into pages of text and Markdown.
@@ -39,10 +40,11 @@ def parse_locally(
         languages: the provider's codes of the languages for OCR.
         charset: the encoding that was stated for a text file.
         verify: check the pages of a PDF against pictures of them. Without that, the result has a warning.
+        require_text: refuse the document if none of these pages has text. False if the caller has others that do.
         steps: set by the child process.
 
     Returns:
-        A document with at least one readable page. Unreadable pages are included and marked as failed.
+        The selected pages. Unreadable ones are included and marked as failed.
 
     Raises:
         DocumentRefused: with one of the provider's reason codes: UNSUPPORTED_FILE_TYPE, PDF_IS_PROTECTED,
@@ -69,7 +71,7 @@ def parse_locally(
         raise DocumentRefused(
             "The document has none of the requested pages. Check target_pages.", reason="NO_DATA_FOUND_IN_FILE"
         )
-    if not any(page.success and page.text.strip() for page in pages):
+    if require_text and not parsed.has_text:
         error = next((page.error for page in pages if page.error), None)
         no_text = " ".join([PERMANENT_FAILURES["NO_DATA_FOUND_IN_FILE"], *parsed.warnings])  # a warning may say why
         raise DocumentRefused(error or no_text, reason="NO_DATA_FOUND_IN_FILE")

@@ -132,6 +132,7 @@ class ParserPool:
         languages: Sequence[str] = (),
         charset: str | None = None,
         verify: bool = True,
+        require_text: bool = True,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ParsedDocument:
         """Run `parse_locally` in a child. A page that exceeds the memory or time limit becomes a failed page.
@@ -148,6 +149,7 @@ class ParserPool:
         """
         options = {"max_pages": max_pages, "target_pages": target_pages, "languages": languages, "verify": verify}
         options["charset"] = charset
+        options["require_text"] = require_text
         task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
         with _as_file(content) as descriptor, self._parse_permit():
             response = self._parse_around_bad_pages(task, descriptor, on_wait)

@@ -10,7 +10,7 @@ from actors.results.fetch import with_archive
 from actors.results.parse_lease import parse_lease
 from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
-from domain.errors import Permanent, Waiting
+from domain.errors import Permanent, ResultLost, Waiting
 from domain.job import events
 from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
@@ -24,7 +24,7 @@ from domain.settings import Mode
 from models.jobs import records
 from models.jobs.snapshot import Snapshot
 from models.storage.document_file import open_document
-from models.storage.merging import NO_PAGES
+from models.storage.merging import NO_PAGES, read_stored
 from models.storage.result_archive import write_archive
 from models.storage.store import staged_path
 from models.tables import Attempt, Job
@@ -101,7 +101,11 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
 
 
 def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocument:
-    """Parse the `target` pages of a job's document, or else as many as the job was priced for."""
+    """Parse the `target` pages of a job's document, or else as many as the job was priced for.
+
+    They may all be blank or unreadable if the job has stored other pages with text, such as those that routing kept.
+    """
+    has_other_text = _has_stored_text(context, job)
     ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     with (
         context.parser_permit(job),
@@ -116,5 +120,15 @@ def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocumen
             languages=ocr.get("languages") or context.settings.ocr_languages,
             charset=job.document.charset,
             verify=context.settings.verify_pages,
+            require_text=not has_other_text,
             on_wait=on_wait,
         )
+
+
+def _has_stored_text(context: Context, job: Job) -> bool:
+    if job.parsed_path is None:
+        return False
+    try:
+        return read_stored(context.store, job).has_text
+    except ResultLost:
+        return False

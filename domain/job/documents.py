@@ -99,6 +99,11 @@ class ParsedDocument:
         return "".join(_separated(page.text for page in self.pages if page.success))
 
     @property
+    def has_text(self) -> bool:
+        """True if some page was read and is not blank."""
+        return any(page.success and page.text.strip() for page in self.pages)
+
+    @property
     def failed_pages(self) -> tuple[ParsedPage, ...]:
         """The pages that could not be read."""
         return tuple(page for page in self.pages if not page.success)

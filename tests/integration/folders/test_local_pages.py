@@ -43,7 +43,7 @@ def killed_on(*numbers):
     def parse_and_fail(*arguments, **options):
         parsed = parse(*arguments, **options)
         pages = tuple(map(fail, parsed.pages))
-        if not any(page.success for page in pages):
+        if options.get("require_text", True) and not any(page.success for page in pages):
             raise DocumentRefused("Killed.", reason="NO_DATA_FOUND_IN_FILE")
         return replace(parsed, pages=pages)
 
@@ -86,6 +86,20 @@ def test_failed_pages_of_a_local_job_are_read_again_on_request(site, request_opt
     assert site.run(*command, RETRY).status == 0
 
     assert (written()["failed_pages"], len(written()["pages"]), was_uploaded(site)) == ([], 3, False)
+
+
+@pytest.mark.parametrize("request_option", [LOCAL, pytest.param(LOCAL_ONLY, marks=pytest.mark.tier("full"))])
+def test_a_routed_pdf_keeps_its_prose_and_its_failed_page_is_read_again_on_request(site, request_option):
+    Path("in/a.pdf").write_bytes(mixed_pdf("pF"))
+    command = (*PARSE, *request_option, "--routing", "auto")
+    with killed_on(2):
+        assert site.run(*command).status == 0
+        assert site.run(*command, RETRY).status == 0
+    assert written()["failed_pages"] == [2]
+
+    assert site.run(*command, RETRY).status == 0
+
+    assert (written()["warnings"], len(written()["pages"]), was_uploaded(site)) == ([], 2, False)
 
 
 def test_failed_pages_of_a_keyless_result_are_not_retried_after_a_key_was_added(site):
