@@ -12,7 +12,7 @@ from domain.job.states import Provenance
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
-LOCAL_VERSION: Final = 11
+LOCAL_VERSION: Final = 12
 """Raise it when a change to the local parser or the page classifier corrects results that users have stored.
 
 Then enter it in `LAST_CHANGED` for each kind of file that the change concerns, and in ``docs/upgrade.md``.
@@ -33,7 +33,10 @@ LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
     # Every change counts here, because a spreadsheet or a text file can turn out to be a web page or an e-mail.
     FileGroup.OTHER: LOCAL_VERSION,
 }
-"""The last version that changed how each kind of file is read or classified."""
+"""The last version that changed how each kind of file is read or classified.
+
+A change for rare cases is left out, because it would renew every result. ``docs/upgrade.md`` says what those lack.
+"""
 
 
 def local_version_of(job: JobRow) -> int | None:
