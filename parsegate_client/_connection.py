@@ -25,6 +25,8 @@ DEFAULT_URL: Final = "http://127.0.0.1:8080"
 TIMEOUT_S: Final = 60.0
 CONNECT_TIMEOUT_S: Final = 5.0
 """Also the timeout of the health check that identifies the server as Parsegate."""
+KEEP_ALIVE_S: Final = 3.0
+"""Idle connections expire before the server's five seconds, so that it never closes one under a request."""
 MAX_RETRIES: Final = 6
 FIRST_DELAY_S: Final = 0.5
 MAX_DELAY_S: Final = 8.0
@@ -60,17 +62,25 @@ class Connection:
         self._token = _parse_token(os.environ.get("PARSEGATE_TOKEN", "") if token is None else token)
         self._timeout, self._max_retries, self._is_identified = timeout, max_retries, not check_server
 
-    def open_http(self, kind: type[_Http], verify: ssl.SSLContext | bool) -> _Http:
-        """Return a new httpx client. Raises `ConfigurationError` if it cannot use the environment's settings."""
-        if verify is True:
+    def http_factory(self, kind: type[_Http], verify: ssl.SSLContext | bool) -> Callable[[], _Http]:
+        """Return a function that makes httpx clients, which share one SSL context.
+
+        Both raise `ConfigurationError` if they cannot use the environment's settings.
+        """
+        if verify is not True:
+            context = httpx.create_ssl_context(verify)
+        elif self._url.scheme == "https":
+            context = _load_certificates()
+        else:
             # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
-            is_https = self._url.scheme == "https"
-            verify = _load_certificates() if is_https else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        # Idle connections expire before the server's five seconds, so that it never closes one under a request.
-        limits = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=3)
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        return partial(self._open_http, kind, context)
+
+    def _open_http(self, kind: type[_Http], context: ssl.SSLContext) -> _Http:
+        limits = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=KEEP_ALIVE_S)
         try:
             # A proxy set in the environment cannot reach this host's loopback address.
-            return kind(verify=verify, limits=limits, trust_env=not _is_loopback(self._url.host))
+            return kind(verify=context, limits=limits, trust_env=not _is_loopback(self._url.host))
         except (httpx.InvalidURL, ValueError, ImportError):
             # The cause is left out, because it may quote a proxy's password.
             raise errors.ConfigurationError(_describe_proxy_problem()) from None

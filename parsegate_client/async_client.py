@@ -16,6 +16,7 @@ import httpx
 from parsegate_client import _jobs, _many, _money, _results
 from parsegate_client._connection import MAX_RETRIES, TIMEOUT_S, Connection
 from parsegate_client._jobs import JobId
+from parsegate_client._loop_pools import LoopPools
 from parsegate_client._many import CONCURRENCY, Input, Outcome
 from parsegate_client._results import Destination, Part
 from parsegate_client._steps import Block, Operation, Receive, Send, Sleep, Step, T
@@ -26,7 +27,7 @@ from parsegate_client.records import Artifact, Budget, Job, Quote, Result, Usage
 class AsyncClient:
     """A client for asyncio, with the arguments, methods and errors of `Client`. Files are used from worker threads.
 
-    Cancelling a call stops the waiting, not the job.
+    Event loops, threads and forked processes may share it. Cancelling a call stops the waiting, not the job.
     """
 
     def __init__(
@@ -43,7 +44,7 @@ class AsyncClient:
             base_url, token, timeout=timeout, max_retries=max_retries, check_server=check_server
         )
         self.base_url = self._connection.base_url
-        self._http = self._connection.open_http(httpx.AsyncClient, verify)
+        self._pools = LoopPools(self._connection.http_factory(httpx.AsyncClient, verify))
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.base_url!r})"
@@ -55,8 +56,8 @@ class AsyncClient:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Close the connections. Jobs continue on the server."""
-        await self._http.aclose()
+        """Close this process's connections. Jobs continue on the server."""
+        await self._pools.aclose()
 
     async def ping(self) -> None:
         """Check that the server is up and is Parsegate, without retries and without sending the token."""
@@ -230,7 +231,8 @@ class AsyncClient:
             case Send(request):
                 if isinstance(request.stream, UploadStream):
                     request.stream = _ReadInThreads(request.stream)
-                return await self._http.send(request, stream=True)
+                http = await self._pools.current()
+                return await http.send(request, stream=True)
             case Receive(response, write):
                 async with aclosing(response):
                     if write is None:

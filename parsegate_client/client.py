@@ -18,6 +18,7 @@ from parsegate_client import _jobs, _many, _money, _results
 from parsegate_client._connection import MAX_RETRIES, TIMEOUT_S, Connection
 from parsegate_client._jobs import JobId
 from parsegate_client._many import CONCURRENCY, Input, Outcome
+from parsegate_client._process_pools import ProcessPools
 from parsegate_client._results import Destination, Part
 from parsegate_client._steps import Block, Operation, Receive, Send, Sleep, Step, T
 from parsegate_client._uploads import Source
@@ -29,7 +30,7 @@ class _Abandoned(BaseException):
 
 
 class Client:
-    """A client for one Parsegate server. Threads may share it.
+    """A client for one Parsegate server. Threads and forked processes may share it.
 
     Args:
         base_url: the server's URL, with any path prefix. Default: `PARSEGATE_URL`, or http://127.0.0.1:8080.
@@ -56,7 +57,7 @@ class Client:
             base_url, token, timeout=timeout, max_retries=max_retries, check_server=check_server
         )
         self.base_url = self._connection.base_url
-        self._http = self._connection.open_http(httpx.Client, verify)
+        self._pools = ProcessPools(self._connection.http_factory(httpx.Client, verify))
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.base_url!r})"
@@ -68,8 +69,8 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Close the connections. Jobs continue on the server."""
-        self._http.close()
+        """Close this process's connections. Jobs continue on the server."""
+        self._pools.close()
 
     def ping(self) -> None:
         """Check that the server is up and is Parsegate, without retries and without sending the token."""
@@ -260,7 +261,7 @@ class Client:
     def _perform(self, step: Step, stop: threading.Event) -> object:
         match step:
             case Send(request):
-                return self._http.send(request, stream=True)
+                return self._pools.current().send(request, stream=True)
             case Receive(response, write):
                 with closing(response):
                     if write is None:

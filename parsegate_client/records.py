@@ -88,8 +88,8 @@ class Job(Record):
 class Page(Record):
     """A page of a result. A failed page keeps its position. `items` is None unless it was included.
 
-    `warnings` says why the page may be wrong. It is empty if the local parser verified the page without a doubt, and
-    None if nothing is known, as for the provider's pages.
+    `warnings` says why the page may be wrong, or that a large picture on it was not read. It is empty if the local
+    parser verified the page's text without a doubt, and None if nothing is known, as for the provider's pages.
     """
 
     page_number: int
