@@ -26,6 +26,7 @@ from models.db.database import close_connection, is_postgres, open_database, ser
 from models.db.startup import check_startup_settings, database_url
 from models.importing.startup import check_import_finished, describe_unimported_data
 from models.migrations import check_schema
+from models.money import drifts
 from models.money.ledger_check import find_ledger_inconsistencies
 from models.outbox.endpoints import count_disabled, find_failing
 from models.outbox.service_events import OPERATOR_TENANT
@@ -35,6 +36,7 @@ from models.trial.open_data import is_trial
 from models.trial.selection import open_data_to_read
 from parsegate.cli.commands.state import wanted_data
 from parsegate.cli.connection import call, connect, describe_error
+from parsegate.cli.discrepancies import advise_on_discrepancies, count_discrepancies, find_discrepancies
 from parsegate.cli.formatting import format_age, mode_name
 from parsegate.cli.quote_notes import read_rate
 from parsegate.doctor.broker_checks import check_broker, check_policies, check_workers
@@ -79,7 +81,11 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     if (unimported := describe_unimported_data(settings)) is not None:
         yield Finding("SQLite data", True, *unimported, is_warning=True)
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
+    discrepancies = 0
+    has_trial_data = False
     if reachable.ok:
+        discrepancies = drifts.count_open()
+        has_trial_data = is_trial()
         yield from check_postgresql()
         mode = effective_mode(mode.mode, mode.source)
         if (leaving := describe_leaving_work(settings)) is not None:
@@ -107,7 +113,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     else:
         yield Finding("mode", True, f"{mode_name(mode.mode.value)} ({mode.source})")
     yield from check_store(settings, has_database=reachable.ok)
-    yield Finding("prices", True, _describe_rate(settings, ask_gateway=mode_response is not None))
+    yield _check_prices(settings, discrepancies, is_trial=has_trial_data, ask_gateway=mode_response is not None)
     yield _check_ocr(settings)
     yield _check_sandbox(settings)
     fix = "start RabbitMQ, or check the host, user, password and vhost in PARSEGATE_AMQP_URL"
@@ -129,14 +135,22 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield run_check("provider", lambda: _check_provider(settings, current_mode), fix)
 
 
-def _describe_rate(settings: Settings, *, ask_gateway: bool) -> str:
-    """Describe the assumed price of a credit: the running gateway's, which may differ, or else this command's."""
+def _check_prices(settings: Settings, discrepancies: int, *, is_trial: bool, ask_gateway: bool) -> Finding:
+    """Show the assumed price of a credit, and warn of open billing discrepancies.
+
+    `discrepancies` are those in this command's database. A running gateway may have another, and another price.
+    """
     rate = settings.prices_at(datetime.now(UTC)).rate
     if ask_gateway:
         # The gateway check reports a failure. A gateway of an earlier version states no rate.
         with suppress(parsegate_client.ParsegateError, ParsegateError, KeyError), connect(settings) as client:
+            discrepancies = max(discrepancies, len(find_discrepancies(client)))
             rate = read_rate(call(client, "POST", "/v1/quote", json={"pages": 1}))
-    return f"assuming {rate}; compare it with your invoice, and set PARSEGATE_PLAN or PARSEGATE_USD_PER_CREDIT"
+    if discrepancies:
+        message = f"{count_discrepancies(discrepancies)}; assuming {rate}"
+        return Finding("prices", True, message, advise_on_discrepancies(is_trial=is_trial), is_warning=True)
+    message = f"assuming {rate}; compare it with your invoice, and set PARSEGATE_PLAN or PARSEGATE_USD_PER_CREDIT"
+    return Finding("prices", True, message)
 
 
 def _check_ocr(settings: Settings) -> Finding:

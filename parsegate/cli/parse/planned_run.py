@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from domain.job.states import UNSENT, JobState
 from domain.money.amounts import from_credits
 from domain.settings import Mode, Settings
+from parsegate.cli.discrepancies import advise_on_discrepancies, count_discrepancies, find_discrepancies
 from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import unfinished_jobs
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
@@ -71,7 +72,7 @@ class PlannedRun:
             self.server.own.start_work(self.earlier.background)
 
     def carry_out(self, steps: Steps, report: Report) -> Cost:
-        """Run the tasks and wait for their bills. Return the cost, and say what it leaves out."""
+        """Run the tasks and wait for their bills. Return the cost, and say what it leaves out or did not expect."""
         with report.progress("Parsing", len(self.plan.decisions)):
             jobs = Runner(self.server, steps, report).run(self.plan.decisions, self.earlier.continued)
         if stuck := sum(job.is_running for job in jobs):
@@ -80,6 +81,7 @@ class PlannedRun:
             report.note(f"The cost leaves out {count(unbilled, 'job')} whose bill LlamaParse has not reported yet.")
         if {job.job_id for job in self.earlier.left_out} - {job.job_id for job in jobs}:
             report.note("The cost leaves out the server's other unfinished jobs, which this run did not ask for.")
+        self._note_discrepancies(jobs, report)
         return self._cost(jobs)
 
     def note_jobs_left_waiting(self) -> None:
@@ -97,6 +99,15 @@ class PlannedRun:
             f"This run's server stops now, with {count(waiting, 'job')} waiting. A run for another folder cancels "
             f"waiting jobs. To keep their place in the queue and have them start on time, leave '{up}' running."
         )
+
+    def _note_discrepancies(self, jobs: Collection[Job], report: Report) -> None:
+        if not jobs:
+            return
+        job_ids = {job.job_id for job in jobs}
+        number = sum(drift["job_id"] in job_ids for drift in find_discrepancies(self.server.client))
+        if number:
+            advice = advise_on_discrepancies(is_trial=self.server.is_trial)
+            report.note(f"This run has {count_discrepancies(number)}, so its cost may differ from the quote: {advice}.")
 
     def _cost(self, jobs: Collection[Job]) -> Cost:
         """A server of its own knows what the run added. On a running one, a job counts in the run that sees it end."""

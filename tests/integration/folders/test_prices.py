@@ -183,6 +183,7 @@ def test_a_long_file_has_one_estimate_that_is_near_its_bill(site, kind):
 
     assert dry_run.price >= (site.billed() - before) * 2 / 3 > 0
     assert dry_run.output.splitlines()[0] == real_run.output.splitlines()[0]
+    assert "discrepanc" not in real_run.output
     assert tier["credits"] + tier["spreadsheet_extra_credits"] == dry_run.price
 
 
