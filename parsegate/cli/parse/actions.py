@@ -50,7 +50,7 @@ class Reason(Enum):
     BETTER_LOCAL_RESULT = auto()
     """Its local result is outdated or unverified, and this run parses locally too."""
     UNPROTECTED_JOB = auto()
-    """It is local-only, but its job lacks the tag and would go to the provider."""
+    """It is local-only, but its waiting job lacks the tag and would go to the provider."""
     RETRY_NOT_FREE = auto()
     """This run parses locally, and its unsent job or a retry of its failed one would go to the provider."""
     FAILED_LOCAL_PAGES = auto()
@@ -65,6 +65,8 @@ class Reason(Enum):
     """Its paid result lacks a format or pages, and only the local parser or the simulator could replace it."""
     RENEWAL_NOT_FREE = auto()
     """Its result is outdated, but renewing it may be billed, so that waits for ``--retry-failed``."""
+    RENEWAL_COULD_UPLOAD = auto()
+    """Its result is outdated, but this run parses locally, and the retry that renews it could go to the provider."""
     RENEWAL_WOULD_LOSE_EDIT = auto()
     """Its result is outdated, but was corrected by hand, and nothing else calls for a new one."""
     OTHER_SERVER = auto()

@@ -1,6 +1,6 @@
 """Decides what a run does with each input, and so whether it pays for it. Nothing here does I/O.
 
-`decide` has the rules, and takes some from `renewal.py` and `gaps.py`.
+`decide` has the rules, and takes some from `renewal.py` and `gaps.py`. Every decision then passes `local_retries.py`.
 `Reason` says what each outcome costs, and `jobs.py` makes the requests.
 """
 
@@ -16,6 +16,7 @@ from domain.settings import Mode
 from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.facts import Facts, Run, is_needlessly_paid, is_unprotected
 from parsegate.cli.parse.gaps import fill_gaps
+from parsegate.cli.parse.local_retries import without_upload
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.renewal import decide_renewal, renew_earlier_job
@@ -40,6 +41,7 @@ def decide(entry: Entry, run: Run, facts: Facts) -> Decision:
         # A job that the run does not collect is withdrawn, so decide as if that had happened.
         facts = replace(facts, jobs=[replace(unsent, state=JobState.CANCELLED), *facts.jobs[1:]])
     decision = _decide_by_jobs(entry, run, facts)
+    decision = without_upload(decision, entry, run, facts, can_submit=True)
     if decision.is_new_parse:
         is_free = run.origin <= Origin.SIMULATOR
     else:
@@ -76,12 +78,10 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
     latest = facts.jobs[0]
     if has_better_parser and not is_redo(latest, entry):
         return Decision(Action.SUBMIT, Reason.BETTER_PARSER, None if latest.has_ended else latest)
-    if is_unprotected(latest, run) and (latest.state in WAITING or _is_retryable(latest, run)):
-        return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, None if latest.has_ended else latest)
+    if is_unprotected(latest, run) and latest.state in WAITING:
+        return Decision(Action.SUBMIT, Reason.UNPROTECTED_JOB, latest)
     if run.split and not latest.split and _is_stopped_by_budget(latest):
         return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
-    if _is_retryable(latest, run) and is_needlessly_paid(latest, entry, run):
-        return Decision(Action.SUBMIT, Reason.RETRY_NOT_FREE)
     if _is_retryable(latest, run):
         return Decision(Action.RETRY, Reason.FAILED, latest)
     if latest.is_completed and latest.warnings and not entry.is_unfinished:
@@ -91,6 +91,11 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
 
 def decide_for_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decision:
     """Choose what to do when a submission's idempotency key brings back a job that the record does not have."""
+    decision = _decide_by_earlier_job(job, entry, run, facts)
+    return without_upload(decision, entry, run, facts, can_submit=run.can_resubmit_for_free)
+
+
+def _decide_by_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decision:
     if job.is_routed and _has_other_routing(job, run):
         return Decision(Action.REFUSE, Reason.OTHER_ROUTING)  # With ``--document-id``, no key gives another job.
     if _is_retryable(job, run):

@@ -31,6 +31,8 @@ class Run:
     """See `Server`."""
     server_mode: Mode = Mode.MOCK
     """For the jobs that have no mode of their own, and for their retries."""
+    enforces_local_only: bool = True
+    """See `Server`."""
 
     @property
     def can_resubmit_for_free(self) -> bool:
@@ -74,4 +76,5 @@ def is_unprotected(job: Job, run: Run) -> bool:
 def is_needlessly_paid(job: Job, entry: Entry, run: Run) -> bool:
     """Whether the job or its retry would go to the provider, although this run parses locally."""
     is_for_provider = entry.origin > Origin.LOCAL_PARSER or (job.mode or run.server_mode) != Mode.MOCK
-    return is_for_provider and not job.is_local_only and run.origin == Origin.LOCAL_PARSER
+    is_protected = job.is_local_only and run.enforces_local_only
+    return is_for_provider and not is_protected and run.origin == Origin.LOCAL_PARSER

@@ -39,6 +39,10 @@ PAID_RESULT_STAYS: Final = (
 _REFUSALS: Final = {
     Reason.WOULD_LOSE_PAID_RESULT: PAID_RESULT_STAYS,
     Reason.OTHER_ROUTING: "Its document was parsed with routing, which is now off. Use another --document-id.",
+    Reason.RETRY_NOT_FREE: (
+        "Its last job ended without a result, and a retry could upload the document. "
+        "To parse it locally, use another --document-id."
+    ),
 }
 
 
@@ -77,6 +81,7 @@ class Jobs:
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
             server_mode=server.mode,
+            enforces_local_only=server.enforces_local_only,
         )
 
     def preview(self, task: Task) -> Decision:
@@ -166,13 +171,14 @@ class Jobs:
                 return self._retry(task, decision)
             case Action.COLLECT:
                 assert decision.job is not None
-                return self._collect(task, decision.job.job_id, keeps_result=decision.result is not None)
+                job = self._collect(task, decision.job.job_id, keeps_result=decision.result is not None)
+                _warn_of_renewal(task, decision)
+                return job
             case Action.COPY:
                 self._copy(task)
                 raise Copied
             case Action.KEEP:
-                if decision.reason in RENEWAL_WARNINGS:
-                    task.renewal_warning = RENEWAL_WARNINGS[decision.reason]
+                _warn_of_renewal(task, decision)
                 raise Unchanged
             case Action.REFUSE:
                 raise FileFailed(_REFUSALS.get(decision.reason) or self._describe_other_server(task.entry))
@@ -342,6 +348,12 @@ class Jobs:
         request, origin = task.fingerprints.request, self._run_for(task).origin
         parts = [entry.name, request, origin, entry.generation, scope, self._fields.get("document_id")]
         return f"parse-{hashlib.sha256(json.dumps(parts).encode()).hexdigest()}"
+
+
+def _warn_of_renewal(task: Task, decision: Decision) -> None:
+    """Say why an outdated result stays, if the decision has such a reason."""
+    if decision.reason in RENEWAL_WARNINGS:
+        task.renewal_warning = RENEWAL_WARNINGS[decision.reason]
 
 
 def _check_is_unchanged(task: Task) -> None:

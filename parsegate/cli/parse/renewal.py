@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from parsegate.cli.parse.actions import Action, Decision, Reason
-from parsegate.cli.parse.facts import Facts, Run, is_needlessly_paid, is_unprotected
+from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.gaps import fill_gaps, wants_missing_pages
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
@@ -22,7 +22,16 @@ EDITED_WARNING: Final = (
     "To get the newer one, move or delete the edited file, and run the command again. "
     "If it needs LlamaParse, add --retry-failed."
 )
-RENEWAL_WARNINGS: Final = {Reason.RENEWAL_NOT_FREE: OUTDATED_WARNING, Reason.RENEWAL_WOULD_LOSE_EDIT: EDITED_WARNING}
+UPLOAD_WARNING: Final = (
+    "An earlier version of the local parser made some of its pages, and they may be wrong. "
+    "This result stays, because a retry of its last job could upload the document. "
+    "For a new local result, parse this file into another output folder, with a new --document-id."
+)
+RENEWAL_WARNINGS: Final = {
+    Reason.RENEWAL_NOT_FREE: OUTDATED_WARNING,
+    Reason.RENEWAL_COULD_UPLOAD: UPLOAD_WARNING,
+    Reason.RENEWAL_WOULD_LOSE_EDIT: EDITED_WARNING,
+}
 _RENEWAL_REASONS: Final = frozenset({Reason.BETTER_LOCAL_RESULT, Reason.OUTDATED, Reason.RENEWAL_NOT_FREE})
 
 
@@ -71,7 +80,7 @@ def _decide_as_if_unedited(entry: Entry, run: Run, facts: Facts) -> Decision | N
         return None
     # A retry for missing pages renews the others too.
     needs_own_retry = result.is_outdated and not wants_missing_pages(result, run)
-    if needs_own_retry and (retry := _choose_retry(entry, run, facts)) is not None:
+    if needs_own_retry and (retry := _choose_retry(run, facts)) is not None:
         return retry
     has_newer_result = result.job_id != entry.job_id
     if has_newer_result:
@@ -95,15 +104,12 @@ def _needs_new_local_parse(entry: Entry, run: Run, result: Job | None) -> bool:
     return bool(result.is_outdated) and result.is_all_local
 
 
-def _choose_retry(entry: Entry, run: Run, facts: Facts) -> Decision | None:
-    """Find or create the retry that renews the result. None if this run must not ask for one."""
+def _choose_retry(run: Run, facts: Facts) -> Decision | None:
+    """Find or create the retry that renews the result. None if that waits for ``--retry-failed``."""
     latest = facts.jobs[0]
     if not latest.has_ended:
         return Decision(Action.COLLECT, Reason.HAS_JOB, latest, facts.result)
-    if is_unprotected(latest, run):
-        return None
-    may_pay = run.retry_all and not is_needlessly_paid(latest, entry, run)
-    if may_pay or facts.is_renewal_free:
+    if run.retry_all or facts.is_renewal_free:
         return Decision(Action.RETRY, Reason.OUTDATED, latest, facts.result)
     return None
 

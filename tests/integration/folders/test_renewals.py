@@ -285,3 +285,25 @@ def test_a_new_folder_pays_for_a_renewal_within_its_price_and_the_next_one_pays_
 
     assert first.price >= first.cost == site.billed() - before == PAGE_CREDITS
     assert (second.status, second.cost) == (0, 0)
+
+
+@pytest.mark.parametrize("output", ["out", "another"])
+@pytest.mark.parametrize("is_own_server", [False, True])
+@pytest.mark.parametrize("has_cancelled_redo", [False, True])
+def test_a_local_run_renews_a_document_id_unless_that_could_upload(site, has_cancelled_redo, is_own_server, output):
+    site.is_own_server = is_own_server
+    Path("in/a.html").write_text(f"<p>The rent of flat {uuid4().hex} is due.</p>")
+    command = ("parse", "in/a.html", "--mode", "local", "--document-id", uuid4().hex, "-o")
+    site.run(*command, "out")
+    if has_cancelled_redo:
+        [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+        site.http.post(f"/v1/documents/{redo['job_id']}/cancel").raise_for_status()
+    store_as_version(OUTDATED_FOR_PDF)
+
+    outcome = site.run(*command, output)
+    site.finish_jobs()
+
+    assert [job["uploaded"] for job in site.jobs()] == [False, False]
+    assert outcome.status == 0
+    assert ("could upload" in outcome.output) == has_cancelled_redo
+    assert "The rent" in Path(output, "a.md").read_text()

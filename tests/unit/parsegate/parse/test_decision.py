@@ -236,7 +236,7 @@ CASES = {
         recorded(OLD_ROUTED),
         replace(LOCAL, retry_all=True),
         written(OLD_ROUTED),
-        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
+        Decision(Action.KEEP, Reason.RENEWAL_COULD_UPLOAD),
     ),
     # The input must not be uploaded.
     "local-only fallback": (recorded(FALLBACK), LOCAL_ONLY, written(FALLBACK), keep()),
@@ -251,7 +251,7 @@ CASES = {
         recorded(CANCELLED),
         LOCAL_ONLY,
         unwritten(CANCELLED),
-        submit(Reason.UNPROTECTED_JOB),
+        submit(Reason.RETRY_NOT_FREE),
     ),
     "local-only, waiting job lacks the tag": (
         recorded(DEFERRED),
@@ -264,7 +264,7 @@ CASES = {
         recorded(OLD_ROUTED),
         LOCAL_ONLY,
         written(OLD_ROUTED),
-        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
+        Decision(Action.KEEP, Reason.RENEWAL_COULD_UPLOAD),
     ),
     # An earlier local parser made some pages.
     "outdated fallback": (recorded(OLD_FALLBACK), LOCAL, written(OLD_FALLBACK), submit(Reason.BETTER_LOCAL_RESULT)),
@@ -333,7 +333,7 @@ CASES = {
         recorded(OLD_ROUTED),
         LOCAL_ONLY,
         written(OLD_ROUTED, is_renewal_free=True),
-        Decision(Action.KEEP, Reason.RENEWAL_NOT_FREE),
+        Decision(Action.KEEP, Reason.RENEWAL_COULD_UPLOAD),
     ),
     "earlier fallback that the server has lost": (
         recorded(OLD_FALLBACK),
@@ -399,6 +399,12 @@ def test_the_decision_for_a_job_that_its_key_brought_back(job, expected):
 )
 def test_an_outdated_job_that_its_key_brought_back_is_judged_by_its_renewal(renewal, expected):
     assert decide_for_earlier_job(OLD_ROUTED, NEW, LIVE, unwritten(renewal, OLD_ROUTED)) == expected
+
+
+@pytest.mark.parametrize(("has_document_id", "action"), [(False, Action.SUBMIT), (True, Action.REFUSE)])
+def test_a_local_run_does_not_retry_a_paid_job_that_its_key_brought_back(has_document_id, action):
+    run = replace(LOCAL, server_mode=Mode.REAL, has_document_id=has_document_id)
+    assert decide_for_earlier_job(CANCELLED, NEW, run, unwritten(CANCELLED)) == Decision(action, Reason.RETRY_NOT_FREE)
 
 
 def test_a_routed_job_that_its_key_brought_back_serves_only_a_routed_run():

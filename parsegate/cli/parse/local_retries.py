@@ -1,0 +1,48 @@
+"""The rule that a local run, or a local-only input, never retries a job that could reach the provider.
+
+A retry has the mode and the tags of the job that it retries, and not those of the run. Nothing here does I/O.
+"""
+
+from __future__ import annotations
+
+from domain.settings import Mode
+from parsegate.cli.parse.actions import Action, Decision, Reason
+from parsegate.cli.parse.facts import Facts, Run, is_needlessly_paid, is_unprotected
+from parsegate.cli.parse.manifest import Entry
+
+
+def without_upload(decision: Decision, entry: Entry, run: Run, facts: Facts, *, can_submit: bool) -> Decision:
+    """Replace a retry that breaks the rule with a free parse, the result that the document has, or a refusal.
+
+    Args:
+        can_submit: false if a submission would only bring back the same job.
+    """
+    if decision.action is not Action.RETRY or not _could_upload(decision, entry, run, facts):
+        return decision
+    if can_submit and decision.result is None:
+        return Decision(Action.SUBMIT, Reason.RETRY_NOT_FREE)
+    result = facts.result
+    if result is None:
+        return Decision(Action.REFUSE, Reason.RETRY_NOT_FREE)
+    if not result.is_outdated:
+        return Decision(Action.COLLECT, Reason.HAS_JOB, result)
+    if facts.is_written and result.job_id == entry.job_id:
+        return Decision(Action.KEEP, Reason.RENEWAL_COULD_UPLOAD)
+    return Decision(Action.COLLECT, Reason.RENEWAL_COULD_UPLOAD, result)
+
+
+def _could_upload(retry: Decision, entry: Entry, run: Run, facts: Facts) -> bool:
+    assert retry.job is not None
+    if retry.job.mode == Mode.MOCK:
+        return False
+    if is_unprotected(retry.job, run):
+        return True
+    return is_needlessly_paid(retry.job, entry, run) and not _is_free_renewal(retry, facts)
+
+
+def _is_free_renewal(retry: Decision, facts: Facts) -> bool:
+    """Whether the retry parses only pages that routing still keeps. Those of a fallback would go to the provider."""
+    if retry.reason is not Reason.OUTDATED or retry.job is None or retry.result is None:
+        return False
+    has_same_tier = retry.job.tier == retry.result.tier
+    return facts.is_renewal_free and has_same_tier and not retry.result.has_fallback_pages

@@ -1,0 +1,100 @@
+"""A local run, or a local-only input, never retries a job that could reach the provider."""
+
+from random import Random
+
+import pytest
+
+from domain.job.local_version import FIRST_LOCAL_VERSION, LOCAL_VERSION
+from domain.job.states import JobState, Provenance
+from domain.settings import Mode
+from parsegate.cli.parse.actions import Action, Reason
+from parsegate.cli.parse.decision import decide, decide_for_earlier_job
+from parsegate.cli.parse.facts import Facts, Run
+from parsegate.cli.parse.manifest import Entry, Origin
+from parsegate.cli.parse.records import Job
+
+CASES = 4000
+STATES = [*JobState, *[JobState.COMPLETED] * 12, *[JobState.CANCELLED, JobState.FAILED] * 3]
+SOURCES = [
+    {"provenance": Provenance.REAL},
+    {"provenance": Provenance.MOCK},
+    {"provenance": Provenance.MIXED, "local_pages": 2},
+    {"provenance": Provenance.MIXED, "local_pages": 2, "fallback_pages": "3"},
+]
+GAPS = [
+    {},
+    {"truncated": True, "remaining_pages": "5-8", "warnings": ("Truncated.",)},
+    {"has_failed_pages": True, "warnings": ("Page 2 failed.",)},
+]
+
+
+def flags(random, *names, chance=0.5):
+    return {name: random.random() < chance for name in names}
+
+
+def some_job(random, job_id):
+    state = random.choice(STATES)
+    fields = flags(random, "is_local_only", "is_routed", "split", "pages_guessed", chance=0.3)
+    if state is JobState.COMPLETED:
+        fields |= {"parsed_pages": 4} | random.choice(SOURCES) | random.choice(GAPS) | flags(random, "is_outdated")
+    if state is JobState.FAILED:
+        fields["reason"] = random.choice(["TIMEOUT", "PDF_IS_BROKEN"])
+    tier = random.choice(["fast", "agentic"])
+    return Job(job_id, "document", state, mode=random.choice([None, None, *Mode]), tier=tier, **fields)
+
+
+def some_entry(random, job):
+    entry = Entry("a", "/in/a.pdf", "a.pdf", job_id=job.job_id, warnings=list(job.warnings))
+    entry.state = random.choice([job.state, job.state, JobState.PARSING])
+    entry.origin = random.choice([Origin.LOCAL_PARSER, Origin.LOCAL_PARSER, *Origin])
+    entry.local_version = random.choice([FIRST_LOCAL_VERSION, LOCAL_VERSION])
+    return entry
+
+
+def some_local_run(random, server_mode):
+    fields = flags(random, "retry_all", "split", "is_routed", "has_document_id", "is_local_only")
+    fields |= flags(random, "enforces_local_only", chance=0.9)
+    return Run(Origin.LOCAL_PARSER, local_version=LOCAL_VERSION, server_mode=server_mode, **fields)
+
+
+def decisions(seed, server_mode):
+    """Decide for one document: as the record has it, and as a submission brings it back."""
+    random = Random(seed)
+    run = some_local_run(random, server_mode)
+    jobs = [some_job(random, f"job {number}") for number in range(random.randint(1, 3))]
+    known = flags(random, "is_written", "is_renewal_free")
+    known |= flags(random, "is_edited", "has_copy", "has_paid_files", chance=0.1)
+    facts = Facts(jobs, **known)
+    yield run, facts, decide(some_entry(random, random.choice(jobs)), run, facts)
+
+    facts = Facts(jobs)
+    decision = decide_for_earlier_job(random.choice(jobs), Entry("a", "/in/a.pdf", "a.pdf"), run, facts)
+    assert not (run.has_document_id and decision.action is Action.SUBMIT), f"seed {seed} submits without end"
+    yield run, facts, decision
+
+
+def why_it_stays_local(retry, run, facts):
+    """What the server would do with the retry, stated without the code under test."""
+    job = retry.job
+    if job.is_local_only and run.enforces_local_only:
+        return "tag"
+    if (job.mode or run.server_mode) is Mode.MOCK:
+        return "mode"
+    if retry.reason is not Reason.OUTDATED or not facts.is_renewal_free:
+        return None
+    lacks_tag = run.is_local_only and not job.is_local_only
+    if lacks_tag or facts.result.has_fallback_pages or facts.result.tier != job.tier:
+        return None
+    return "free renewal"
+
+
+@pytest.mark.parametrize("server_mode", Mode)
+def test_a_local_run_retries_only_jobs_that_stay_local(server_mode):
+    seen = set()
+    for seed in range(CASES):
+        for run, facts, decision in decisions(seed, server_mode):
+            if decision.action is Action.RETRY:
+                why = why_it_stays_local(decision, run, facts)
+                assert why is not None, f"seed {seed}: {decision}"
+                seen.add(why)
+    assert seen == {"tag", "mode", "free renewal"}
