@@ -16,8 +16,8 @@ _MIN_LARGE_SHARE: Final = 0.1
 """Of the page's area. Most charts and screenshots are larger, and most logos and signatures are smaller."""
 _EDGE_SHARE: Final = 0.12
 """Of a picture's width or height: about a page's margin, where a scan may get a typed header or stamp."""
-_FOOT_SHARE: Final = 0.2
-"""Of a picture's height. A typed footer or caption may have several lines."""
+_END_SHARE: Final = 0.2
+"""Of a picture's height. A typed header, footer or caption may have several lines."""
 _MIN_BODY_SHARE: Final = 0.25
 """Of the page's glyphs. Fewer in the middle of a picture are its labels, or a stamp."""
 _MIN_PANEL_COVERAGE: Final = 0.1
@@ -34,7 +34,8 @@ def has_large_picture(evidence: Evidence) -> bool:
     pictures = [image for image in _images(page, evidence.marks) if not _is_behind_text(image, evidence.glyphs)]
     # A scan of a few lines looks like a sheet with a letterhead, except that nothing is typed in its middle.
     for sheet in _images(page, evidence.background):
-        if sheet.is_detailed and not any(map(_middle_of(sheet).holds, evidence.glyphs)):
+        middle = _middle_of(sheet, top_share=_EDGE_SHARE)  # A short note stands just below its letterhead.
+        if sheet.is_detailed and not any(map(middle.holds, evidence.glyphs)):
             pictures.append(sheet)
     return image_share(page, pictures) >= _MIN_LARGE_SHARE
 
@@ -88,15 +89,15 @@ def _is_behind_text(image: Mark, glyphs: list[Glyph]) -> bool:
     """Whether an image is a background. One that could hold words needs more text on it than a footer or labels."""
     if not image.is_detailed:
         return any(map(image.holds, glyphs))
-    middle = _middle_of(image)
+    middle = _middle_of(image, top_share=_END_SHARE)
     held = list(filter(middle.holds, glyphs))
     is_behind_body = len(held) > _MIN_BODY_SHARE * len(glyphs)
     is_panel = sum(glyph.area for glyph in held) > _MIN_PANEL_COVERAGE * middle.area
     return is_behind_body or is_panel
 
 
-def _middle_of(image: Box) -> Box:
+def _middle_of(image: Box, *, top_share: float) -> Box:
     side = _EDGE_SHARE * image.width
-    top = image.top + _EDGE_SHARE * image.height
-    bottom = image.bottom - _FOOT_SHARE * image.height
+    top = image.top + top_share * image.height
+    bottom = image.bottom - _END_SHARE * image.height
     return Box(image.left + side, top, image.right - side, bottom)

@@ -52,7 +52,7 @@ UNREAD = {
     "figure with a typed label": PROSE + FIGURE + text(150, 400, "Sales by region"),
     "figure on a background": image("Pale") + PROSE + FIGURE,
     "scan with a footer": image("Words") + FOOTER,
-    "scan with a header": image("Words") + paragraph(60, 30, f"{LEASE} {RENT}"),
+    "scan with a header": image("Words") + paragraph(60, 70, f"{LEASE} {RENT}"),
     "scan with a footer and a stamp": image("Words") + FOOTER + text(200, 250, "Received on 12 March"),
     "scan of one line with a footer": image("Head") + FOOTER,
     "scan in strips with a footer": tiles("Words", 600, 200) + FOOTER,
