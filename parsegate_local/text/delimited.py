@@ -34,6 +34,7 @@ _SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
 """A comma that cannot be a decimal separator."""
 _QUOTED_CELL: Final = re.compile(r'(?<![^,;\t|\n]) *+"(?:[^"]++|"")*+" *+(?![^,;\t|\n])')
 _ALIGNING_TABS: Final = re.compile(r"(?<=[,;|]) *+\t++|(?<!\t)\t++(?= *+[,;|])")
+"""Tabs beside another delimiter only line up its columns."""
 _LONG_LINE: Final = re.compile(rf"^[^\n]{{{MAX_LINE_CHARACTERS}}}", re.M)
 _BATCH_ROWS: Final = 1000
 _SAMPLE_ROWS: Final = 50
@@ -90,7 +91,7 @@ def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:
 def _detect_delimiter(sample: str, default: str) -> str:
     """Return the delimiter of a file that starts with `sample`. Notes a caveat if it is ambiguous."""
     favourite = _most_even_delimiter(sample, default)
-    lines = _bare_lines(sample)
+    lines = _bare_lines(sample, favourite)
     best = Choice(favourite)
     for rival in _DELIMITERS.replace(favourite, ""):
         choice = choose_delimiter(lines, best.delimiter, rival)
@@ -105,10 +106,18 @@ def _detect_delimiter(sample: str, default: str) -> str:
     return best.delimiter
 
 
-def _bare_lines(sample: str) -> list[str]:
-    """Return the first lines, with a letter for each quoted cell, and without padding."""
-    lines = _QUOTED_CELL.sub("x", sample).split("\n")[:_SAMPLE_ROWS]
-    return [_ALIGNING_TABS.sub("", line).rstrip(f"{_DELIMITERS} ") for line in lines]
+def _bare_lines(sample: str, favourite: str) -> list[str]:
+    """Return the first lines, with a letter for each quoted cell, and without padding.
+
+    A line of one cell that is padded with the favourite is left out, because a spreadsheet saves a title that way.
+    """
+    lines = []
+    for line in _QUOTED_CELL.sub("x", sample).split("\n")[:_SAMPLE_ROWS]:
+        bare = _ALIGNING_TABS.sub("", line).rstrip(f"{_DELIMITERS} ")
+        is_padded_title = line.endswith(favourite) and favourite not in bare
+        if not is_padded_title:
+            lines.append(bare)
+    return lines
 
 
 def _most_even_delimiter(sample: str, default: str) -> str:

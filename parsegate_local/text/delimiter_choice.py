@@ -13,6 +13,8 @@ from statistics import median_high
 from typing import Final, NamedTuple
 
 _NUMBER_WITH_COMMA: Final = re.compile(r"(?<![\d,.])\d+(?:(?:,\d{3})+(?:\.\d+)?|(?:\.\d{3})*,\d+)(?![,.]?\d)")
+_KEY_AND_NUMBERS: Final = re.compile(r"[^,;|]+,\d+(?:[;|]\d+)+")
+"""As in "1001,12;15;18", whose comma only looks like a decimal one."""
 
 
 class Choice(NamedTuple):
@@ -44,19 +46,21 @@ def choose_delimiter(lines: list[str], favourite: str, rival: str) -> Choice:
         return Choice(favourite, is_ambiguous=_may_be_first_cells(lines, favourite, rival))
     above = list(takewhile(lambda line: line != mixed[0], lines))
     header_delimiters = _header_delimiters(above, mixed, favourite, rival)
-    lines_without_rival = sum(rival not in line for line in lines)
+    is_rival_common = sum(rival not in line for line in lines) < len(mixed)
+    # Above zero, the rows use the favourite more like punctuation than the rival.
     rival_lead = _usual_use(mixed, rival) - _usual_use(mixed, favourite)
 
     if not header_delimiters:
-        if lines_without_rival >= len(mixed):
+        if not is_rival_common:
             return Choice(favourite)
         return _choose_without_header(mixed, favourite, rival)
     if header_delimiters[-1] == favourite:
-        return Choice(favourite, is_ambiguous=rival in header_delimiters and rival_lead > 0)
+        has_other_header = rival in header_delimiters or _may_be_title(above[-1], mixed[0], rival)
+        return Choice(favourite, is_ambiguous=has_other_header and rival_lead > 0)
     splits_every_row = all(rival in line for line in lines[len(above) :])
     if splits_every_row or rival_lead > 0:
         return Choice(rival)
-    if rival_lead == 0 and lines_without_rival < len(mixed):
+    if rival_lead == 0 and is_rival_common:
         return Choice(rival, is_ambiguous=True)
     return Choice(favourite, is_ambiguous=rival_lead == 0)
 
@@ -74,10 +78,17 @@ def _header_delimiters(above: list[str], mixed: list[str], favourite: str, rival
         if use is _Use.BARE:
             bare.append(delimiter)
         elif use is _Use.BEFORE_SPACE and _usual_use(mixed, delimiter) is use:
-            is_title = delimiter == rival and not _is_wide_enough(line, mixed[0], favourite, rival)
-            if not is_title:
+            is_title = _may_be_title(line, mixed[0], favourite) or not _is_wide_enough(line, mixed[0], favourite, rival)
+            if delimiter == favourite or not is_title:
                 spaced.append(delimiter)
     return bare or spaced
+
+
+def _may_be_title(line: str, next_line: str, delimiter: str) -> bool:
+    """Whether a line with commas may be a title such as "Monday, March 4", above a header that has the delimiter."""
+    if _use(line, ",") is not _Use.BEFORE_SPACE or _use(next_line, delimiter) is not _Use.BARE:
+        return False
+    return next_line.count(delimiter) > next_line.count(",")
 
 
 def _is_wide_enough(header: str, row: str, favourite: str, rival: str) -> bool:
@@ -96,13 +107,15 @@ def _choose_without_header(mixed: list[str], favourite: str, rival: str) -> Choi
     extra_cells = first.count(rival) - first.count(favourite)
     if rival_use < favourite_use or favourite == "\t":
         return Choice(favourite)
+    # A list within a value stays in its column.
+    cells_with_rival = [rival in cell for cell in first.split(favourite)]
     if rival_use == favourite_use and rival != "\t":
-        # A list within a value stays in its column.
-        is_in_every_cell = all(rival in cell for cell in first.split(favourite))
-        return Choice(favourite, is_ambiguous=is_in_every_cell)
+        return Choice(favourite, is_ambiguous=all(cells_with_rival))
+    if all(_KEY_AND_NUMBERS.fullmatch(line) for line in mixed):
+        return Choice(favourite, is_ambiguous=True)
     if favourite_use is _Use.IN_NUMBER or extra_cells > 0:
         return Choice(rival, is_ambiguous=True)
-    return Choice(favourite, is_ambiguous=extra_cells == 0)
+    return Choice(favourite, is_ambiguous=extra_cells == 0 or sum(cells_with_rival) > 1)
 
 
 def _may_be_first_cells(lines: list[str], favourite: str, rival: str) -> bool:

@@ -115,6 +115,7 @@ def check_addresses(package: Package, parts: Iterable[str], pages: Iterable[Pars
 def _comparable(text: str) -> str:
     """Undo what the readers do to characters: ⁹ for a raised 9, fi for its ligature, - for a non-breaking hyphen."""
     plain = unicodedata.normalize("NFKD", text).replace("\u2212", "-").replace("\uf0b7", "•")
+    # The source's text lacks the underlines, so > and ≥ must count as the same sign.
     for typed, meant in MEANT_SIGNS.items():
         plain = plain.replace(typed, meant)
     return _NOT_COMPARED.sub("", plain)

@@ -49,11 +49,17 @@ def test_the_header_decides_among_uneven_rows(delimiter, written):
         "Item;x,y;Note\nLocker;a,b\nKey;c,d;once",
         "Item;Fee;Note\nNut,bolt\nKey;3,20;once\nBox;7,10",
         "Name;City\nSmith, Ann\nDoe, Bo",
+        "Members, March 2024\nName, first name;City;Note\nSmith, Ann;Bern\nDoe, Bo;Rome;new\nRoe, Cy;Oslo",
+        "Name, first name;Street, number;Postcode, town\nSmith, Ann;High St, 1;3000, Bern\nDoe, Bo;Low St, 2",
     ],
 )
 def test_an_ambiguous_delimiter_gets_a_warning_and_is_paid_for(written):
     assert parse(written, "a.csv").warnings
     assert verdict(written) == "table"
+
+
+def test_lists_of_numbers_without_a_header_stay_in_their_column():
+    assert "| 1002 | 12;19 |" in parse("1001,12;15;18\n1002,12;19\n1003,7;8;9;10", "a.csv").markdown
 
 
 @pytest.mark.parametrize(
@@ -78,6 +84,9 @@ def test_an_ambiguous_delimiter_gets_a_warning_and_is_paid_for(written):
         (";", "Fees, by item, net\nItem;Fee\nLocker;14,50\nKey;3,20"),
         (";", "Fees, net\nLocker;14,50\nKey;3\nBox;7"),
         (";", "Item;Fee, net;Note\nLocker;14,50;\nKey;3,20;once"),
+        (";", "Monday, March 4, 2024\nName, first name;City;Age\nSmith, Ann;Bern;31\nDoe, Bo;Rome;45"),
+        (";", "Acme Co.,Ltd.;;\nName, first name;City;Age\nSmith, Ann;Bern;31\nDoe, Bo;Rome;45"),
+        ("\t", "Staff, Bern, 2024\t\n\t\nSmith, Ann\tBern\nDoe, Bo\tRome"),
         (";", "12,5;13,1\n14,0;15,2"),
         ("\t", "a,b\tc,d\ne\tf,g"),
     ],
