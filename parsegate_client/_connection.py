@@ -65,16 +65,25 @@ class Connection:
     def http_factory(self, kind: type[_Http], verify: ssl.SSLContext | bool) -> Callable[[], _Http]:
         """Return a function that makes httpx clients, which share one SSL context.
 
-        Both raise `ConfigurationError` if they cannot use the environment's settings.
+        It raises `ConfigurationError` if it cannot use the environment's settings.
         """
+        # gevent replaces the class in a forked worker, and a context of the original class fails there.
+        by_class: dict[type, ssl.SSLContext] = {}
+
+        def open_http() -> _Http:
+            if ssl.SSLContext not in by_class:
+                by_class[ssl.SSLContext] = self._ssl_context(verify)
+            return self._open_http(kind, by_class[ssl.SSLContext])
+
+        return open_http
+
+    def _ssl_context(self, verify: ssl.SSLContext | bool) -> ssl.SSLContext:
         if verify is not True:
-            context = httpx.create_ssl_context(verify)
-        elif self._url.scheme == "https":
-            context = _load_certificates()
-        else:
-            # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        return partial(self._open_http, kind, context)
+            return httpx.create_ssl_context(verify)
+        if self._url.scheme == "https":
+            return _load_certificates()
+        # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
+        return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
     def _open_http(self, kind: type[_Http], context: ssl.SSLContext) -> _Http:
         limits = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=KEEP_ALIVE_S)

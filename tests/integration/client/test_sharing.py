@@ -150,3 +150,18 @@ def test_closing_in_one_loop_closes_the_client_in_all(client, server):
             with pytest.raises(RuntimeError):
                 run(client.ping())
     assert server.connections == 1
+
+
+def test_a_new_pool_follows_a_replaced_ssl_class(client, monkeypatch):
+    """gevent replaces it in a forked worker, where a context of the original class fails."""
+    made = []
+
+    class Replaced(ssl.SSLContext):
+        def __init__(self, protocol):
+            made.append(self)
+
+    asyncio.run(client.ping())
+    monkeypatch.setattr(ssl, "SSLContext", Replaced)
+    for _ in range(2):
+        asyncio.run(client.ping())
+    assert len(made) == 1
