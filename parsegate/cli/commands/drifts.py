@@ -64,7 +64,7 @@ def explain_drift(drift_id: int, words: str, billed: Decimal | None, as_json: bo
 def _print_drifts(items: list[Mapping[str, Any]]) -> None:
     from parsegate.cli.tables import print_table, printable, text_cells, text_table
 
-    table = text_table("id", "kind", "expected", "billed", "settled", "since")
+    table = text_table("id", "kind", "reserved", "billed", "settled", "since")
     for drift in items:
         table.add_row(
             *text_cells(
