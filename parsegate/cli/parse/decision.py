@@ -36,10 +36,7 @@ def decide(entry: Entry, run: Run, facts: Facts) -> Decision:
 
     A paid result in the output folder comes first: it is not bought again, and no free result takes its place.
     """
-    unsent = facts.jobs[0] if facts.jobs and facts.jobs[0].state in UNSENT else None
-    if unsent is not None and is_needlessly_paid(unsent, entry, run) and not run.is_local_only:
-        # A job that the run does not collect is withdrawn, so decide as if that had happened.
-        facts = replace(facts, jobs=[replace(unsent, state=JobState.CANCELLED), *facts.jobs[1:]])
+    facts = _without_needless_job(entry, run, facts)
     decision = _decide_by_jobs(entry, run, facts)
     decision = without_upload(decision, entry, run, facts, can_submit=True)
     if decision.is_new_parse:
@@ -51,6 +48,16 @@ def decide(entry: Entry, run: Run, facts: Facts) -> Decision:
     if facts.has_paid_files and is_free and run.origin <= Origin.SIMULATOR:
         return Decision(Action.REFUSE, Reason.WOULD_LOSE_PAID_RESULT)
     return decision
+
+
+def _without_needless_job(entry: Entry, run: Run, facts: Facts) -> Facts:
+    """Treat an unsent job for the provider as cancelled in a local run, which withdraws it or does not wait for it."""
+    if not facts.jobs or run.is_local_only:
+        return facts
+    latest, *earlier = facts.jobs
+    if latest.state in UNSENT and is_needlessly_paid(latest, entry, run):
+        return replace(facts, jobs=[replace(latest, state=JobState.CANCELLED), *earlier])
+    return facts
 
 
 def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: C901 - one list of rules
@@ -91,6 +98,9 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
 
 def decide_for_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> Decision:
     """Choose what to do when a submission's idempotency key brings back a job that the record does not have."""
+    facts = _without_needless_job(entry, run, facts)
+    if facts.jobs and not job.is_completed:
+        job = facts.jobs[0]  # The key brings back the first job, which may have been retried since.
     decision = _decide_by_earlier_job(job, entry, run, facts)
     return without_upload(decision, entry, run, facts, can_submit=run.can_resubmit_for_free)
 
@@ -104,6 +114,8 @@ def _decide_by_earlier_job(job: Job, entry: Entry, run: Run, facts: Facts) -> De
         return renew_earlier_job(job, entry, run, facts)
     if job.is_completed and job.warnings:
         return fill_gaps(entry, run, facts)
+    if job.has_fallback_pages and facts.result is not None and is_redo(facts.result, entry):
+        job = facts.result  # The server gives the redo's text for both jobs.
     return Decision(Action.COLLECT, Reason.HAS_JOB, job)
 
 

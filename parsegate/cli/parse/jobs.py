@@ -17,6 +17,7 @@ from domain.job.callers import new_command_id
 from domain.job.local_only import with_local_only_tag
 from domain.job.states import FROM_LOCAL_PARSER
 from domain.result.page_warnings import OCR_WARNING
+from domain.settings import Mode
 from parsegate.cli.parse.actions import Action, Decision, Reason
 from parsegate.cli.parse.decision import decide, decide_for_earlier_job, is_redo, needs_another_key
 from parsegate.cli.parse.facts import Facts, Run
@@ -40,7 +41,7 @@ _REFUSALS: Final = {
     Reason.WOULD_LOSE_PAID_RESULT: PAID_RESULT_STAYS,
     Reason.OTHER_ROUTING: "Its document was parsed with routing, which is now off. Use another --document-id.",
     Reason.RETRY_NOT_FREE: (
-        "Its last job ended without a result, and a retry could upload the document. "
+        "Its document has no result, and going on with its last job could upload it. "
         "To parse it locally, use another --document-id."
     ),
 }
@@ -194,8 +195,6 @@ class Jobs:
             task.is_new = True
             return self._record(task, job)
         facts = Facts(jobs=self._server.jobs_of(job.document_id))
-        if facts.jobs and not job.is_completed:
-            job = facts.jobs[0]  # The key brings back the first job, which may have been retried since.
         return self._carry_out(task, decide_for_earlier_job(job, entry, self._run_for(task), facts))
 
     def _retry(self, task: Task, decision: Decision) -> Job:
@@ -261,6 +260,8 @@ class Jobs:
         entry.is_local_only = job.is_local_only
         if job.has_ended and job.has_fallback_pages:
             entry.origin = Origin.LOCAL_PARSER
+        elif entry.origin == Origin.LOCAL_PARSER and job.mode == Mode.REAL and job.paid_pages:
+            entry.origin = self._server.provider_origin  # A local run has found the result of a redo.
         self._manifest.save(entry)
         if job.has_ended:
             self._manifest.remove_request(job.request_id)

@@ -24,7 +24,7 @@ EDITED_WARNING: Final = (
 )
 UPLOAD_WARNING: Final = (
     "An earlier version of the local parser made some of its pages, and they may be wrong. "
-    "This result stays, because a retry of its last job could upload the document. "
+    "This result stays, because renewing it could upload the document. "
     "For a new local result, parse this file into another output folder, with a new --document-id."
 )
 RENEWAL_WARNINGS: Final = {

@@ -52,6 +52,7 @@ class Server:
     Args:
         name: its configured URL, or its data folder. The trial's data has another name than the live data.
         parser: what parses its documents, in words.
+        provider_origin: the origin of the pages that it buys, even if this run buys none.
         is_trial: it uses the trial's data.
         is_scratch: its data is deleted when this command ends.
         verifies_pages: its local parser is known to verify pages.
@@ -66,6 +67,7 @@ class Server:
     name: str
     origin: Origin
     parser: str
+    provider_origin: Origin = Origin.PROVIDER
     is_trial: bool = False
     is_scratch: bool = False
     verifies_pages: bool = False
@@ -167,12 +169,14 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
                 f"--simulator was given, but the server for {name} sends documents to {parser}. "
                 "Stop that server, leave out --simulator, or set another PARSEGATE_DATA_DIR and no PARSEGATE_URL."
             )
+        provider_origin, _ = _describe_parser(status, Mode.REAL)
         is_trial = bool(status.get("simulator"))
         yield Server(
             client,
             trial_name(name) if is_trial else name,
             origin=origin,
             parser=parser,
+            provider_origin=provider_origin,
             is_trial=is_trial,
             verifies_pages=own is not None and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),

@@ -64,6 +64,20 @@ def store_as_version(version):
     in_record("UPDATE entries SET entry = json_set(entry, '$.local_version', ?)", version)
 
 
+def parse_web_page_locally(site, *, has_document_id=True):
+    """Return the command, without its output folder."""
+    Path("in/a.html").write_text(f"<p>The rent of flat {uuid4().hex} is due.</p>")
+    document_id = ("--document-id", uuid4().hex) if has_document_id else ()
+    command = ("parse", "in/a.html", "--mode", "local", *document_id, "-o")
+    site.run(*command, "out")
+    return command
+
+
+def request_redo(site):
+    [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+    return redo
+
+
 def hide_new_fields(patch):
     """Make the server's responses look like those of 0.8.0."""
     read = httpx.Response.json
@@ -292,11 +306,9 @@ def test_a_new_folder_pays_for_a_renewal_within_its_price_and_the_next_one_pays_
 @pytest.mark.parametrize("has_cancelled_redo", [False, True])
 def test_a_local_run_renews_a_document_id_unless_that_could_upload(site, has_cancelled_redo, is_own_server, output):
     site.is_own_server = is_own_server
-    Path("in/a.html").write_text(f"<p>The rent of flat {uuid4().hex} is due.</p>")
-    command = ("parse", "in/a.html", "--mode", "local", "--document-id", uuid4().hex, "-o")
-    site.run(*command, "out")
+    command = parse_web_page_locally(site)
     if has_cancelled_redo:
-        [redo] = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()["jobs"]
+        redo = request_redo(site)
         site.http.post(f"/v1/documents/{redo['job_id']}/cancel").raise_for_status()
     store_as_version(OUTDATED_FOR_PDF)
 
@@ -307,3 +319,41 @@ def test_a_local_run_renews_a_document_id_unless_that_could_upload(site, has_can
     assert outcome.status == 0
     assert ("could upload" in outcome.output) == has_cancelled_redo
     assert "The rent" in Path(output, "a.md").read_text()
+
+
+def test_a_new_folder_gets_the_current_local_result_after_a_cancelled_redo(site):
+    command = parse_web_page_locally(site)
+    site.http.post(f"/v1/documents/{request_redo(site)['job_id']}/cancel").raise_for_status()
+
+    outcome = site.run(*command, "another")
+
+    assert [job["uploaded"] for job in site.jobs()] == [False, False]
+    assert (outcome.status, Path("another/a.md").read_text()) == (0, RESULT.read_text())
+
+
+def test_a_local_run_does_not_wait_for_an_unsent_redo(site):
+    site.is_own_server = False
+    command = parse_web_page_locally(site)
+    Path("paid.pdf").write_bytes(mixed_pdf("p" * 6, uuid4().hex))
+    site.run("parse", "paid.pdf")  # A budget that has paid for something defers a job instead of rejecting it.
+    store_as_version(OUTDATED_FOR_PDF)
+    with site.budget(0):
+        request_redo(site)
+        outcome = site.run(*command, "out")
+        site.finish_jobs()
+        assert site.jobs()[0]["state"] == "deferred"
+
+    assert (outcome.status, "could upload" in outcome.output) == (0, True)
+
+
+@pytest.mark.parametrize("has_document_id", [False, True])
+def test_a_local_run_does_not_call_the_result_of_a_redo_local(site, has_document_id):
+    command = parse_web_page_locally(site, has_document_id=has_document_id)
+    request_redo(site)
+    site.finish_jobs()
+
+    outcome = site.run(*command, "another")
+
+    assert "Parsed on" in Path("another/a.md").read_text()
+    assert "(local parser)" not in outcome.output
+    assert "1 unchanged" in site.run(*command, "another").output
