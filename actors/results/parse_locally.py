@@ -105,7 +105,6 @@ def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocumen
 
     They may all be blank or unreadable if the job has stored other pages with text, such as those that routing kept.
     """
-    has_other_text = _has_stored_text(context, job)
     ocr: dict[str, Any] = (job.options.get("processing_options") or {}).get("ocr_parameters") or {}
     with (
         context.parser_permit(job),
@@ -120,7 +119,7 @@ def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocumen
             languages=ocr.get("languages") or context.settings.ocr_languages,
             charset=job.document.charset,
             verify=context.settings.verify_pages,
-            require_text=not has_other_text,
+            require_text=not _has_stored_text(context, job),
             on_wait=on_wait,
         )
 

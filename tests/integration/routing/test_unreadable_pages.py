@@ -1,8 +1,12 @@
 """A job keeps the text that it has if the local parser can read none of its other pages."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from actors.context import Context
+from actors.results import parse_locally
+from domain.ratelimit.parser_bulkhead import ParsersBusy
 from domain.settings import Mode
 from tests.support.page_ranges import billed, daily_budget, result, retry, run, submit
 from tests.support.routed_jobs import routed
@@ -60,3 +64,22 @@ def test_a_job_whose_kept_pages_are_blank_fails_and_so_does_its_retry(site):
 
     assert run(site, job_id)["reason"] == "NO_DATA_FOUND_IN_FILE"
     assert run(site, retry(site, job_id))["reason"] == "NO_DATA_FOUND_IN_FILE"
+
+
+def test_a_job_that_waits_for_a_parser_reads_its_stored_pages_once(site, monkeypatch):
+    site.world.mode = Mode.MOCK
+    refusals = [ParsersBusy(0)] * 3
+    parser_permit = Context.parser_permit
+
+    def busy_after_routing(context, job):
+        if job.parsed_path and refusals:
+            raise refusals.pop()
+        return parser_permit(context, job)
+
+    read_stored = Mock(wraps=parse_locally.read_stored)
+    monkeypatch.setattr(parse_locally, "read_stored", read_stored)
+    monkeypatch.setattr(Context, "parser_permit", busy_after_routing)
+
+    job = run(site, routed(site, "ps"))
+
+    assert (job["state"], refusals, read_stored.call_count) == ("completed", [], 1)
