@@ -35,7 +35,7 @@ LAST_CHANGED: Final[Mapping[FileGroup, int]] = {
 }
 """The last version that changed how each kind of file is read or classified.
 
-A change for rare cases is left out, because it would renew every result. ``docs/upgrade.md`` says what those lack.
+A change for rare cases is left out, because it would renew every result. ``CHANGELOG.md`` says what those lack.
 """
 
 
