@@ -11,8 +11,9 @@ from actors.data_set import open_shared_data
 from actors.missing_key import require_key_unless_alone, turns_local_for_lack_of_key
 from actors.roles import Role
 from actors.store_watch import watching_store
-from domain.settings import Settings
+from domain.settings import Mode, Settings
 from models.admin import shared_settings
+from models.admin.runtime_settings import effective_mode
 from models.db.database import is_postgres
 from models.storage.store import StoreGuard
 
@@ -44,7 +45,9 @@ def joining(settings: Settings, role: Role) -> Iterator[StoreGuard]:
 
 def _warn_if_turning_local(settings: Settings) -> None:
     may_be_shared = is_postgres() or settings.amqp_url is not None
-    if may_be_shared and turns_local_for_lack_of_key(settings):
+    if not may_be_shared or not turns_local_for_lack_of_key(settings):
+        return
+    if effective_mode(settings.effective_mode).mode is not Mode.MOCK:
         _warn(
             "LLAMA_CLOUD_API_KEY is not set, so this start switches the whole installation to local mode. "
             "To use the provider again, set the key and start again."

@@ -156,9 +156,11 @@ def warn_about_parsers(parsers: ParserPool, guard: StoreGuard) -> None:
 def store_configured_mode(context: Context) -> None:
     """Store the worker's configured mode in the database, where every process reads it."""
     started_at = context.clock()
+    configured = context.settings.effective_mode
+    is_explicit = context.settings.mode is not None
 
     def store_mode() -> None:
-        configure_mode(context.settings.effective_mode, now=context.clock(), started_at=started_at)
+        configure_mode(configured, now=context.clock(), is_explicit=is_explicit, started_at=started_at)
         context.flags.invalidate()
 
     check_has_workers_key(context.settings)  # Again, because other workers may have started together with this one.

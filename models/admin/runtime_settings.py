@@ -12,7 +12,7 @@ from uuid import uuid4
 from peewee import fn
 
 from domain.clock import format_utc, parse_utc
-from domain.settings import Mode
+from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, find_last_change, record_change
 from models.db.compiled_queries import Prepared
 from models.db.database import advisory_lock, reading, transaction
@@ -120,27 +120,31 @@ def check_writable(now: datetime) -> None:
     put_setting("last_probe", {}, "worker", now)
 
 
-def configure_mode(configured: Mode, *, now: datetime, started_at: datetime | None = None) -> None:
-    """Record the configured mode when a worker starts. A changed configuration cancels any run-time switch.
+def configure_mode(
+    configured: Mode, *, now: datetime, is_explicit: bool = False, started_at: datetime | None = None
+) -> None:
+    """Record the configured mode when a worker starts. `_survives_start` says whether a run-time switch stays.
 
     Args:
+        is_explicit: PARSEGATE_MODE names the mode. Otherwise it only reflects whether the worker has an API key.
         started_at: when the worker started, if it had to wait for its store. A mode that was set since is kept.
     """
     with transaction():
         advisory_lock(_WORKERS_MODE_LOCK)  # Workers start together, and one change gets one entry in the audit log.
-        known = workers_mode()
-        if known is configured:
+        switch = find_setting("mode")
+        if switch is None and workers_mode() is configured:
             return
         later = find_last_change(ChangeKind.MODE, "mode", after=started_at or now, until=now)
         if later is not None and later.initiator == _CHANGED_BY_START:
             return
         before = effective_mode(configured).mode
+        survives = switch is not None and _survives_start(switch, configured, is_explicit=is_explicit)
+        keeps_switch = survives or later is not None
         put_setting("workers_mode", configured.value, "worker", now)
-        switch = find_setting("mode")
-        # A switch made before the first worker started applies to that worker too.
-        keeps_switch = known is None or later is not None
         if switch is not None and keeps_switch:
-            put_setting("mode", switch.value | {"over": configured.value}, switch.changed_by, switch.changed_at)
+            baseline = configured if is_explicit else _baseline(switch)
+            value = switch.value | {"over": configured.value, "baseline": baseline.value}
+            put_setting("mode", value, switch.changed_by, switch.changed_at)
             return
         if switch is not None:
             switch.delete_instance()
@@ -148,9 +152,30 @@ def configure_mode(configured: Mode, *, now: datetime, started_at: datetime | No
             _record_mode_change(before, configured, _CHANGED_BY_START, now)
 
 
+def _survives_start(switch: Setting, configured: Mode, *, is_explicit: bool) -> bool:
+    """Whether a run-time switch still applies once a worker has started in the `configured` mode."""
+    # A switch made before the first worker started applies to that worker too.
+    if workers_mode() in {None, configured}:
+        return True
+    if switch.value["mode"] != Mode.MOCK:
+        return False
+    # Leaving local mode uploads documents, so an API key that comes or goes is not enough.
+    asks_for_provider = is_explicit and configured is not Mode.MOCK
+    return not asks_for_provider or configured is _baseline(switch)
+
+
+def _baseline(switch: Setting) -> Mode:
+    """The workers' mode, ignoring the starts without PARSEGATE_MODE since the switch.
+
+    After such a start, the workers' unchanged PARSEGATE_MODE would otherwise look like a new one.
+    """
+    return Mode(switch.value.get("baseline", switch.value["over"]))
+
+
 def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> None:
-    """Switch the mode until the configured mode changes. `configured` counts only if no worker has ever started."""
+    """Switch the mode of every process. `configured` counts only if no worker has ever started."""
     with transaction():
+        advisory_lock(_WORKERS_MODE_LOCK)  # A starting worker must not write the previous switch back.
         before = effective_mode(configured).mode
         put_setting("mode", {"mode": mode.value, "over": (workers_mode() or configured).value}, initiator, now)
         _record_mode_change(before, mode, initiator, now)
@@ -174,10 +199,14 @@ def effective_mode(configured: Mode, source: str = "setting") -> EffectiveMode:
     return read_flags().mode(configured, source)
 
 
-def mode_after_start(configured: Mode) -> Mode:
-    """The mode that is effective once a worker has called `configure_mode`."""
-    keeps_switch = workers_mode() in {None, configured}
-    return effective_mode(configured).mode if keeps_switch else configured
+def mode_after_start(settings: Settings) -> Mode:
+    """The mode that is effective once a worker with these settings has called `configure_mode`."""
+    configured = settings.effective_mode
+    with reading():
+        switch = find_setting("mode")
+    if switch is not None and _survives_start(switch, configured, is_explicit=settings.mode is not None):
+        return Mode(switch.value["mode"])
+    return configured
 
 
 def workers_mode() -> Mode | None:

@@ -13,7 +13,7 @@ from domain.job import events
 from domain.job.local_only import has_local_only_tag
 from domain.job.states import FROM_PROVIDER, WAITING, JobState
 from domain.reach import Reach
-from domain.settings import Mode
+from domain.settings import Mode, Settings
 from models.admin.audit_log import ChangeKind, record_change
 from models.admin.runtime_settings import effective_mode, left_local_mode_at, mode_after_start
 from models.db.database import reading
@@ -89,11 +89,11 @@ def is_local_only() -> Any:
     return tags.ilike('%"local_only"%') | tags.ilike('%"localonly"%')  # The underscore matches any separator.
 
 
-def count_leaving_jobs(configured: Mode, now: datetime) -> int:
-    """How many jobs from local mode go to the provider once a worker starts in the `configured` mode."""
-    if mode_after_start(configured) is Mode.MOCK:
+def count_leaving_jobs(settings: Settings, now: datetime) -> int:
+    """How many jobs from local mode go to the provider once a worker starts with these settings."""
+    if mode_after_start(settings) is Mode.MOCK:
         return 0
-    until = now if effective_mode(configured).mode is Mode.MOCK else left_local_mode_at()
+    until = now if effective_mode(settings.effective_mode).mode is Mode.MOCK else left_local_mode_at()
     if until is None:
         return 0
     is_unsent = Job.due_at.is_null(False) & Job.state.in_([*WAITING, JobState.RESERVED])

@@ -10,7 +10,7 @@ from models.trial.open_data import is_trial
 
 def describe_leaving_work(settings: Settings) -> str | None:
     """What a start with these settings does with work from local mode, or None. The database must be open."""
-    count = 0 if is_trial() else count_leaving_jobs(settings.effective_mode, server_now())
+    count = 0 if is_trial() else count_leaving_jobs(settings, server_now())
     if not count:
         return None
     documents = "1 unfinished document" if count == 1 else f"{count:,} unfinished documents"

@@ -114,7 +114,8 @@ def worker(processes: int, threads: int, queues: str | None, metrics_port: int |
     settings = read_settings()
     with joining_shared_data(require_secret_key(settings), Role.WORKER) as guard:
         _warn_of_local_work(settings)
-        guard.when_accepted(lambda: configure_mode(settings.effective_mode, now=server_now()))
+        is_explicit = settings.mode is not None
+        guard.when_accepted(lambda: configure_mode(settings.effective_mode, now=server_now(), is_explicit=is_explicit))
         if turns_local_for_lack_of_key(settings):  # The store is down, so the mode has yet to be recorded.
             skip_wait_in_children()
         print_mode(settings)

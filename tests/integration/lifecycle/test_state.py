@@ -319,7 +319,7 @@ def test_mode_override_is_relative_to_worker_settings(state: str) -> None:
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.MOCK
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.MOCK, "a worker that starts again changes nothing"
-    runtime_settings.configure_mode(Mode.HYBRID, now=NOW)
+    runtime_settings.configure_mode(Mode.HYBRID, now=NOW, is_explicit=True)
     assert runtime_settings.effective_mode(Mode.MOCK).mode is Mode.HYBRID
     runtime_settings.configure_mode(Mode.REAL, now=NOW)
     assert runtime_settings.effective_mode(Mode.REAL).mode is Mode.REAL, "a switch that was undone stays so"
