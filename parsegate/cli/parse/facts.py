@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.settings import Mode
@@ -17,6 +17,7 @@ class Run:
 
     origin: Origin
     """What would parse the input now."""
+    _: KW_ONLY
     retry_all: bool = False
     """``--retry-failed``."""
     split: bool = False
@@ -25,13 +26,13 @@ class Run:
     """With ``--document-id``, another idempotency key does not give another document."""
     verifies_pages: bool = False
     """The server's local parser is known to verify pages."""
-    is_local_only: bool = False
+    is_local_only: bool
     """The input must not be uploaded. `origin` is then the local parser, so no rule asks for the provider."""
     local_version: int = FIRST_LOCAL_VERSION
     """See `Server`."""
-    server_mode: Mode = Mode.MOCK
-    """For the jobs that have no mode of their own, and for their retries."""
-    enforces_local_only: bool = True
+    server_mode: Mode
+    """The mode to expect for a job that has none of its own, and for its retry, even after this run has stopped."""
+    enforces_local_only: bool
     """See `Server`."""
 
     @property

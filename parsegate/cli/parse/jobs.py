@@ -81,7 +81,8 @@ class Jobs:
             has_document_id="document_id" in fields,
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
-            server_mode=server.mode,
+            is_local_only=False,
+            server_mode=_mode_to_expect(server, fields),
             enforces_local_only=server.enforces_local_only,
         )
 
@@ -349,6 +350,17 @@ class Jobs:
         request, origin = task.fingerprints.request, self._run_for(task).origin
         parts = [entry.name, request, origin, entry.generation, scope, self._fields.get("document_id")]
         return f"parse-{hashlib.sha256(json.dumps(parts).encode()).hexdigest()}"
+
+
+def _mode_to_expect(server: Server, fields: Mapping[str, Any]) -> Mode:
+    """Return `Run.server_mode`.
+
+    The next start may have a key that this command cannot see. So ``--mode local`` relies on the installation's mode
+    only with ``--document-id``, where it cannot submit a new job that has local mode as its own.
+    """
+    if fields.get("mode") == Mode.MOCK and "document_id" not in fields:
+        return Mode.REAL
+    return server.lasting_mode
 
 
 def _warn_of_renewal(task: Task, decision: Decision) -> None:

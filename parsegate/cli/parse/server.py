@@ -59,6 +59,7 @@ class Server:
         enforces_local_only: it never uploads a document with the tag `local-only`. To an older one, that is a label.
         local_version: that of its local parser. For a server that does not say, the first, so that nothing is renewed.
         mode: for the jobs that have none of their own.
+        lasting_mode: for those that outlast this run. A server for ``--mode local`` may be local only until it stops.
         has_key: its gateway has an API key. Another server's workers may have one even if it has none.
         own: set if this command runs it.
     """
@@ -74,6 +75,7 @@ class Server:
     enforces_local_only: bool = False
     local_version: int = FIRST_LOCAL_VERSION
     mode: Mode = Mode.REAL
+    lasting_mode: Mode = Mode.REAL
     has_key: bool = True
     own: OwnServer | None = None
 
@@ -156,11 +158,13 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
     with contextlib.ExitStack() as stack:
         name = str(settings.data_dir.resolve())
         own = None
+        may_go_live = False
         if settings.client_url is not None:
             name = redact_url(settings.client_url)
         elif settings.client_token is None and settings.amqp_url is None:
             start = partial(_embedded_stack, settings, simulator=simulator, note=note, mode=mode)
             own = stack.enter_context(_local_server(settings.data_dir, start, note, mode))
+            may_go_live = _goes_live_at_next_start(settings, own)
         client = stack.enter_context(connect(settings, timeout_s=UPLOAD_TIMEOUT_S, max_retries=MAX_RETRIES))
         status = client.request("GET", "/v1/mode").json()
         origin, parser = _describe_parser(status, mode)
@@ -171,6 +175,7 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             )
         provider_origin, _ = _describe_parser(status, Mode.REAL)
         is_trial = bool(status.get("simulator"))
+        server_mode = Mode(status["mode"])
         yield Server(
             client,
             trial_name(name) if is_trial else name,
@@ -181,10 +186,21 @@ def open_server(settings: Settings, *, simulator: bool, mode: Mode | None, note:
             verifies_pages=own is not None and settings.verify_pages,
             enforces_local_only=bool(status.get("enforces_local_only")),
             local_version=status.get("local_version", FIRST_LOCAL_VERSION),
-            mode=Mode(status["mode"]),
+            mode=server_mode,
+            lasting_mode=Mode.REAL if may_go_live else server_mode,
             has_key=status["provider"] is not None,
             own=own,
         )
+
+
+def _goes_live_at_next_start(settings: Settings, own: OwnServer | None) -> bool:
+    """Whether the folder's server was started for ``--mode local``, while these settings would use the provider."""
+    if own is None:
+        url = read_line(settings.data_dir / LOCK_FILE) or ""
+        return url.endswith(OFFLINE_MARK) and settings.effective_mode is not Mode.MOCK
+    from models.admin.runtime_settings import mode_after_start
+
+    return own.is_offline and mode_after_start(settings) is not Mode.MOCK
 
 
 def trial_name(name: str) -> str:

@@ -14,7 +14,10 @@ from parsegate.cli.parse.facts import Facts, Run
 from parsegate.cli.parse.manifest import Entry, Origin
 from parsegate.cli.parse.records import Job
 
-LIVE = Run(Origin.PROVIDER, local_version=LOCAL_VERSION)
+LIVE = Run(
+    Origin.PROVIDER, local_version=LOCAL_VERSION, is_local_only=False, server_mode=Mode.MOCK, enforces_local_only=True
+)
+SIMULATED = replace(LIVE, origin=Origin.SIMULATOR, local_version=FIRST_LOCAL_VERSION)
 LOCAL = replace(LIVE, origin=Origin.LOCAL_PARSER, verifies_pages=True)
 RETRY_ALL = replace(LIVE, retry_all=True)
 LOCAL_ONLY = replace(RETRY_ALL, origin=Origin.LOCAL_PARSER, is_local_only=True)
@@ -107,7 +110,7 @@ CASES = {
     "new, but written for another input": (NEW, LIVE, HAS_COPY, COPY),
     "fallback, and paid for another input": (recorded(FALLBACK), LIVE, written(FALLBACK, has_copy=True), COPY),
     "paid result that lacks a format, now local": (recorded(PAID), LOCAL, HAS_PAID_FILES, WOULD_LOSE),
-    "paid result of other options, now simulated": (NEW, Run(Origin.SIMULATOR), HAS_PAID_FILES, WOULD_LOSE),
+    "paid result of other options, now simulated": (NEW, SIMULATED, HAS_PAID_FILES, WOULD_LOSE),
     "paid result that lacks a format, still live": (recorded(PAID), LIVE, HAS_PAID_FILES, submit(Reason.LOST)),
     "paid result, and paid for another input": (recorded(PAID), LIVE, written(PAID, has_copy=True), keep()),
     "paid job to fetch, and paid for another input": (
@@ -118,7 +121,7 @@ CASES = {
     ),
     "simulated job to fetch, and paid for another input": (
         recorded(RUNNING, origin=Origin.SIMULATOR),
-        Run(Origin.SIMULATOR),
+        SIMULATED,
         unwritten(PAID, has_copy=True),
         replace(COPY, job=PAID),
     ),
