@@ -8,7 +8,6 @@ from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from pathlib import Path
 from typing import Final
 
 import dramatiq
@@ -126,7 +125,7 @@ def running_up(
             idle_queues = partial(actors.broker.consumer_status.idle_queues, worker)
             gateway = stack.enter_context(running_gateway(settings, listener, idle_queues, guard=guard))
             running = RunningServer(gateway.url, (*scheduler, *gateway.components))
-        _ensure_admin_token(settings.data_dir, DatabaseClock()())
+        _ensure_admin_token(settings, DatabaseClock()(), is_command=is_idle)
         write_private(settings.data_dir / URL_FILE, running.url)
 
         def share() -> None:
@@ -223,16 +222,25 @@ def running_worker(
         actors.broker.close()
 
 
-def _ensure_admin_token(data_dir: Path, now: datetime) -> None:
+def _ensure_admin_token(settings: Settings, now: datetime, *, is_command: bool) -> None:
     """Create the data directory's admin token (mode 0600), unless a valid one is there."""
-    path = data_dir / TOKEN_FILE
+    path = settings.data_dir / TOKEN_FILE
     if path.exists() and find_bearer(read_line(path) or "", now) is not None:
         return
     try:
         token = create_token(ADMIN_NAME, TokenScope.ADMIN, now=now)
     except RequestRejected:
-        # The token file was lost, so revoke the token that the database still has.
         token = create_token(f"{ADMIN_NAME}, {now:%Y-%m-%d %H:%M:%S.%f}", TokenScope.ADMIN, now=now)
-        with contextlib.suppress(NotFound):  # It was revoked already.
-            revoke_token(ADMIN_NAME, now)
+        if _has_lost_first_token(settings, is_command=is_command):
+            with contextlib.suppress(NotFound):  # It was revoked already.
+                revoke_token(ADMIN_NAME, now)
     write_private(path, token)
+
+
+def _has_lost_first_token(settings: Settings, *, is_command: bool) -> bool:
+    """Whether the database's first admin token was this folder's. Otherwise another folder's server may rely on it."""
+    if settings.database_url is None:
+        return True
+    has_served = (settings.data_dir / URL_FILE).exists()
+    is_file_missing = not (settings.data_dir / TOKEN_FILE).exists()
+    return has_served and is_file_missing and not is_command
