@@ -67,6 +67,7 @@ class Context:
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         background_jobs: the ids of the jobs that must not keep their tenant's others from the local parser.
+        spared_documents: the ids of those that retention passes over, because a command's price relies on them.
         flags: the quota state and the freeze after a database restore, cached likewise.
         max_poll_delay_s: the longest delay between polls without webhooks, cached likewise.
     """
@@ -88,6 +89,7 @@ class Context:
     parser_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
     counter_bulkhead: ParserBulkhead = field(default_factory=ParserBulkhead)
     background_jobs: Container[str] = ()
+    spared_documents: set[UUID] = field(default_factory=set)
     backlog: Backlog = field(default_factory=lambda: Backlog(lambda queue: 0))
     endpoints: Cached[Sequence[EndpointStatus]] = field(init=False)
     flags: Cached[Flags] = field(default_factory=lambda: Cached(read_flags))

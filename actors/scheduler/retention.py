@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from threading import Event
 from typing import Final
+from uuid import UUID
 
 from actors.context import Context, log
 from domain.clock import boot_seconds
@@ -66,7 +67,7 @@ def apply_retention(context: Context) -> bool:
     # Each erasure calls the provider, and competes with result downloads for its rate limit.
     capacity = BATCH - erasures.count_due(context.after(SOON_S), BATCH)
     opened = 0
-    expired = erasures.find_expired(cutoff, capacity) if capacity else ()
+    expired = _find_deletable(context, cutoff, capacity) if capacity else ()
     for document_id in expired:
         if erasures.open_expired_erasure(document_id, cutoff, why=why, now=now):
             context.enqueue("erase_document", document_id=document_id)
@@ -74,6 +75,14 @@ def apply_retention(context: Context) -> bool:
     deliveries.delete_old(cutoff)
     endpoints.delete_old(min(cutoff, now - endpoints.MIN_RETENTION))
     return opened > 0 or not capacity or has_more_uploads
+
+
+def _find_deletable(context: Context, cutoff: datetime, limit: int) -> Sequence[UUID]:
+    """Return the oldest expired documents that are not spared."""
+    spared = context.spared_documents
+    expired = erasures.find_expired(cutoff, limit + len(spared))
+    deletable = [document_id for document_id in expired if document_id not in spared]
+    return deletable[:limit]
 
 
 def _remove_uploads(context: Context, batch: Sequence[UploadFile]) -> bool:

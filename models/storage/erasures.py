@@ -148,7 +148,7 @@ def _blank_texts(document_id: UUID) -> None:
     ).execute()
 
 
-def find_expired(until: datetime, limit: int) -> Sequence[UUID]:
+def find_expired(until: datetime, limit: int | None) -> Sequence[UUID]:
     """Return undeleted documents whose jobs had all ended by `until`, oldest first."""
     other: Any = Job.alias()
     younger = other.select().where(

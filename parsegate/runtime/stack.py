@@ -22,6 +22,7 @@ from actors.recovery.in_doubt import recover_after_restart
 from actors.recovery.lost_simulator import resend_simulated
 from actors.registry import declare_actors
 from actors.roles import Role
+from actors.scheduler.retention import apply_retention
 from actors.startup import build_context, check_parsers, close_context, store_configured_mode
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
@@ -198,7 +199,14 @@ def _embedded(
         publisher = EmbeddedPublisher(broker.send, pool, context.clock)
         idle_queues = partial(broker.consumer_status.idle_queues, worker)
         gateway = stack.enter_context(serving(settings, publisher, pool, listener, idle_queues, guard=guard))
-        yield RunningServer(gateway.url, (*scheduler, *gateway.components), start_work, work.close)
+        yield RunningServer(
+            gateway.url,
+            (*scheduler, *gateway.components),
+            start_work,
+            work.close,
+            apply_retention=partial(apply_retention, context),
+            spared_documents=context.spared_documents,
+        )
 
 
 @contextlib.contextmanager

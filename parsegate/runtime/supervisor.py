@@ -8,9 +8,10 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from types import FrameType
 from typing import Final
+from uuid import UUID
 
 from domain.errors import ParsegateError
 from models.db.database import close_connection
@@ -36,6 +37,10 @@ class RunningServer:
     components: tuple[Component, ...]
     start_work: Callable[[], object] = lambda: None
     stop_work: Callable[[], object] = lambda: None
+    apply_retention: Callable[[], object] = lambda: None
+    """Runs one batch of the scheduler's clean-up. The workers remove the files once they start."""
+    spared_documents: set[UUID] = field(default_factory=set)
+    """See `Context`. The caller may fill it until `start_work`."""
 
 
 @contextlib.contextmanager

@@ -159,6 +159,9 @@ class _Steps:
         self.local_only.protect_earlier_jobs(server)
         self.sample = check_fields(server.client, self.fields)
         self.local_only.ask_server(server)
+        # This comes after the search for tags, so that an expired document still keeps its file local.
+        if server.own is not None and self.inputs and not self.dry_run:
+            server.own.begin_cleanup()
         if not server.is_trial and not self.dry_run:
             self._forget_simulated_jobs()
         jobs = self._jobs(server)

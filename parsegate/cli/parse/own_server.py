@@ -45,11 +45,21 @@ class OwnServer:
     is_offline: bool
     background_jobs: set[str]
     is_working: bool = False
+    has_begun_cleanup: bool = False
+
+    def begin_cleanup(self) -> None:
+        """Run the clean-up's first batch now, so that the plan does not count on the results that it deletes."""
+        if self.settings.retention_days is None or self.must_stay_idle():
+            return
+        self.running.apply_retention()
+        self.has_begun_cleanup = True
 
     def must_stay_idle(self) -> bool:
         """Whether it lacks the API key for a job, a bill or a deletion that is waiting for the provider."""
         if not self.is_offline:
             return False
+        if self.has_begun_cleanup:
+            return False  # Nothing was waiting before, and its own deletions need its workers.
         is_not_local = (Job.mode.is_null() | (Job.mode != Mode.MOCK)) & ~is_local_only()
         with reading():
             return bool(

@@ -13,7 +13,8 @@ from parsegate.cli.discrepancies import advise_on_discrepancies, count_discrepan
 from parsegate.cli.parse.actions import Action
 from parsegate.cli.parse.cancelling import unfinished_jobs
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
-from parsegate.cli.parse.manifest import Manifest
+from parsegate.cli.parse.expired_documents import PRICE_MAY_RISE, find_needed_documents, has_expired
+from parsegate.cli.parse.manifest import Manifest, Origin
 from parsegate.cli.parse.plan import Plan
 from parsegate.cli.parse.records import Job
 from parsegate.cli.parse.renewal import note_version
@@ -45,12 +46,25 @@ def plan_run(
         earlier = EarlierJobs(server, manifest, report, excluded, dry_run=dry_run)
         plan = make_plan(server, earlier)
         earlier.apply_plan(plan)
+        _protect_price(server, plan, earlier, report, dry_run=dry_run)
         run = PlannedRun(server, plan, earlier, settings, report, servers)
         try:
             yield run
         finally:
             with contextlib.suppress(ParsegateError):
                 run.note_jobs_left_waiting()
+
+
+def _protect_price(server: Server, plan: Plan, earlier: EarlierJobs, report: Report, *, dry_run: bool) -> None:
+    """Keep the clean-up of the command's own server from the documents that the run needs. A dry run only warns."""
+    own = server.own
+    if own is None or own.settings.retention_days is None:
+        return
+    needed = find_needed_documents(own, plan, earlier.continued)
+    own.running.spared_documents.update(needed)
+    may_pay = server.origin != Origin.LOCAL_PARSER
+    if dry_run and may_pay and has_expired(needed, own.settings.retention_days):
+        report.note(PRICE_MAY_RISE)
 
 
 @dataclass
