@@ -44,6 +44,7 @@ const server = createServer(async (request, response) => {
   if (!isSigned(request.headers, body)) return response.writeHead(401).end();
   const event = JSON.parse(body);
   // Duplicates have the same webhook-id. Respond after processing: without a 2xx, Parsegate retries for three days.
+  // Events can arrive out of order. If you store the state, ignore `document.deferred` once its job has ended.
   console.log(event.type, event.data.document_id, event.data.state);
   response.writeHead(204).end();
 });

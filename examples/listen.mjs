@@ -15,6 +15,7 @@ await channel.prefetch(20);
 await channel.consume(QUEUE, (message) => {
   const event = JSON.parse(message.content); // a CloudEvent
   // An event can arrive twice, with the same `id`. Process it first, then acknowledge it.
+  // Events can arrive out of order. If you store the state, ignore `document.deferred` once its job has ended.
   console.log(event.type, event.data.document_id, event.data.state);
   channel.ack(message);
 });

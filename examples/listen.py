@@ -26,6 +26,7 @@ def main() -> None:
         for method, _, body in channel.consume(QUEUE):
             event = json.loads(body)  # a CloudEvent
             # An event can arrive twice, with the same `id`. Process it first, then acknowledge it.
+            # Events can arrive out of order. If you store the state, ignore `document.deferred` once its job has ended.
             print(event["type"], event["data"]["document_id"], event["data"]["state"], flush=True)
             channel.basic_ack(method.delivery_tag)
 
