@@ -12,7 +12,7 @@ import click
 
 from domain.errors import ParsegateError, ProviderRejected, RequestRejected
 from domain.job.states import JobState
-from parsegate.cli.commands.money import file_part, show_quote
+from parsegate.cli.commands.money import file_part, show_quote, warn_of_keys
 from parsegate.cli.commands.parameters import DOCUMENT, Choice
 from parsegate.cli.connection import UPLOAD_TIMEOUT_S, call, call_once, connect
 from parsegate.cli.data_choice import reads_data
@@ -52,6 +52,7 @@ def submit(
     Example: parsegate submit policy.pdf --wait
     """
     check_document_id(fields, len(files))
+    warn_of_keys([str(path) for path in files])
     if mode is not None:
         fields = {**fields, "mode": mode}
     if dry_run:

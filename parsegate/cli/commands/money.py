@@ -67,6 +67,8 @@ def quote(
     for name in names:
         if not os.path.isfile(name):
             raise click.BadParameter(f"{name!r} is not a file or a folder.", param_hint="PATH")
+    if not as_json:  # A script may read both outputs as one stream.
+        warn_of_keys([name for name in names if not is_excluded_argument(name, exclude)])
     settings = read_settings()
     if offline or len(names) < len(paths) or not has_server(settings):
         _show_estimate(paths, exclude, fields, settings, as_json=as_json)
@@ -79,6 +81,14 @@ def quote(
         raise RequestRejected("Found no documents to quote.")
     check_document_id(fields, len(files))
     show_quote(files, fields, as_json)
+
+
+def warn_of_keys(paths: Sequence[str]) -> None:
+    """Warn of each of these files that is a private key."""
+    from parsegate.cli.parse.private_keys import is_private_key, key_warning
+
+    for path in filter(is_private_key, paths):
+        click.echo(key_warning(path), err=True)
 
 
 def _show_estimate(

@@ -26,7 +26,7 @@ from parsegate.cli.compare.provider import PageJobs
 from parsegate.cli.compare.survey import Survey
 from parsegate.cli.connection import has_server
 from parsegate.cli.parse.earlier_jobs import EarlierJobs
-from parsegate.cli.parse.inputs import OTHER_TYPE, Finder, Input
+from parsegate.cli.parse.inputs import OTHER_TYPE, PRIVATE_KEY, Finder, Input
 from parsegate.cli.parse.local_only import describe_deletion, find_tagged_jobs
 from parsegate.cli.parse.manifest import Manifest, Origin, open_manifest
 from parsegate.cli.parse.outputs import FileFailed
@@ -177,6 +177,8 @@ class _Steps:
         """Find the inputs, and return `Finder.excluded`."""
         finder = Finder(self.manifest, self.settings.data_dir, self._skip, self.console.note, exclude)
         inputs = finder.find(paths)
+        finder.warn_of_named_keys()
+        self.skipped.update(dict.fromkeys(finder.private_keys, PRIVATE_KEY))
         self.skipped.update(dict.fromkeys(finder.other_types, OTHER_TYPE))
         inputs = [item for item in inputs if item.is_url or not _is_report(Path(item.location))]
         if output is not None and any(item.source == str(output.resolve()) for item in inputs):

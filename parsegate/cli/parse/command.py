@@ -106,6 +106,7 @@ def parse(
         with output_folder(output) as folder, open_manifest(folder, report.note) as manifest:
             finder = Finder(manifest, settings.data_dir, report.failed, report.note, exclude)
             inputs = finder.find(paths, stdin_name)
+            finder.warn_of_named_keys()
             if not inputs and not manifest.may_have_unfinished_jobs():
                 raise RequestRejected(NO_INPUTS)
             if report.is_printed:

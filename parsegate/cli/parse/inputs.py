@@ -22,6 +22,7 @@ from urllib.parse import unquote, urlsplit
 from domain.config.sources import redact_url
 from parsegate.cli.formatting import pluralize
 from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest, filename_of
+from parsegate.cli.parse.private_keys import is_private_key, key_warning
 from parsegate.cli.parse.selection import (
     describe_excluded,
     has_readable_type,
@@ -36,6 +37,7 @@ from parsegate_local.pool import ParserPool
 STDIN: Final = "-"
 URL_SOURCE: Final = "url:"
 OTHER_TYPE: Final = "Parsegate does not parse this type of file."
+PRIVATE_KEY: Final = "It is a private key."
 MAX_NAMED_TYPES: Final = 5
 """More would not fit on the one line that counts the skipped files."""
 _URL: Final = re.compile(r"(https?|s3)://", re.IGNORECASE)
@@ -73,7 +75,8 @@ class Finder:
     """Finds the inputs of ``parse``, ``quote`` and ``compare``.
 
     It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
-    files that it left out because neither parser reads their type. `excluded` has the `Input.source` of each
+    files that it left out because neither parser reads their type. `private_keys` has the keys that it left out,
+    which are all but those that an argument names. `excluded` has the `Input.source` of these keys, and of each
     file, folder and URL that ``--exclude`` left out.
 
     Args:
@@ -92,6 +95,7 @@ class Finder:
         exclude: Sequence[str] = (),
     ) -> None:
         self.other_types: list[str] = []
+        self.private_keys: list[str] = []
         self.excluded: set[str] = set()
         self._manifest = manifest
         self._data_dir = data_dir.resolve()
@@ -99,6 +103,7 @@ class Finder:
         self._note = note
         self._exclude = exclude
         self._visited: set[str] = set()
+        self._named_keys: list[str] = []
 
     def find(self, arguments: Sequence[str], stdin_name: str | None = None) -> list[Input]:
         """Return each document once. Labels are relative to the deepest folder that contains every argument."""
@@ -124,8 +129,30 @@ class Finder:
         if self.excluded:
             self._note(describe_excluded(self.excluded))
         base = os.path.commonpath(roots) if roots else ""
-        documents = self._without_other_types(files, named=set(map(_source, arguments)))
+        named = set(map(_source, arguments))
+        files = self._without_private_keys(files, named)
+        self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
+        documents = self._without_other_types(files, named)
         return [Input(path, source, os.path.relpath(path, base), path) for source, path in documents.items()] + others
+
+    def warn_of_named_keys(self) -> None:
+        """Warn of each private key among the inputs that `find` returned."""
+        for name in self._named_keys:
+            self._note(key_warning(name))
+
+    def _without_private_keys(self, files: dict[str, str], named: set[str]) -> dict[str, str]:
+        kept = {}
+        for source, path in files.items():
+            if not is_private_key(path):
+                kept[source] = path
+            elif source in named:
+                kept[source] = path
+                self._named_keys.append(path)
+            else:
+                self.private_keys.append(path)
+                self.excluded.add(source)
+                self._note(f"Left out {path}, which is a private key.")
+        return kept
 
     def _without_other_types(self, files: dict[str, str], named: set[str]) -> dict[str, str]:
         with closing(ParserPool(max_children=1)) as parsers:

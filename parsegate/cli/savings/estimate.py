@@ -104,6 +104,7 @@ def estimate_savings(
         )
     estimate.inventory.left_out |= not_found
     estimate.inventory.other_types = finder.other_types
+    estimate.inventory.private_keys = finder.private_keys
     return replace(estimate, notes=notes)
 
 

@@ -58,6 +58,7 @@ class Inventory:
         lookalikes: the files with an earlier one's bytes, but not its work. They may be billed, or come from a cache.
         left_out: for the name of each file that cannot be priced, the reason.
         other_types: the files in a folder that were skipped, because neither parser reads their type.
+        private_keys: the keys in a folder, which were skipped too.
         unread: how many files there was no time for. The weights of `files` make up for them.
     """
 
@@ -66,6 +67,7 @@ class Inventory:
     lookalikes: set[Input] = field(default_factory=set)
     left_out: dict[str, str] = field(default_factory=dict)
     other_types: Sequence[str] = ()
+    private_keys: Sequence[str] = ()
     unread: int = 0
 
 

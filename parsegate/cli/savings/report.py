@@ -18,7 +18,7 @@ from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.money.amounts import CENT, format_usd_estimate, to_credits
 from parsegate.cli.formatting import pluralize
-from parsegate.cli.parse.inputs import OTHER_TYPE
+from parsegate.cli.parse.inputs import OTHER_TYPE, PRIVATE_KEY
 from parsegate.cli.savings.estimate import Estimate
 from parsegate.cli.savings.files import Inventory
 from parsegate.cli.savings.pages import LOCAL, UNCHECKED, Division
@@ -82,6 +82,7 @@ def estimate_json(estimate: Estimate) -> dict[str, Any]:
     inventory = estimate.inventory
     total = estimate.total
     left_out = inventory.left_out | dict.fromkeys(inventory.other_types, OTHER_TYPE)
+    left_out |= dict.fromkeys(inventory.private_keys, PRIVATE_KEY)
     return {
         "documents": _documents(inventory),
         "pages": total.pages,

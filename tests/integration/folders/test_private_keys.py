@@ -1,0 +1,72 @@
+"""What the commands do with private keys."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from domain.errors import RequestRejected
+from tests.integration.folders.history import History, start_spending
+from tests.support.commands.earlier_runs import states
+from tests.support.samples.private_keys import pem
+
+KEY = "in/key.txt"
+
+
+@pytest.fixture(autouse=True)
+def history(site, tmp_path, monkeypatch, request):
+    """Has a document and a key."""
+    monkeypatch.chdir(tmp_path)
+    start_spending(site)
+    history = History(site, is_own_server=getattr(request, "param", "") == "own server")
+    history.write("in/a.pdf")
+    Path(KEY).write_text(f"# {tmp_path.name}\n{pem()}")
+    return history
+
+
+def uploads(site, *arguments):
+    before = len(site.provider_jobs())
+    outcome = site.run(*arguments)
+    assert outcome.status == 0, outcome.output
+    return [job.name for job in site.provider_jobs()[before:]]
+
+
+@pytest.mark.parametrize("path", ["in", "in/*"])
+def test_a_key_that_is_found_is_not_uploaded(site, path):
+    assert uploads(site, "parse", path, "-o", "out") == ["a.pdf"]
+
+
+@pytest.mark.slow
+def test_compare_uploads_no_key(site):
+    assert set(uploads(site, "compare", "in", "-o", "report.html")) == {"a.pdf"}
+
+
+def test_a_quote_lists_the_key_as_left_out(site):
+    quote = json.loads(site.run("quote", "in", "--json").output)
+    assert [file["path"] for file in quote["left_out"]] == [KEY]
+
+
+def test_a_named_key_is_parsed_after_a_warning_and_its_result_stays(site):
+    before_quote, _ = site.run("parse", "in", KEY, "-o", "out").output.split("Quote:")
+    assert f"warning   {KEY}" in before_quote
+    assert uploads(site, "parse", "in", "-o", "out") == []
+    assert Path("out/key.md").exists()
+
+
+@pytest.mark.parametrize("command", ["quote", "quote --offline", "submit --dry-run", "compare --dry-run"])
+def test_other_commands_warn_of_a_named_key_first(site, command):
+    assert site.run(*command.split(), KEY).output.startswith(f"warning   {KEY}")
+
+
+@pytest.mark.parametrize("history", ["own server", "running server"], indirect=True)
+@pytest.mark.parametrize("is_only_file", [False, True])
+def test_the_unsent_job_of_a_key_is_withdrawn(site, is_only_file):
+    with site.budget(0):
+        site.run("parse", KEY, "-o", "out")
+    if is_only_file:
+        Path("in/a.pdf").unlink()
+        with pytest.raises(RequestRejected):
+            site.run("parse", "in", "-o", "out")
+    else:
+        assert uploads(site, "parse", "in", "-o", "out") == ["a.pdf"]
+    assert ("key.txt", "cancelled") in states(site)
