@@ -28,6 +28,7 @@ MAX_LINE_CHARACTERS: Final = 4 * 1024 * 1024
 """Bounds the memory for the cells of one row."""
 
 _DELIMITERS: Final = ",;\t|"
+_TAB_SUFFIXES: Final = frozenset({".tsv", ".tab"})
 _SEPARATOR_LINE: Final = re.compile(r'"?sep=([^"\n])"?[,;\t ]*\n', re.I)
 """Excel reads this first line as the delimiter."""
 _SEPARATING_COMMA: Final = re.compile(r"(?<!\d),|,(?!\d)")
@@ -41,13 +42,17 @@ _SAMPLE_ROWS: Final = 50
 _SAMPLE_CHARS: Final = 64 * 1024
 
 
-def table_page(text: str, default_delimiter: str) -> ParsedPage | None:
-    """Render a text whose lines end in a line feed as tables and their titles. Return None if it exceeds a limit."""
+def table_page(text: str, suffix: str) -> ParsedPage | None:
+    """Render a text whose lines end in a line feed as tables and their titles. Return None if it exceeds a limit.
+
+    Args:
+        suffix: of the file's name, which suggests a delimiter.
+    """
     if text.count("\n") > MAX_LINES or _LONG_LINE.search(text):
         return None
     blocks: list[str] = []
     plain: list[str] = []
-    for part in split_sheet(read_rows(text, default_delimiter)):
+    for part in split_sheet(read_rows(text, suffix)):
         written = (markdown_writer.paragraph(part), plain_table([[part]])) if isinstance(part, str) else _table(part)
         if written is None:
             return None
@@ -81,11 +86,25 @@ def _table(rows: Iterator[Row]) -> tuple[str, str] | None:
     return "\n".join(filter(None, [head, *markdown])), "\n".join(plain)
 
 
-def read_rows(text: str, default_delimiter: str) -> Iterator[list[str]]:
+def read_rows(text: str, suffix: str) -> Iterator[list[str]]:
     """Yield the rows of a text whose lines end in a line feed. The delimiter is declared in it, or detected."""
     if declared := _SEPARATOR_LINE.match(text):
         return _rows(text[declared.end() :], declared[1])
-    return _rows(text, _detect_delimiter(text[:_SAMPLE_CHARS], default_delimiter))
+    sample = text[:_SAMPLE_CHARS]
+    if suffix in _TAB_SUFFIXES and _has_tabbed_rows(sample):
+        return _rows(text, "\t")
+    default = "," if suffix == ".csv" else "\t"
+    return _rows(text, _detect_delimiter(sample, default))
+
+
+def _has_tabbed_rows(sample: str) -> bool:
+    """Whether tabs separate the cells of the first row or of most rows. A misnamed CSV file may have a stray one."""
+    lines = _QUOTED_CELL.sub("x", sample).split("\n")
+    rows = [line for line in lines if any(delimiter in line for delimiter in _DELIMITERS)]
+    are_tabbed = ["\t" in row.strip() for row in rows]
+    if not are_tabbed:
+        return False
+    return are_tabbed[0] or 2 * sum(are_tabbed) > len(rows)
 
 
 def _detect_delimiter(sample: str, default: str) -> str:

@@ -51,8 +51,7 @@ def read_markdown(content: BinaryIO, charset: str | None = None) -> list[ParsedP
 def read_csv(content: BinaryIO, filename: str, charset: str | None = None) -> list[ParsedPage]:
     """Parse comma-, semicolon-, tab- or pipe-separated values into a table. Raises the same errors as `read_text`."""
     text = clean(decode_text(read_all(content), charset))
-    default_delimiter = "," if file_suffix(filename) == ".csv" else "\t"
-    return [table_page(text, default_delimiter) or text_page(1, text)]
+    return [table_page(text, file_suffix(filename)) or text_page(1, text)]
 
 
 def read_html(content: BinaryIO, charset: str | None = None) -> list[ParsedPage]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from html import escape
+from html.entities import html5
 from typing import Final
 
 FORMULA_SCRIPT: Final = re.compile(r"""<script\b[^<>]*?\stype\s*=\s*["']?math/""", re.I)
@@ -35,6 +36,8 @@ _CDATA_MARK: Final = re.compile(r"\A[%\s]*+<!\[CDATA\[|(?:% ?)?\]\]>\s*+\Z")
 """Around TeX, each mark may be in a comment."""
 _FALSE_REFERENCE: Final = re.compile(r"&#(?![0-9]++(?![a-f])|x[0-9a-f])", re.I)
 """After two of these, the parser takes the rest of the page for text."""
+_NAMED_REFERENCE: Final = re.compile(r"&([a-zA-Z][a-zA-Z0-9]*+[;=]?)")
+_BREAK_END: Final = re.compile(r"\s*+</br\s*+>", re.I)
 
 
 def normalize_markup(markup: str, *, is_xml: bool) -> str:
@@ -46,6 +49,12 @@ def normalize_markup(markup: str, *, is_xml: bool) -> str:
     pieces = _Scanner(markup[:tags_end], is_xml=is_xml).pieces()
     normalized = "".join(pieces) + markup[tags_end:].replace("<", "&lt;") + "\n"
     return _FALSE_REFERENCE.sub("&amp;#", normalized)
+
+
+def _escape_unless_entity(reference: re.Match[str]) -> str:
+    """Escape an ampersand in an attribute unless a whole entity follows. Python reads "&region=" as "®ion="."""
+    name = reference[1]
+    return reference[0] if name in html5 else f"&amp;{name}"
 
 
 class _Scanner:
@@ -72,6 +81,13 @@ class _Scanner:
 
     def _element(self, name: str, tag: str) -> str:
         """Return a tag, or the whole element if its content is raw text."""
+        if "&" in tag:
+            tag = _NAMED_REFERENCE.sub(_escape_unless_entity, tag)
+        if name == "/br":
+            return "<br>"
+        if name == "br" and (end := _BREAK_END.match(self._markup, self._position)):
+            self._position = end.end()
+            return tag + end[0]  # XHTML writes one line break this way.
         if name in {"svg", "math", "/svg", "/math"}:
             self._is_in_svg_or_math = not name.startswith("/")
         if name not in _RAW_TAGS or tag.endswith("/>"):

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from bs4.element import NavigableString, PageElement, PreformattedString, Tag
 
 from parsegate_local.web.soup import BLOCK_TAGS, CELL_TAGS, DROPPED_TAGS
-from parsegate_local.writing.underlined_signs import Piece, is_lone_sign, meant_texts
+from parsegate_local.writing.underlined_signs import Piece, find_meant_signs, is_lone_sign, with_meant_sign
+
+_INDENTATION: Final = re.compile(r"[\r\n][ \t\r\n]*")
 
 
 class Underlines:
@@ -16,10 +20,13 @@ class Underlines:
     def __init__(self) -> None:
         self._underlined: set[int] = set()
         self._links_and_insertions: set[int] = set()
+        self._struck: set[int] = set()
         self._has_sign = False
 
-    def add(self, tag: Tag, properties: Mapping[str, str]) -> None:
+    def add(self, tag: Tag, properties: Mapping[str, str], *, is_struck: bool) -> None:
         """Note an element's underline. Its parent must have been added before."""
+        if is_struck:
+            self._struck.add(id(tag))
         is_link = tag.name == "a" and tag.has_attr("href")
         is_insertion = tag.name == "ins" or "msoIns" in tag.get_attribute_list("class")  # as Word exports it
         if is_link or is_insertion or id(tag.parent) in self._links_and_insertions:
@@ -35,14 +42,19 @@ class Underlines:
             return False
         is_changed = False
         for line in _lines(page):
-            for index, text in meant_texts(list(map(self._piece, line))):
-                line[index].replace_with(text)
+            for index in find_meant_signs(list(map(self._piece, line))):
+                line[index].replace_with(with_meant_sign(line[index]))
                 is_changed = True
         return is_changed
 
     def _piece(self, text: NavigableString) -> Piece:
         parent = id(text.parent)
-        return Piece(str(text), parent in self._underlined, parent in self._links_and_insertions)
+        return Piece(
+            _INDENTATION.sub("", text),  # The layout of the source makes no blank.
+            is_underlined=parent in self._underlined,
+            is_link_or_insertion=parent in self._links_and_insertions,
+            is_struck=parent in self._struck,
+        )
 
 
 def _lines(page: Tag) -> Iterator[list[NavigableString]]:

@@ -87,7 +87,7 @@ def apply_styles(soup: BeautifulSoup, files: LinkedFiles, *, is_mail: bool = Fal
             continue
         apply_list_style(tag, properties)
         gaps.add(tag, properties, is_flex_item=outer.is_flex)
-        underlines.add(tag, properties)
+        underlines.add(tag, properties, is_struck=inherited.marks.is_struck)
         is_changed |= write_field(tag)
         is_changed |= _rewrite_text(tag, inherited)
     if not is_mail:  # a mail program runs no scripts

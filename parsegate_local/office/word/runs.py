@@ -84,6 +84,7 @@ class RunFormatter:
             inserted: the runs of tracked insertions.
         """
         underlined: set[Element] = set()
+        struck: set[Element] = set()
         run_tag = root.tag.removesuffix(local_name(root)) + "r"  # equations have runs of their own
         for element, inherited, background in self._walk(root, {}, self._paper):
             if element.tag != run_tag:
@@ -95,11 +96,13 @@ class RunFormatter:
             _decode_signs(element, properties)
             if _value(properties, "u") not in {"", "none"}:
                 underlined.add(element)
+            if _is_on(properties, "strike") or _is_on(properties, "dstrike"):
+                struck.add(element)
             marks = Marks(_script(properties))
             for text in element:
                 if local_name(text) == "t":
                     text.text = marks.wrap(text.text or "")
-        restore_signs(root, underlined, inserted)
+        restore_signs(root, underlined, inserted, struck)
         self._fill_numbered(root)
 
     def _fill_numbered(self, root: Element) -> None:
@@ -208,7 +211,7 @@ def _script(properties: _Properties) -> Script:
 
 
 def _is_hidden(properties: _Properties, background: str) -> bool:
-    if "vanish" in properties and _value(properties, "vanish") not in _FALSE:
+    if _is_on(properties, "vanish"):
         return True
     colour, highlight = _value(properties, "color").upper(), _value(properties, "highlight")
     if highlight not in {"", "none"}:
@@ -235,6 +238,10 @@ def _children(element: Element | None) -> _Properties:
             if _font_name(fonts, script):
                 properties[script] = fonts
     return properties
+
+
+def _is_on(properties: _Properties, name: str) -> bool:
+    return name in properties and _value(properties, name) not in _FALSE
 
 
 def _value(properties: _Properties, name: str) -> str:

@@ -10,7 +10,7 @@ from xml.etree.ElementTree import Element
 
 from parsegate_local.office.package import descendants, local_name
 from parsegate_local.office.word.fields import fields_in
-from parsegate_local.writing.underlined_signs import Piece, is_lone_sign, meant_texts
+from parsegate_local.writing.underlined_signs import Piece, find_meant_signs, is_lone_sign, with_meant_sign
 
 _UNDERLINE_OR_STYLE: Final = re.compile(rb"[<:](?:u|rStyle)[\s/>]")
 _SHORT_TEXT: Final = re.compile(rb">([^<]{1,40})</(?:\w+:)?t>")
@@ -29,16 +29,25 @@ def inserted_runs(root: Element) -> set[Element]:
     return {run for insertion in descendants(root, "ins", "moveTo") for run in descendants(insertion, "r")}
 
 
-def restore_signs(root: Element, underlined: set[Element], inserted: set[Element]) -> None:
-    """Replace each sign that alone is underlined, before a number. Both sets hold runs."""
+def restore_signs(root: Element, underlined: set[Element], inserted: set[Element], struck: set[Element]) -> None:
+    """Replace each sign that alone is underlined, before a number. The sets hold runs."""
     underlined_texts = {part for run in underlined for part in run}
     if not any(is_lone_sign(text.text or "") for text in underlined_texts):
         return
     exempt = _linked_texts(root) | {part for run in inserted for part in run}
+    struck_texts = {part for run in struck for part in run}
     for line in _lines(root):
-        pieces = [Piece(text.text or "", text in underlined_texts, text in exempt) for text in line]
-        for index, meant in meant_texts(pieces):
-            line[index].text = meant
+        pieces = [
+            Piece(_text_of(part), part in underlined_texts, part in exempt, part in struck_texts) for part in line
+        ]
+        for index in find_meant_signs(pieces):
+            line[index].text = with_meant_sign(pieces[index].text)
+
+
+def _text_of(part: Element) -> str:
+    if local_name(part) == "tab":
+        return "\t"
+    return part.text or ""
 
 
 def _linked_texts(root: Element) -> set[Element]:
@@ -48,11 +57,11 @@ def _linked_texts(root: Element) -> set[Element]:
 
 
 def _lines(root: Element) -> Iterator[list[Element]]:
-    """Yield the text elements from each start of a paragraph or line break to the next."""
+    """Yield the texts and tabs from each start of a paragraph or line break to the next."""
     line: list[Element] = []
     for element in root.iter():
         name = local_name(element)
-        if name == "t":
+        if name in {"t", "tab"}:
             line.append(element)
         elif name in {"p", "br", "cr"}:
             yield line

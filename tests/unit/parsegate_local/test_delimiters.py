@@ -93,3 +93,23 @@ def test_lists_of_numbers_without_a_header_stay_in_their_column():
 )
 def test_titles_and_signs_within_values_do_not_change_the_delimiter(delimiter, written):
     assert_free_and_split_at(delimiter, written)
+
+
+@pytest.mark.parametrize("name", ["a.tsv", "a.TAB"])
+@pytest.mark.parametrize(
+    ("delimiter", "written"),
+    [
+        ("\t", "freq,unit,kind,place\t2023\t2024\nA,NR,A,UP\t12\t131\nA,NR,B,DO\t7\t810\n"),
+        ("\t", "freq,unit,kind\t2023\nA,NR,A\nA,NR,B\t\nA,NR,C\t7\n"),
+        ("\t", "Trips,by,kind\n\nfreq,unit,kind\t2023\nA,NR,A\t12\n"),
+        ("\t", "a;b;c\t1\nd;e;f\t2\n"),
+        (",", "item,fee\nKey,4\nBox,5\n"),
+        (",", "item,fee,tax\t\nKey,4,1\t\nBox,5,1\t\n"),
+        (",", "item,fee\nSpare\tkey,4\nBox,5\n"),
+        (",", '"the\titem",fee\n"a\tkey",4\n'),
+    ],
+)
+def test_a_tsv_file_is_split_at_tabs_if_they_separate_its_cells(name, delimiter, written):
+    parsed = parse(written, name)
+    assert parsed.markdown == parse(f"sep={delimiter}\n{written}", name).markdown
+    assert not parsed.warnings

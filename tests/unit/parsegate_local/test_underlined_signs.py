@@ -64,6 +64,10 @@ def test_a_sign_stays_unless_it_alone_is_underlined_before_a_number(read, pieces
     "markup",
     [
         "<u><</u>65",
+        "<u>\n    &lt;\n  </u>65",
+        "aged&nbsp;&nbsp;&nbsp;<u>&lt;</u>&nbsp;&nbsp;&nbsp;65",
+        "<u>&nbsp;&nbsp;&nbsp;</u> <u>&lt;</u>65",
+        "<s>men</s> aged <u>&lt;</u>65",
         "<u><b>&lt;</b></u><!-- note -->&nbsp;<i>65</i>",
         "<style>.c {text-decoration: underline}</style><span class=c>&lt;</span>65",
         "<h2><u>Ages</u></h2><a name=ages><u>&lt;</u>65</a>",
@@ -84,6 +88,12 @@ def test_the_meant_sign_is_found_in_any_markup(markup):
         '<u style="text-decoration: none">&gt;</u>65',
         "<table><tr><td><u>&gt;</u><td>65</table>",
         "<p><u>&gt;</u></p>65",
+        "9 <u>&nbsp;&nbsp;&nbsp;&gt;&nbsp;&nbsp;&nbsp;</u> 4",
+        "9 <u>&nbsp; <b>&gt;</b></u><u>&nbsp; </u> 4",
+        "9 <u>&emsp;&gt;</u> 4",
+        "9 __<u>&gt;</u> 4",
+        "<del>&lt;</del> <u>&gt;</u>65",
+        '<u>&gt;</u><span style="text-decoration: line-through"><b>60</b></span>65',
     ],
 )
 def test_a_sign_in_a_web_page_stays(markup):
@@ -96,8 +106,9 @@ def test_a_sign_in_a_web_page_stays(markup):
         run("&gt;", '<w:rStyle w:val="Lined"/>'),
         f'<w:r><w:rPr>{UNDERLINE}</w:rPr><w:sym w:font="Symbol" w:char="F03E"/></w:r>',
         SIGN_RUN + '<w:proofErr w:type="gramEnd"/>' + run(" ", UNDERLINE),
+        run("aged", '<w:strike w:val="0"/>') + "<w:r><w:tab/></w:r>" + SIGN_RUN,
     ],
-    ids=["style", "symbol", "underlined space"],
+    ids=["style", "symbol", "underlined space", "plain tab"],
 )
 def test_the_meant_sign_is_found_in_any_run(sign):
     styles = f'<w:style w:type="character" w:styleId="Lined"><w:rPr>{UNDERLINE}</w:rPr></w:style>'
@@ -118,6 +129,21 @@ def test_the_meant_sign_is_found_in_any_run(sign):
 )
 def test_a_sign_in_a_word_file_stays(sign):
     assert ">" in parse(word(f"<w:p>{sign}{run('65')}</w:p>"), "a.docx").text
+
+
+@pytest.mark.parametrize(
+    "sign",
+    [
+        run("   &gt;   ", UNDERLINE),
+        run("  ", UNDERLINE) + SIGN_RUN + run("  ", UNDERLINE),
+        SIGN_RUN + f"<w:r><w:rPr>{UNDERLINE}</w:rPr><w:tab/></w:r>",
+        run("&lt;", "<w:strike/>") + SIGN_RUN,
+        SIGN_RUN + run("60", "<w:dstrike/>"),
+    ],
+    ids=["blank", "blank of three runs", "blank of a tab", "after struck text", "before struck text"],
+)
+def test_an_answer_or_a_correction_in_a_word_file_keeps_its_sign(sign):
+    assert ">" in parse(word(f"<w:p>{run('90 ')}{sign}{run('65')}</w:p>"), "a.docx").text
 
 
 SIGN = text(100, 200, ">")

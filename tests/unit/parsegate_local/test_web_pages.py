@@ -265,3 +265,22 @@ def test_frames_that_were_saved_with_their_page_are_read():
 def test_a_link_after_an_unclosed_anchor_stays_struck_out(tag):
     page = f"<p><a name=fees>Fee <{tag}><a href=https://example.org/>90</a> EUR</{tag}> 70 EUR"
     assert parse(page, "a.html").pages[0].markdown == "Fee [~~90~~](https://example.org/) ~~EUR~~ 70 EUR"
+
+
+@pytest.mark.parametrize("tags", ["</br>", "</BR >", "</br/>", "<br></br>"])
+def test_the_end_tag_of_a_line_break_breaks_the_line(tags):
+    assert parse(f"<p>Meet<br>in hall 2{tags}14<br/>seats", "a.html").markdown == "Meet\nin hall 2\n14\nseats"
+
+
+@pytest.mark.parametrize("quote", ['"', "'", ""])
+@pytest.mark.parametrize(
+    ("written", "meant"),
+    [
+        ("&region=north&copy=2&timestamp", "&region=north&copy=2&timestamp"),
+        ("&amp;region=north&#38;b", "&region=north&b"),
+        ("&eacute;&reg", "é®"),
+    ],
+)
+def test_only_whole_entities_are_decoded_in_an_address(quote, written, meant):
+    markup = f"<a href={quote}https://example.org/?a=1{written}{quote}>List</a>"
+    assert parse(markup, "a.html").markdown == f"[List](https://example.org/?a=1{meant})"
