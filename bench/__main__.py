@@ -60,6 +60,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "scans": scans.run,
     "local-folder": local.run_folder,
     "local-long": local.run_long,
+    "local-searchable": local.run_searchable,
 }
 SLOW: Final = frozenset({"flight", "folder", "import", "reports", "scans"})
 """Each of these takes up to half an hour, so it runs only when it is named."""

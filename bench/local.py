@@ -1,4 +1,4 @@
-"""The local parser: a folder of small PDFs, and one long PDF on two cores."""
+"""The local parser: a folder of small PDFs, one long PDF on two cores, and a searchable scan."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Final
 
 from bench.kit import Spread, Table, interleaved, is_full, ratio
-from bench.local_inputs import prose_pdf
+from bench.local_inputs import prose_pdf, searchable_scan
+from parsegate_local.classifier.pages import classify_pdf
 from parsegate_local.pool import ParserPool
 from tests.support.system.processes import environment_without_settings
 
@@ -129,4 +130,31 @@ def run_long(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
         targets=[
             ("every run has the same result", all(len(distinct) == 1 for distinct in results.values())),
         ],
+    )
+
+
+def _route(pdf: bytes, repeats: int) -> Mapping[str, float]:
+    classify_pdf(io.BytesIO(pdf))  # The first call loads fonts and word lists.
+    started = time.process_time()
+    for _ in range(repeats):
+        classify_pdf(io.BytesIO(pdf))
+    return {"cpu_ms": 1000 * (time.process_time() - started) / repeats}
+
+
+def run_searchable(folder: Path, rounds: int, seconds: float, say: Say) -> Table:
+    """Routing a text page, beside a scan of it with an OCR layer."""
+    repeats = 20 if is_full(seconds) else 1
+    pdf = prose_pdf(1)
+    subjects = {
+        "text page": partial(_route, pdf, repeats),
+        "searchable scan": partial(_route, searchable_scan(pdf), repeats),
+    }
+    found = interleaved(min(rounds, MAX_ROUNDS), subjects, say)
+    ratios = {label: ratio(found, label, "text page", "cpu_ms") for label in found}
+    return Table(
+        "local-searchable",
+        ["Page", "CPU milliseconds", "CPU relative to the text page"],
+        [[label, _shown(one["cpu_ms"], 0), f"{ratios[label]:.2f}"] for label, one in found.items()],
+        found,
+        targets=[("a searchable scan takes no more CPU than a text page", ratios["searchable scan"] <= 1)],
     )

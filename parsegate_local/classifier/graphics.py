@@ -15,15 +15,13 @@ from domain.job.page_classes import PageReason
 from parsegate_local.pdf.draft import Draft
 from parsegate_local.pdf.geometry import Box
 from parsegate_local.pdf.ink.examine import Evidence
-from parsegate_local.pdf.ink.marks import Kind, Mark, image_share
+from parsegate_local.pdf.ink.marks import MIN_SCAN_SHARE, Kind, Mark, image_share
 from parsegate_local.pdf.layout.lines import Line
 
 _B = TypeVar("_B", bound=Box)
 _Identity = tuple[int, int, int, int]
 _ON_HARD_PAGE: Final = 0
 """Stands for the first page of artwork that the provider reads anyway. It is lower than any page's number."""
-_MIN_SCAN_SHARE: Final = 0.7
-"""Of the page's area. A scan may be placed within margins."""
 _MARGIN_SHARE: Final = 0.12
 """Of the page's width or height: about the usual margin of an inch, and a little more."""
 _MAX_LOGO_SHARE: Final = 0.03
@@ -133,7 +131,7 @@ def _identity(mark: Mark) -> _Identity:
 def judge_graphics(evidence: Evidence, draft: Draft) -> Graphics:
     """Judge everything that a page draws apart from its text and its ruled tables."""
     page = evidence.page
-    if image_share(page, evidence.marks) >= _MIN_SCAN_SHARE:
+    if image_share(page, evidence.marks) >= MIN_SCAN_SHARE:
         return Graphics(PageReason.SCAN)
     if evidence.has_too_many_marks:
         return Graphics(PageReason.PICTURE)
@@ -155,7 +153,7 @@ def judge_graphics(evidence: Evidence, draft: Draft) -> Graphics:
         return Graphics(PageReason.FORM)
     if _is_diagram({mark: held for mark, held in panels.items() if body.holds(mark)}, list(filter(body.holds, rules))):
         return Graphics(PageReason.PICTURE)
-    is_scan = image_share(page, evidence.background) >= _MIN_SCAN_SHARE
+    is_scan = image_share(page, evidence.background) >= MIN_SCAN_SHARE
     otherwise = PageReason.SCAN if is_scan else PageReason.PICTURE
     logos = [mark for mark in artwork if mark.is_detailed or len(artwork) > _MAX_WORDLESS_SHAPES]
     worded = [mark for mark in logos if mark not in evidence.read_marks]

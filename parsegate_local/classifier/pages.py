@@ -133,7 +133,7 @@ class _Classifier:
             for number in numbers:
                 self._steps.begin([number])
                 try:
-                    evidence = examine_page(document, number, fonts)
+                    evidence = examine_page(document, number, fonts, skips_scans=True)
                     draft = draft_page(evidence, bookmarks[number])
                 except PAGE_ERRORS as error:
                     self._steps.report_error(f"page {number}", error)

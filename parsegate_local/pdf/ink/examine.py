@@ -20,7 +20,7 @@ from parsegate_local.pdf.ink.annotations import flatten, has_annotations
 from parsegate_local.pdf.ink.blank_objects import mark_unlisted_spaces
 from parsegate_local.pdf.ink.glyphs import UNKNOWN, Glyph, read_glyphs
 from parsegate_local.pdf.ink.mapping import FontChecker
-from parsegate_local.pdf.ink.marks import MAX_MARKS, Kind, Mark, PageObjects, page_objects
+from parsegate_local.pdf.ink.marks import MAX_MARKS, MIN_SCAN_SHARE, Kind, Mark, PageObjects, image_share, page_objects
 from parsegate_local.pdf.ink.picture import (
     MAX_UNSEEN_CONTRAST,
     MIN_CONTRAST,
@@ -84,11 +84,14 @@ class Evidence:
     heading_tags: dict[int, HeadingTag] = field(default_factory=dict)
 
 
-def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker | None) -> Evidence:
+def examine_page(
+    document: pdfium.PdfDocument, number: int, fonts: FontChecker | None, *, skips_scans: bool = False
+) -> Evidence:
     """Examine a page, counted from 1. A page whose text is mostly sideways is turned first.
 
     Args:
         fonts: None to draw no picture, and take the file's word for what the page shows.
+        skips_scans: neither draw nor read a scan with an OCR layer. Its evidence has no glyphs, and unchecked marks.
 
     Raises:
         PAGE_ERRORS: the page is damaged, or its geometry is impossible.
@@ -97,10 +100,10 @@ def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker |
         reset_substitute_fonts()
         with closing(document[number - 1]) as page:
             if not has_annotations(page):
-                return _examine(page, fonts)
+                return _examine(page, fonts, skips_scans=skips_scans)
             annotations = flatten(page)
         with closing(document[number - 1]) as page:
-            evidence = _examine(page, fonts)
+            evidence = _examine(page, fonts, skips_scans=skips_scans)
     evidence.has_annotations = True
     evidence.hidden_annotations = annotations.hidden
     if annotations.has_undrawn:
@@ -108,14 +111,18 @@ def examine_page(document: pdfium.PdfDocument, number: int, fonts: FontChecker |
     return evidence
 
 
-def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
+def _examine(page: pdfium.PdfPage, fonts: FontChecker | None, *, skips_scans: bool) -> Evidence:
     glyphs = _glyphs_of(page)
+    objects = page_objects(page)
+    area = Box(0, 0, *page.get_size())
+    if skips_scans and _is_searchable_scan(area, glyphs, objects.marks):
+        return Evidence(area, marks=objects.marks, doubts={Doubt.OCR_LAYER}, is_ocr_layer=True)
     angle = _main_angle(glyphs)
     if angle:
         page.set_rotation((page.get_rotation() - angle) % 360)
         glyphs = _glyphs_of(page)
+        objects = page_objects(page)
     evidence = Evidence(Box(0, 0, *page.get_size()))
-    objects = page_objects(page)
     marks = objects.marks
     glyphs = restore_repeats(glyphs, objects.texts)
     mark_unlisted_spaces(glyphs, objects.texts)
@@ -129,12 +136,22 @@ def _examine(page: pdfium.PdfPage, fonts: FontChecker | None) -> Evidence:
     if fonts is None:
         evidence.glyphs = _on_page(glyphs, evidence.page)
         evidence.marks = marks
-        evidence.is_ocr_layer = 2 * sum(glyph.style.is_invisible for glyph in glyphs) > len(glyphs)
+        evidence.is_ocr_layer = _are_mostly_invisible(glyphs)
         evidence.wrong_share = sum(glyph.text == UNKNOWN for glyph in glyphs) / max(len(glyphs), 1)
     else:
         _compare_with_picture(evidence, page, glyphs, objects, fonts)
     restore_signs(page, evidence.glyphs, evidence.marks)
     return evidence
+
+
+def _is_searchable_scan(page: Box, glyphs: list[Glyph], marks: list[Mark]) -> bool:
+    """Whether images cover a page, and its text is an invisible layer."""
+    return image_share(page, marks) >= MIN_SCAN_SHARE and _are_mostly_invisible(_on_page(glyphs, page))
+
+
+def _are_mostly_invisible(glyphs: list[Glyph]) -> bool:
+    """Whether most glyphs are not printed. Counting text objects would mislead: Word writes invisible spaces."""
+    return 2 * sum(glyph.style.is_invisible for glyph in glyphs) > len(glyphs)
 
 
 def _compare_with_picture(

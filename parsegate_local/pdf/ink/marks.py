@@ -19,6 +19,8 @@ from parsegate_local.pdf.ink.glyphs import to_viewport
 
 MAX_MARKS: Final = 3000
 """No page of text and tables has this many, so the rest are not listed."""
+MIN_SCAN_SHARE: Final = 0.7
+"""Of the page's area. A scan may be placed within margins."""
 _MAX_RULE_PT: Final = 4.0
 """A thicker line may be a bar of a chart."""
 _MIN_THICK_RULE_ASPECT: Final = 60

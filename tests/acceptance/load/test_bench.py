@@ -52,6 +52,7 @@ EXPECTED_OUTPUT = {
     "scans": ["| Shadow |", "- Reached: no more errors than plain Tesseract"],
     "local-folder": ["| bare liteparse |", "| without verification |", "| with verification |"],
     "local-long": ["| routed, two cores |", "- Reached: every run has the same result"],
+    "local-searchable": ["| text page |", "| searchable scan |"],
     "reports": ["| overview, dashboard |", "| usage by tag, API |", "| usage by user, command line |"],
 }
 

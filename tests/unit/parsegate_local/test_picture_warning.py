@@ -4,7 +4,8 @@ import pytest
 from PIL import Image, ImageDraw
 
 from domain.result.page_warnings import PICTURE_WARNING
-from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, paragraph, pdf, text
+from parsegate_local.pdf.ink import examine
+from tests.support.samples.drawn_pages import LEASE, RENT, box, kept, paragraph, pdf, reasons, text
 from tests.support.samples.expensive_pdfs import stream
 from tests.support.samples.local_parsing import parse
 
@@ -105,3 +106,20 @@ def test_a_figure_is_told_from_a_background_without_verification():
 
 def test_routing_keeps_pages_with_a_running_background_without_a_warning():
     assert kept(with_pictures(image("Pale") + PROSE, image("Pale") + PROSE)).warnings == ()
+
+
+@pytest.mark.parametrize("scan", [image("Words"), tiles("Words", 600, 100)], ids=["whole", "strips"])
+def test_routing_does_not_draw_a_searchable_scan(monkeypatch, scan):
+    content = with_pictures(scan + text(60, 780, "Page 1") + b"3 Tr " + text(80, 360, "The total is 4750", size=40))
+    monkeypatch.setattr(examine, "PagePicture", lambda *_, **__: pytest.fail("The page was drawn."))
+    assert reasons(content) == ["scan"]
+
+
+@pytest.mark.parametrize(
+    "invisible",
+    [paragraph(700, 200, LEASE * 9), b"".join(text(560, 20 + 14 * row, " " * 20) for row in range(50))],
+    ids=["off the page", "spaces"],
+)
+def test_printed_text_on_a_background_is_no_searchable_scan(invisible):
+    page = image("Pale") + PROSE + b"3 Tr " + invisible
+    assert reasons(with_pictures(page, page)) == ["plain_text"] * 2
