@@ -18,8 +18,8 @@ from actors.backlog import Backlog
 from domain.backoff import backoff_s
 from domain.clock import Clock
 from domain.errors import StoreUnavailable
+from domain.job.encoded_text import job_mode
 from domain.job.engines import Engine, choose_engine
-from domain.job.local_only import own_mode
 from domain.job.polling import MANY_JOBS, max_poll_delay_s
 from domain.ratelimit.bulkhead import Bulkheads
 from domain.ratelimit.parser_bulkhead import BACKGROUND, MAX_PERMITS, ParserBulkhead
@@ -115,7 +115,7 @@ class Context:
 
     def mode_of(self, job: Job) -> Mode:
         """Return the job's own mode, or else the current one."""
-        return own_mode(job) or self.mode()
+        return job_mode(job) or self.mode()
 
     def parser_permit(self, job: Job) -> AbstractContextManager[None]:
         """Hold a permit for the local parser. Raises `ParsersBusy`."""

@@ -25,6 +25,8 @@ class Caveat(Enum):
     HIDDEN_TEXT = auto()
     UNREAD_PART = auto()
     UNREAD_MESSAGE = auto()
+    UNREAD_ATTACHMENT = auto()
+    UNDECODED_SOURCE = auto()
     UNREAD_ADDRESS = auto()
     UNREAD_CELL = auto()
     UNREAD_CONTROL = auto()

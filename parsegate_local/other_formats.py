@@ -6,7 +6,8 @@ from typing import BinaryIO
 
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedDocument, ParsedPage
-from parsegate_local.caveats import collect_caveats
+from parsegate_local.caveats import Caveat, collect_caveats, note_caveat
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind
 from parsegate_local.file_types.text_kind import text_kind
 from parsegate_local.office.reader import PageSelector, read_office
@@ -27,7 +28,15 @@ def read_other_format(
 def _read(
     content: BinaryIO, filename: str, kind: FileKind, select_pages: PageSelector, charset: str | None
 ) -> list[ParsedPage]:
-    match text_kind(content, filename, kind):
+    detected = text_kind(content, filename, kind)
+    if detected != "mail" and detect_encoded_text(content, filename):
+        note_caveat(
+            Caveat.UNDECODED_SOURCE,
+            "The result is the file's source, which was not decoded. For what it encodes, convert the file to PDF.",
+        )
+        if detected == "unknown":  # A print job begins with control characters.
+            detected = "text"
+    match detected:
         case "mail":
             return _filter_pages(read_mail(content), select_pages)
         case "xml_workbook":

@@ -12,8 +12,8 @@ from actors.context import LEASE, Context
 from actors.transitions import apply
 from domain.errors import RequestRejected
 from domain.job import events
+from domain.job.encoded_text import job_mode
 from domain.job.engines import Engine
-from domain.job.local_only import own_mode
 from domain.job.states import WAITING, Provenance
 from domain.job.waiting import ACCOUNT
 from domain.settings import Mode
@@ -59,7 +59,7 @@ def review(
 def admit_free(context: Context, job: Job) -> bool:
     """Take a queued job out of turn if its next step costs nothing: it chose the local parser, or has pages to copy."""
     plan = plan_job(context, job)
-    if plan.wait_for or (plan.is_ready_to_parse and own_mode(job) is not Mode.MOCK):
+    if plan.wait_for or (plan.is_ready_to_parse and job_mode(job) is not Mode.MOCK):
         return False
     with queue.admission_lock():
         snapshot = get_snapshot(job.job_id)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace
 from typing import Any
 
 from actors.context import LEASE, Context
@@ -10,11 +11,19 @@ from actors.results.fetch import with_archive
 from actors.results.parse_lease import parse_lease
 from actors.results.parts import AttemptEnd, store_part
 from actors.transitions import apply
-from domain.errors import Permanent, ResultLost, Waiting
+from domain.errors import DocumentRefused, Permanent, ResultLost, Waiting
 from domain.job import events
 from domain.job.coverage import needed_pages
 from domain.job.documents import ParsedDocument, StagedArchive
-from domain.job.parts import last_part, undivided_part
+from domain.job.encoded_text import (
+    ENCODED_TEXT,
+    ENCODED_TEXT_WARNING,
+    HOW_TO_UPLOAD,
+    ignored_option_warnings,
+    is_encoded_text,
+)
+from domain.job.page_sets import PageSet
+from domain.job.parts import Part, last_part, undivided_part
 from domain.job.states import AttemptState, JobState, Provenance
 from domain.money.amounts import ZERO
 from domain.money.settlement import Bill
@@ -68,7 +77,9 @@ def finish_local_parse(context: Context, snapshot: Snapshot) -> None:
     else:
         with with_items(context, job, parsed) as complete:
             why = "parsed locally"
-            if _has_own_numbers(job):
+            if is_encoded_text(job):
+                part = Part(parsed=complete, provenance=Provenance.MOCK, why=why)
+            elif _has_own_numbers(job):
                 part = undivided_part(job, complete, Provenance.MOCK, why=why, parsed_at=context.clock())
             else:
                 part = last_part(job, complete, Provenance.MOCK, why=why)
@@ -91,6 +102,8 @@ def _has_own_numbers(job: Job) -> bool:
 
 
 def _parse(context: Context, job: Job) -> ParsedDocument:
+    if is_encoded_text(job):
+        return _parse_encoded_text(context, job)
     if _has_own_numbers(job):
         ranges: dict[str, Any] = job.options.get("page_ranges") or {}
         return parse_pages(context, job, ranges.get("target_pages"))
@@ -98,6 +111,17 @@ def _parse(context: Context, job: Job) -> ParsedDocument:
     if job.pages_guessed or not needed_pages(job):
         return NO_PAGES
     return parse_pages(context, job, str(needed_pages(job)))
+
+
+def _parse_encoded_text(context: Context, job: Job) -> ParsedDocument:
+    """Parse the whole file. The result, or the error, says why the provider did not get it."""
+    try:
+        parsed = parse_pages(context, job, str(PageSet.selected_by({})))
+    except DocumentRefused as error:
+        raise DocumentRefused(f"{error} {HOW_TO_UPLOAD}", reason=error.reason) from error
+    pages = tuple(replace(page, reason=ENCODED_TEXT) for page in parsed.pages)
+    warnings = (ENCODED_TEXT_WARNING, *parsed.warnings, *ignored_option_warnings(job))
+    return replace(parsed, pages=pages, warnings=warnings)
 
 
 def parse_pages(context: Context, job: Job, target: str | None) -> ParsedDocument:

@@ -16,6 +16,8 @@ from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Wa
 from domain.job import events
 from domain.job.coverage import awaits_first_pages
 from domain.job.documents import PageCount
+from domain.job.duplicates import WorkKeys
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
 from domain.money.amounts import Millicredits
@@ -26,6 +28,7 @@ from domain.settings import Mode
 from models.db.rows import build_row, columns_of
 from models.jobs import queue, records
 from models.jobs.duplicates import work_keys_of
+from models.jobs.encoded_text import count_for_job
 from models.jobs.schedule import claim_waiting
 from models.jobs.snapshot import Snapshot
 from models.leases import ADMISSION_ENQUEUED
@@ -82,9 +85,11 @@ def _prepare_and_admit(context: Context, snapshot: Snapshot) -> None:
     job = snapshot.job
     prices = context.settings.prices_at(context.clock())
     check_options(job.tier, job.options, prices.tiers)
-    count = _count_pages(context, job)
+    count = count_for_job(job, _count_pages(context, job))
     limits = plan_pages(count, pricing_terms(job.tier, job.options, prices))
-    keys = work_keys_of(job, context.settings, context.upload_name_of(job.document))
+    keys = WorkKeys()  # Encoded text neither copies nor retires what the provider made of its source.
+    if count.kind != ENCODED_TEXT:
+        keys = work_keys_of(job, context.settings, context.upload_name_of(job.document))
     is_local = context.mode_of(job) is Mode.MOCK
     pricing = events.Pricing(
         pages=limits.wanted,

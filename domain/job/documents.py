@@ -116,7 +116,7 @@ class PageCount:
     Args:
         pages: at least 1. For a spreadsheet, its sheets plus its blocks of up to 1,000 non-empty cells.
         guessed: True where `pages` is an estimate.
-        kind: "pdf", "image", "html", "csv", "text", "office" or "unknown".
+        kind: "pdf", "image", "html", "csv", "text", "encoded_text", "office" or "unknown".
         headroom: pages to reserve on top of an estimate, if the budget allows.
         sheets: the number of sheets of a spreadsheet; 0 for any other document.
     """

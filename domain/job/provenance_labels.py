@@ -1,4 +1,4 @@
-"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has two meanings."""
+"""Names a provenance for people. JSON has the codes, in which `local` means routing and `mock` has three meanings."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from domain.job.states import Provenance
 # Short, because a job list drops its provenance column if it does not fit the terminal.
 ROUTED: Final = "routed"
 LOCAL_MODE: Final = "local mode"
+ENCODED: Final = "encoded text"
 FALLBACK: Final = "fallback"
 LOCAL_MODE_OR_FALLBACK: Final = "local mode or fallback"
 
 
-def provenance_label(code: str, *, is_fallback: bool | None = None) -> str:
+def provenance_label(code: str, *, is_fallback: bool | None = None, is_encoded_text: bool = False) -> str:
     """Say why the local parser made a result or a page. Any other provenance keeps its code.
 
     Args:
@@ -23,6 +24,8 @@ def provenance_label(code: str, *, is_fallback: bool | None = None) -> str:
         return ROUTED
     if code != Provenance.MOCK.value:
         return code
+    if is_encoded_text:
+        return ENCODED
     if is_fallback is None:
         return LOCAL_MODE_OR_FALLBACK
     return FALLBACK if is_fallback else LOCAL_MODE

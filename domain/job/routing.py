@@ -87,9 +87,14 @@ def provider_option(
     options: Mapping[str, Any], reader_format: Mapping[str, Any] | None = None, *, kind: str = "pdf"
 ) -> str | None:
     """The first option that the local parser could not honour in this `kind` of document, or None."""
+    return next(iter(provider_options(options, reader_format, kind=kind)), None)
+
+
+def provider_options(options: Mapping[str, Any], reader_format: Mapping[str, Any] | None, *, kind: str) -> list[str]:
+    """All options that the local parser could not honour in this `kind` of document."""
     compatible = _COMPATIBLE_WITH_PDF if kind == "pdf" else _COMPATIBLE_OPTIONS
     of_reader = (name for name in reader_format or () if name.startswith(_READER_PREFIXES))
-    return next(_incompatible(options, compatible), None) or next(of_reader, None)
+    return [*_incompatible(options, compatible), *of_reader]
 
 
 def _incompatible(section: Mapping[str, Any], compatible: frozenset[str], prefix: str = "") -> Iterator[str]:

@@ -30,6 +30,7 @@ class JobRow(Protocol):
     state: JobState
     tier: str
     options: Mapping[str, Any]
+    reader_format: Mapping[str, Any] | None
     tags: Sequence[str]
     joined_by: Caller | None
     pages: int | None

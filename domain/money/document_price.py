@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from domain.job.documents import PageCount
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_pages, without_free_pages
 from domain.money.pricing import Terms
@@ -35,6 +36,8 @@ def price_document(count: PageCount, terms: Terms, *, local: int, reused: int) -
         RequestRejected: the count is exact and the request selects no pages.
     """
     whole = plan_pages(count, terms)
+    if count.kind == ENCODED_TEXT:
+        local = whole.wanted
     local_pages = min(local, whole.wanted)
     reused_pages = min(reused, whole.wanted - local_pages)
     return DocumentPrice(without_free_pages(whole, local=local, reused=reused), local_pages, reused_pages)

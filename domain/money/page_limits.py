@@ -9,6 +9,7 @@ from typing import Any, Final
 from domain.errors import RequestRejected
 from domain.job.coverage import inherited_pages, needed_pages
 from domain.job.documents import PageCount
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow
@@ -62,6 +63,8 @@ def plan_pages(count: PageCount, terms: Terms) -> PagePlan:
     Raises:
         RequestRejected: the count is exact and the request selects no pages.
     """
+    if count.kind == ENCODED_TEXT:
+        return PagePlan(1, 1, 1, price=0)
     estimated = billable_pages(count.pages, terms.ranges)
     if not count.guessed:
         if not estimated:

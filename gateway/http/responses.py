@@ -46,7 +46,9 @@ Tier = Annotated[str, Field(description="The LlamaParse tier.")]
 PagesGuessed = Annotated[bool, Field(description="True if the file's pages could only be estimated.")]
 CreditsSoFar = Annotated[Number, Field(description="The cost so far, in credits.")]
 UsdSoFar = Annotated[Number, Field(description="The cost so far, in dollars.")]
-PROVENANCE: Final = "The result's source: the provider (`real`), `cached`, fallback (`mock`), `local` or `mixed`."
+PROVENANCE: Final = (
+    "The result's source: the provider (`real`), `cached`, the local parser (`mock`), routing (`local`) or `mixed`."
+)
 ResultProvenance = Annotated[Provenance, Field(description=PROVENANCE)]
 Truncated = Annotated[bool, Field(description="True if pages may be missing at the end of the result.")]
 FailedPages = Annotated[list[int] | None, Field(description="The numbers of the pages that could not be parsed.")]

@@ -53,6 +53,7 @@ class BudgetPrecheck(Service):
             counted = await self._counting.count_stored(
                 self._store, upload.path, submission.display_name, submission.tenant
             )
+            counted = counted.in_mode_of(submission)
         reason = await run_in(self._pool, self._rejection_reason, submission, counted, token)
         reused = 0
         if reason is not None and upload is not None and counted is not None:

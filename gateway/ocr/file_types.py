@@ -17,8 +17,9 @@ from gateway.http.uploads import Upload
 from gateway.resource import Service
 from gateway.v1.money.page_counts import PageCounter
 from llamaparse.file_names import with_extension
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_extension import detect_extension
-from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, FileKind, file_kind, is_source_name
+from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, FileKind, file_kind, file_suffix, is_source_name
 
 DETECTION_WAIT_S: Final = 60.0
 _TEXT_KINDS: Final = frozenset({"text", "markdown", "csv", "html"})
@@ -83,6 +84,9 @@ def _detect_extension(content: BinaryIO, head: bytes, name: str, media_type: str
         return detect_extension(BytesIO(head))  # For these kinds it only compares the first bytes.
     if has_document_extension(name):
         return None
+    is_named_by_media_type = media_type in _TEXT_EXTENSIONS and not file_suffix(name)
+    if not is_named_by_media_type and detect_encoded_text(content, name):
+        return None  # With an extension such as .txt, it would be uploaded.
     if kind == "text" and is_source_name(name):
         return "txt"
     if kind == "unknown" and media_type.startswith("text/"):

@@ -12,6 +12,7 @@ from uuid import UUID, uuid4
 import falcon.asgi
 
 from domain.job.duplicates import suits_routing
+from domain.job.encoded_text import is_encoded_text
 from domain.job.local_only import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
@@ -60,7 +61,7 @@ class Work:
 
 @dataclass(frozen=True)
 class Submitted:
-    """A request's job. Unless `expects_local`, a page from the local parser is a fallback."""
+    """A request's job. Unless `expects_local`, a page from the local parser is a fallback or encoded text."""
 
     job: Job
     expects_local: bool
@@ -130,7 +131,8 @@ class OcrJobs(Service):
         if not self._is_fresh(job, now):
             return False
         if job.state == JobState.COMPLETED:
-            is_fallback = not expects_local and (job.provenance == Provenance.MOCK or bool(job.fallback_pages))
+            has_mock_pages = job.provenance == Provenance.MOCK or bool(job.fallback_pages)
+            is_fallback = has_mock_pages and not expects_local and not is_encoded_text(job)
             # A URL is fetched again. If its content is the same, the pages are copied.
             return work.upload is not None and not job.truncated and not is_fallback
         return job.state == JobState.FAILED and job.reason != NO_BUDGET and _may_be_billed_without_result(job)

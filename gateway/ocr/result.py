@@ -14,6 +14,7 @@ import msgspec
 
 from domain.job.coverage import result_provenance
 from domain.job.documents import ParsedPage
+from domain.job.encoded_text import ENCODED_TEXT_WARNING, is_encoded_text
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
@@ -87,7 +88,7 @@ class OcrSource:
             job=job,
             completeness=completeness_of(job),
             is_simulated=has_simulated_pages(job),
-            expects_local=expects_local,
+            expects_local=expects_local or is_encoded_text(job),
         )
 
 
@@ -148,9 +149,10 @@ class OcrResult:
         # On every page, because the apps store and cite each page on its own.
         if self._is_simulated(provenance):
             yield SIMULATED
-        # The local parser's warnings are about the text. The provider's are about other parts.
+        # The local parser's warnings are about the text, except the one that says why it was chosen.
+        # The provider's are about other parts.
         if page is self._pages[0] and (self.job.provenance == Provenance.MOCK or self.job.fallback_pages):
-            yield from self.job.warnings or ()
+            yield from (warning for warning in self.job.warnings or () if warning != ENCODED_TEXT_WARNING)
         if page is self._pages[-1] and self.job.truncated:
             yield TRUNCATED
 

@@ -12,6 +12,7 @@ from peewee import fn
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
@@ -48,10 +49,11 @@ WITHOUT_RESULT: Final = (JobState.FAILED, JobState.REJECTED, JobState.CANCELLED)
 """The final states from which a document can be retried."""
 
 
-def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False) -> Sequence[Job]:
+def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False, after: Job | None = None) -> Sequence[Job]:
     """Completed jobs with `mock` pages that may be uploaded and have not been re-parsed, oldest first.
 
     `only_fallbacks` leaves out those that were, or may have been, meant to be local.
+    `after` is the last job of an earlier call.
     """
     later: Any = Job.alias()
     may_be_paid = Attempt.select().where(Attempt.job == later.job_id, Attempt.state.not_in(list(ATTEMPT_FINAL)))
@@ -68,11 +70,15 @@ def find_fallback_jobs(limit: int, *, only_fallbacks: bool = False) -> Sequence[
             (Job.provenance == Provenance.MOCK) | Job.fallback_pages.is_null(False),
             Document.deleted_at.is_null(),
             ~is_local_only(),
+            ~fn.coalesce(Job.page_count.cast("TEXT"), "").contains(ENCODED_TEXT),
             ~fn.EXISTS(redone),
         )
     )
     if only_fallbacks:
         query = query.where(~Job.in_local_mode)
+    if after is not None:
+        is_next_of_same_time = (Job.created_at == after.created_at) & (Job.job_id > after.job_id)
+        query = query.where((Job.created_at > after.created_at) | is_next_of_same_time)
     with reading():
         return list(query.order_by(Job.created_at, Job.job_id).limit(limit))
 

@@ -171,7 +171,9 @@ def _job_table(jobs: Sequence[Job], headings: Sequence[str]) -> Table:
 
 def describe_provenance(job: Job) -> str:
     """Say where a job's result came from, and whether that was in a trial."""
-    label = provenance_label(job["provenance"] or "-", is_fallback=job.get("is_fallback"))
+    label = provenance_label(
+        job["provenance"] or "-", is_fallback=job.get("is_fallback"), is_encoded_text=bool(job.get("is_encoded_text"))
+    )
     return f"{label} (simulated)" if job.get("simulated") else label
 
 

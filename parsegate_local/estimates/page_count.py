@@ -8,11 +8,13 @@ problem.
 from __future__ import annotations
 
 import struct
+from dataclasses import replace
 from typing import BinaryIO, Final
 from xml.parsers import expat
 
 from domain.errors import DocumentRefused
 from domain.job.documents import PageCount
+from domain.job.encoded_text import ENCODED_TEXT
 from parsegate_local.estimates.html import estimate_epub, estimate_html
 from parsegate_local.estimates.old_office import estimate_old_office
 from parsegate_local.estimates.ooxml import estimate_ooxml
@@ -23,6 +25,7 @@ from parsegate_local.estimates.rtf import estimate_rtf
 from parsegate_local.estimates.text import estimate_delimited, estimate_text
 from parsegate_local.estimates.upper_bounds import SPREADSHEET_SUFFIXES, estimate_unreadable
 from parsegate_local.file_types.archives import ARCHIVE_ERRORS
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
 from parsegate_local.pdf.document import count_pdf_pages
 
@@ -53,7 +56,9 @@ def count_pages(content: BinaryIO, filename: str) -> PageCount:
         count = _count(content, filename, file_kind(content, filename))
     except _READ_ERRORS:
         count = None
-    return count or estimate_unreadable(content, filename)
+    if count is None:
+        return estimate_unreadable(content, filename)
+    return replace(count, kind=ENCODED_TEXT) if detect_encoded_text(content, filename) else count
 
 
 def _count(content: BinaryIO, filename: str, kind: FileKind) -> PageCount | None:

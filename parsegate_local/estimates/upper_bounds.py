@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from typing import BinaryIO, Final
 
 from domain.job.documents import PageCount
+from domain.job.encoded_text import ENCODED_TEXT
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind, file_kind, file_size, file_suffix, reject_media
 
 UNKNOWN_PAGE_BYTES: Final = 2_000
@@ -46,7 +48,10 @@ def estimate_unreadable(content: BinaryIO, filename: str) -> PageCount:
         RequestRejected: the file is audio or video.
     """
     reject_media(content, filename)
-    return estimate_by_size(file_size(content), filename, KIND_NAMES.get(file_kind(content, filename), "unknown"))
+    kind = KIND_NAMES.get(file_kind(content, filename), "unknown")
+    if detect_encoded_text(content, filename):
+        kind = ENCODED_TEXT
+    return estimate_by_size(file_size(content), filename, kind)
 
 
 def estimate_by_size(size: int, filename: str, kind: str) -> PageCount:

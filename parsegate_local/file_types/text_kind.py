@@ -21,7 +21,9 @@ _HEAD_BYTES: Final = 64 * 1024
 _MAIL_SUFFIXES: Final = frozenset({".eml", ".mht", ".mhtml", ".mbox", ".msg"})
 _MARKDOWN_DIALECTS: Final = frozenset({".mdx", ".qmd", ".rmd"})
 """`file_kind` takes these for text, so they are uploaded as ``.txt``. Another name would pay again for a result."""
-_ENCODED_SUFFIXES: Final = _MAIL_SUFFIXES | {".emlx", ".mbx", ".ps", ".eps"}
+_MAIL_SOURCE_SUFFIXES: Final = _MAIL_SUFFIXES | {".emlx", ".mbx"}
+_POSTSCRIPT_SUFFIXES: Final = frozenset({".ps", ".eps"})
+_ENCODED_SUFFIXES: Final = _MAIL_SOURCE_SUFFIXES | _POSTSCRIPT_SUFFIXES
 _POSTSCRIPT: Final = re.compile(r"\x04?%!(?:PS|\s*\n)|\x1b%-12345X")
 """The start of a program, or of the print job around it. A TeX file may start with "%!TEX"."""
 _SHEET_SUFFIXES: Final = frozenset({".xls", ".xlsx", ".xlsm", ".xlt", ".ods"})
@@ -46,7 +48,7 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
     if kind not in {"text", "csv", "html", "unknown"} or is_source_name(filename):
         return kind
     head = _read_head(content)
-    if (headers := _HEADER_BLOCK.match(head)) and (suffix in _MAIL_SUFFIXES or _TRANSPORT_HEADER.search(headers[0])):
+    if _starts_as_mail(head, suffix):
         return "mail"
     if kind == "unknown":
         return kind
@@ -61,6 +63,31 @@ def text_kind(content: BinaryIO, filename: str, kind: FileKind) -> TextKind:
 def encodes_document(content: BinaryIO, filename: str) -> bool:
     """Whether a text only encodes a document: it is PostScript, or is named as mail, whatever its headers are."""
     return file_suffix(filename) in _ENCODED_SUFFIXES or _POSTSCRIPT.match(_read_head(content)) is not None
+
+
+def is_mail_source(content: BinaryIO, filename: str) -> bool:
+    """Whether a text is mail or MHTML. That includes forms which the mail reader cannot decode, such as Apple's."""
+    if is_source_name(filename):
+        return False
+    head = _read_head(content)
+    suffix = file_suffix(filename)
+    has_later_headers = suffix in _MAIL_SOURCE_SUFFIXES and _TRANSPORT_HEADER.search(head) is not None
+    return has_later_headers or _starts_as_mail(head, suffix)
+
+
+def is_postscript(content: BinaryIO, filename: str) -> bool:
+    """Whether a text is a PostScript program. Under such a name, any first comment shows that."""
+    head = _read_head(content)
+    if file_suffix(filename) in _POSTSCRIPT_SUFFIXES and head.startswith("%"):
+        return True
+    return not is_source_name(filename) and _POSTSCRIPT.match(head) is not None
+
+
+def _starts_as_mail(head: str, suffix: str) -> bool:
+    headers = _HEADER_BLOCK.match(head)
+    if headers is None:
+        return False
+    return suffix in _MAIL_SUFFIXES or _TRANSPORT_HEADER.search(headers[0]) is not None
 
 
 def _kind_of_export(head: str, suffix: str) -> TextKind:

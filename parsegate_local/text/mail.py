@@ -92,6 +92,11 @@ def _message(message: Message) -> Iterator[ParsedPage]:
     attachments: list[str] = []
     yield from _parts(message, attachments)
     yield _fields([("Attachment (not read)", name) for name in attachments])
+    if attachments:
+        note_caveat(
+            Caveat.UNREAD_ATTACHMENT,
+            "Attachments were not read. The result names each one. Save them as files to parse them.",
+        )
     if has_message(message.epilogue or ""):  # the unseen text after the last part
         note_caveat(
             Caveat.UNREAD_PART,

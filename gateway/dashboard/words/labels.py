@@ -60,6 +60,7 @@ LABELS: Final[Mapping[str, Mapping[str, str]]] = {
         "omitted_content": "Content that the local parser leaves out",
         "unknown_content": "Content that the local parser does not know",
         "provider_option": "An option needs LlamaParse",
+        "encoded_text": "File type that LlamaParse does not read",
         "not_pdf": "File type that is not routed",
         "duplicate": "Already parsed",
     },

@@ -14,6 +14,7 @@ from domain.errors import RequestRejected
 from domain.job.callers import Caller
 from domain.job.coverage import parsed_at_of, remaining_pages, shows_result
 from domain.job.earlier_releases import sources_of
+from domain.job.encoded_text import is_encoded_text
 from domain.job.fallback import is_fallback
 from domain.job.local_version import has_outdated_pages, local_version_of
 from domain.job.states import FINAL, STATUS_003, JobState, Provenance
@@ -117,6 +118,10 @@ class JobResponse(ResponseModel):
     is_fallback: bool = Field(
         description="True if the local parser stood in for pages that were meant for the provider, as in an outage."
     )
+    is_encoded_text: bool = Field(
+        description="True if the file is parsed locally because it is e-mail, MHTML, PostScript or mostly Base64, "
+        "which LlamaParse does not read. False until the job is priced. Absent before release 0.12.0."
+    )
     simulated: bool = Field(
         description="True if the bundled simulator stood in for the provider. The result and cost are then not real."
     )
@@ -204,6 +209,7 @@ class JobResponse(ResponseModel):
             uploaded=uploaded,
             provenance=job.provenance if has_result else None,
             is_fallback=has_result and is_fallback(job),
+            is_encoded_text=is_encoded_text(job),
             simulated=is_simulated(job),
             **completeness,
             reason=job.reason,

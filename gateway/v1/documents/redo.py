@@ -35,10 +35,11 @@ from gateway.openapi.description import JSON, json_response
 from gateway.resource import Resource, operation, requires
 from gateway.v1.admin.operations import check_mode
 from gateway.v1.documents.actions import RetryResponse
+from gateway.v1.documents.redo_candidates import find_redo_candidates
 from gateway.v1.documents.resource import FIRST_CHECK_DELAY
 from gateway.v1.money.rate import AssumedRate
 from models.admin.tokens import Bearer, TokenScope
-from models.jobs.redo import create_redo, find_fallback_jobs, redoable_pages
+from models.jobs.redo import create_redo, redoable_pages
 from models.money.budgets import find_balances
 from models.tables import Job
 
@@ -117,7 +118,8 @@ class Redo(Resource):
         """Re-parse local-mode and fallback results with LlamaParse (billable).
 
         Without `only_fallbacks`, this includes documents that were parsed in mode `mock` on purpose. It never includes
-        one with the tag `local-only`. Returns the documents, their price and, without `dry_run`, the jobs created.
+        one with the tag `local-only`, or encoded text such as e-mail.
+        Returns the documents, their price and, without `dry_run`, the jobs created.
 
         Raises:
             Problem: 400, 415, 422.
@@ -136,7 +138,7 @@ class Redo(Resource):
 
     def _redo(self, bearer: Bearer, request: RedoRequest) -> tuple[RedoResponse, Sequence[UUID]]:
         now = self._clock()
-        found = find_fallback_jobs(MAX_JOBS, only_fallbacks=request.only_fallbacks)
+        found = find_redo_candidates(self._store, MAX_JOBS, only_fallbacks=request.only_fallbacks)
         response = self._quote(found)
         if request.dry_run:
             return response, []

@@ -18,9 +18,11 @@ from typing_extensions import TypeAliasType
 
 from domain.errors import RequestRejected, StoreUnavailable
 from domain.job.documents import PageCount
+from domain.job.encoded_text import ENCODED_TEXT, as_ordinary_text, count_in_mode
+from domain.job.local_only import own_mode
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.routing import ROUTED_KINDS
-from domain.job.submission import safe_filename
+from domain.job.submission import Submission, safe_filename
 from gateway.http.auth import bearer_of
 from gateway.http.bulkhead import Bulkhead
 from gateway.http.forms import Fields, file_missing, read_form
@@ -136,6 +138,14 @@ class Counted:
     upload_name: str = ""
     copied_pages: int = 0
     reused_ranges: PageSet = EMPTY
+
+    @property
+    def is_encoded_text(self) -> bool:
+        return self.pages.kind == ENCODED_TEXT
+
+    def in_mode_of(self, submission: Submission) -> Counted:
+        """The document as this submission is priced for it."""
+        return replace(self, pages=count_in_mode(self.pages, own_mode(submission)))
 
 
 @dataclass(frozen=True)
@@ -261,7 +271,8 @@ class PageCounter:
                 async with self._permit(counts) as limit_s:
                     counted = await run_in(self._pool, self._count_copy, copy, filename, limit_s)
                 sha256 = await run_in(self._pool, _hash_of, copy)
-                if keep is None or counted.pages.kind not in ROUTED_KINDS or not self._can_keep(size):
+                may_be_routed = as_ordinary_text(counted.pages).kind in ROUTED_KINDS
+                if keep is None or not may_be_routed or not self._can_keep(size):
                     return replace(counted, sha256=sha256)
                 self._kept_sizes.append(size)
                 keep.callback(self._kept_sizes.remove, size)

@@ -13,6 +13,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.errors import NO_CREDITS, RequestRejected
+from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.job.local_only import own_mode
 from domain.job.submission import Submission
 from domain.job.waiting import WaitCause
@@ -90,10 +91,10 @@ class _Line(NamedTuple):
 
 
 class RoutedPages(ResponseModel):
-    """Present with `routing=auto` or reused pages: which pages would be paid for, and what the others save."""
+    """Present with `routing=auto`, reused pages or encoded text: the pages to pay for, and what the others save."""
 
     paid_pages: Omittable[int] = Field(
-        default=None, description="With `routing=auto` or reused pages, the pages that would be billed."
+        default=None, description="With `routing=auto`, reused pages or encoded text, the pages that would be billed."
     )
     local_pages: Omittable[int] = Field(
         default=None, description="With `routing=auto`, the pages that would be parsed locally, for free."
@@ -114,14 +115,15 @@ class RoutedPages(ResponseModel):
     def set_free_pages(self, lines: Sequence[_Line], submission: Submission, prices: Prices) -> None:
         is_routed = submission.effective_routing is Routing.AUTO
         reused_pages = sum(line.price.reused_pages for line in lines)
-        if not is_routed and not reused_pages:
+        has_encoded_text = any(line.document.is_encoded_text for line in lines)
+        if not is_routed and not reused_pages and not has_encoded_text:
             return
         saved = sum(line.saving.total for line in lines)
         self.paid_pages = sum(line.paid_pages for line in lines)
         self.saved_credits = to_credits(saved)
         self.saved_usd = to_usd(saved, prices.usd_per_credit)
         if is_routed:
-            self.local_pages = sum(line.price.local_pages for line in lines)
+            self.local_pages = sum(line.price.local_pages for line in lines if not line.document.is_encoded_text)
             self.routing_saved_credits = to_credits(sum(line.saving.routing for line in lines))
         if reused_pages:
             self.reused_pages = reused_pages
@@ -138,6 +140,7 @@ class FileQuote(RoutedPages):
 
     With `routing=auto`, `credits` is the price of the `paid_pages`, and `routing_note` says why all pages are priced.
     Pages of an uploaded file that are already paid for count as `reused_pages`, and are not priced.
+    A file of the kind `encoded_text`, such as e-mail, is parsed locally. It costs nothing and saves nothing.
     """
 
     filename: Filename
@@ -172,7 +175,9 @@ class FileQuote(RoutedPages):
     is_repeat: Omittable[bool] = Field(
         default=None, description="Present if the tenant repeats a request that LlamaParse still has in its cache."
     )
-    routing_note: Omittable[str] = Field(default=None, description="Why every page is priced despite `routing=auto`.")
+    routing_note: Omittable[str] = Field(
+        default=None, description="Why every page is priced despite `routing=auto`, or why encoded text is free."
+    )
     price_note: Omittable[str] = Field(default=None, description="Why the document can cost more, for people.")
     error: Omittable[str] = Field(
         default=None, description="A stable code that says why the document cannot be priced."
@@ -263,9 +268,10 @@ class Quotes(Resource):
             submission = await self._dependencies.read(
                 req, text_size(counts.fields), lambda: self._validator.validate(req, form_values(counts.fields))
             )
+            documents = [one.in_mode_of(submission) if isinstance(one, Counted) else one for one in counts.documents]
             if submission.effective_routing is Routing.AUTO:
-                return submission, await self._local_pages.count_all(submission, counts.documents)
-        return submission, counts.documents
+                return submission, await self._local_pages.count_all(submission, documents)
+        return submission, documents
 
     def _parse_json_request(self, req: falcon.asgi.Request, body: bytes) -> tuple[Submission, Sequence[Counted]]:
         fields = parse_json_body(body)
@@ -275,6 +281,7 @@ class Quotes(Resource):
             raise RequestRejected("Quotes do not fetch a source_url. Send the file or its page count.")
         documents = declared_counts(fields)
         submission = self._validator.validate(req, {name: fields[name] for name in fields if name not in _OWN_FIELDS})
+        documents = [document.in_mode_of(submission) for document in documents]
         if submission.effective_routing is Routing.AUTO:
             return submission, [check_declared(submission, document) for document in documents]
         return submission, [replace(document, local_pages=None) for document in documents]
@@ -320,7 +327,10 @@ class Quotes(Resource):
     ) -> _Priced | Unpriced:
         if isinstance(document, Unpriced):
             return document
-        document = with_reused_pages(self._settings, now, submission, document)
+        if document.is_encoded_text:
+            document = replace(document, routing_note=ENCODED_TEXT_WARNING)
+        else:
+            document = with_reused_pages(self._settings, now, submission, document)
         try:
             price = price_document(document.pages, terms, local=document.local_pages or 0, reused=document.reused_pages)
         except RequestRejected as error:
@@ -346,6 +356,8 @@ class Quotes(Resource):
         now: datetime,
     ) -> _Line:
         document, price = priced
+        if document.is_encoded_text:
+            return _Line(document, price, fit, paid_pages=0, saving=Saving(), may_cost_more=None, is_repeat=False)
         plan = price.plan
         paid_pages = plan.wanted if submission.split and not plan.floor else _page_limit(plan, fit, capacities, now)
         may_cost_more = _why_may_cost_more(submission, document, paid_pages)

@@ -94,7 +94,8 @@ class PageResponse(ResponseModel):
         description="The page's source: the provider (`real`), `cached`, fallback (`mock`) or routing (`local`)."
     )
     reason: str | None = Field(
-        description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`."
+        description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`. "
+        "It is `encoded_text` for a file that LlamaParse does not read, with or without routing."
     )
     warnings: Omittable[list[str]] = Field(
         default=None,

@@ -101,7 +101,7 @@ def _show_estimate(
     # A script may read the JSON and the progress as one stream.
     estimate = estimate_savings(paths, fields, settings, exclude=exclude, logs_progress=not as_json)
     left_out = estimate.inventory.left_out
-    if not estimate.inventory.files:
+    if not estimate.inventory.files and not estimate.inventory.encoded_text:
         if not left_out:
             message = "Found no documents to quote. Hidden files and earlier results are skipped."
             raise RequestRejected(" ".join([message, *estimate.notes]))

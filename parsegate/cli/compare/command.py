@@ -15,6 +15,7 @@ from typing import Any, Final
 import click
 
 from domain.errors import BadSetting, RequestRejected
+from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.money.amounts import format_usd, to_usd
 from domain.money.page_limits import plan_pages
 from domain.money.prices import Prices
@@ -221,7 +222,8 @@ class _Steps:
         for name, problem in sorted(problems.items()):
             self._skip(name, problem)
         self.skipped.update({name: f"It is a copy of {original}." for name, original in inventory.copies.items()})
-        if not self.survey.verdicts:
+        self.skipped.update(dict.fromkeys(inventory.encoded_text, ENCODED_TEXT_WARNING))
+        if not self.survey.verdicts and not inventory.encoded_text:
             raise RequestRejected("None of the files could be read, so there is nothing to compare.")
 
     def show_price(self, server: Server | None, continued: Sequence[JobPrice | None]) -> Prices:

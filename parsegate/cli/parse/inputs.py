@@ -12,7 +12,7 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from hashlib import file_digest, sha256
 from pathlib import Path
@@ -31,6 +31,7 @@ from parsegate.cli.parse.selection import (
     is_excluded_argument,
 )
 from parsegate.runtime.data_folder import is_internal
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import file_kind, file_suffix
 from parsegate_local.pool import ParserPool
 
@@ -69,6 +70,14 @@ class Input:
     @property
     def filename(self) -> str:
         return filename_of(self.label)
+
+    def has_encoded_text(self) -> bool:
+        """Whether a current server parses this file locally in any case. False for a URL or an unreadable file."""
+        try:
+            with open(self.location, "rb") as content:
+                return detect_encoded_text(content, self.filename)
+        except OSError:
+            return False
 
 
 class Finder:
@@ -257,7 +266,10 @@ def _read_stdin(scratch: Path, name: str | None) -> Input:
     # Without a name, other content is another document, whose result must not replace this one's.
     with path.open("rb") as file:
         digest = file_digest(file, "sha256").hexdigest()
-    return Input("standard input", f"stdin:/{digest}", f"stdin.{_guess_extension(path)}", str(path))
+    unnamed = Input("standard input", f"stdin:/{digest}", "stdin", str(path))
+    if unnamed.has_encoded_text():
+        return unnamed  # As stdin.txt, it would be uploaded.
+    return replace(unnamed, label=f"stdin.{_guess_extension(path)}")
 
 
 def is_pattern(argument: str) -> bool:

@@ -319,11 +319,21 @@ class Jobs:
                 if error.code != "idempotency_key_reused" or run.has_document_id:
                     raise
             else:
-                if not needs_another_key(job, run):
+                if not needs_another_key(job, run) and not self._is_for_raw_source(task, job):
                     return job
             entry.generation += 1
         self._manifest.save(entry)
         raise FileFailed("Its earlier jobs were deleted. Run the command again to create a new one.")
+
+    def _is_for_raw_source(self, task: Task, job: Job) -> bool:
+        """Whether a key brought back a job that an earlier release priced for the source of encoded text.
+
+        A new job reads the file for free. A run with the mode `real` asks for the source.
+        """
+        is_earlier = job.correlation_id != task.correlation_id and job.estimate_credits is not None
+        if not is_earlier or job.mode == Mode.REAL or self._run.has_document_id:
+            return False
+        return job.is_encoded_text is False and task.input.has_encoded_text()
 
     def _send(self, task: Task) -> Job:
         item = task.input

@@ -20,6 +20,7 @@ from typing import Any, Final
 from uuid import uuid4
 
 from domain.errors import StoreUnavailable
+from domain.job.encoded_text import ENCODED_TEXT_WARNING
 from domain.job.local_version import FIRST_LOCAL_VERSION
 from domain.job.states import FINAL, JobState
 from parsegate.runtime.data_folder import wait_for_lock
@@ -137,7 +138,12 @@ class Entry:
     @property
     def has_gaps(self) -> bool:
         """Whether there is a result that lacks something, which the server may have or get by now."""
-        return self.state == JobState.COMPLETED and bool(self.warnings)
+        return self.state == JobState.COMPLETED and bool(self.warnings) and not self.is_encoded_text
+
+    @property
+    def is_encoded_text(self) -> bool:
+        """Whether the result is local because the provider does not read the file. Nothing will add to it."""
+        return ENCODED_TEXT_WARNING in self.warnings
 
     def may_be_outdated(self, server_version: int) -> bool:
         """Whether there is a result that no run has found current for the server's version of the local parser."""

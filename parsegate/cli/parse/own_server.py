@@ -21,6 +21,7 @@ from gateway.http.idempotency import id_for_key
 from models.admin.tokens import Bearer, find_bearer
 from models.db.database import reading, server_now
 from models.db.startup import store_url
+from models.jobs.encoded_text import count_for_job
 from models.jobs.local_only import IDS_PER_QUERY, is_local_only
 from models.storage.erasures import has_pending_removals
 from models.storage.store import Store
@@ -118,7 +119,7 @@ class OwnServer:
         prices = self.settings.prices_at(server_now())
         try:
             with Store(store_url(self.settings), spool=self.settings.data_dir).open(row.document.raw_path) as file:
-                counted = parsers.count(file, row.document.filename)
+                counted = count_for_job(row, parsers.count(file, row.document.filename))
             row.pages = plan_pages(counted, pricing_terms(row.tier, row.options, prices)).wanted
             row.pages_guessed = counted.guessed
             row.page_count = asdict(counted) if counted.guessed else None

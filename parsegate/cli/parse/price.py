@@ -15,6 +15,7 @@ from typing import Any
 
 from domain.job.document_extensions import has_document_extension
 from domain.job.duplicates import work_key
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.page_sets import PageSet
 from domain.money.amounts import from_credits, to_usd
 from domain.money.prices import CreditRate, Prices
@@ -63,6 +64,9 @@ def distinct_documents(
     by_work: dict[object, list[Task]] = {}
     with closing(ParserPool(max_children=1)) as parsers:
         for task, file in quotes.items():
+            if file["kind"] == ENCODED_TEXT:
+                by_work[task] = [task]  # It is not uploaded, so it pays for no duplicate.
+                continue
             name = name_for_provider(parsers, task.input)
             is_unreadable_pdf = file["kind"] == "pdf" and file["pages_guessed"]
             if has_document_extension(name) and not is_unreadable_pdf:
@@ -105,7 +109,9 @@ def price_with_routing(
         routing_saved_usd = price_saving(first_requests, terms, prices.rate).saved_usd
 
     unrouted = price_without_routing(quotes.values(), prices.rate)
-    unread = (quotes[item] for item in inputs if item.shown in estimate.inventory.left_out)
+    # The encoded text among the inputs is billed: the server is of an earlier release, or the run's mode is real.
+    left_out = {*estimate.inventory.left_out, *estimate.inventory.encoded_text}
+    unread = (quotes[item] for item in inputs if item.shown in left_out)
     by_file = {file.input: round(one.get(LOCAL, 0)) for file, one in verdicts.items()}
     return Price(
         unrouted.pages,

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Final
 
+from domain.job.encoded_text import ENCODED_TEXT, WHY_NOT_UPLOADED
 from domain.job.page_sets import PageSet
 from domain.job.routing import provider_option
 from domain.job.states import Provenance
@@ -89,6 +90,8 @@ def quote_lines(
         price = _price(server.client, files, fields, sample, dry_run=dry_run)
         not_counted = f" Not counted: {count(duplicates, 'free duplicate')}." if duplicates else ""
         yield _describe_price(price, list(files.values()), earlier, sample) + not_counted
+        if encoded := sum(file["kind"] == ENCODED_TEXT for file in files.values()):
+            yield f"The local parser reads {encoded:,} of them for free, because {WHY_NOT_UPLOADED}."
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
@@ -279,7 +282,9 @@ def budget_lines(quote: Mapping[str, Any]) -> Iterator[str]:
 
 
 def is_renewal_free(client: Client, job: Job, task: Task) -> bool:
-    """Whether routing still keeps every page that it kept for a job, so that a retry pays for nothing."""
+    """Whether a retry pays for nothing: the file is encoded text, or routing still keeps every page that it kept."""
+    if job.is_encoded_text:
+        return True
     lacks_pages = job.remaining_pages or job.has_failed_pages
     if task.input.is_url or not job.local_pages or lacks_pages:
         return False

@@ -73,6 +73,8 @@ class Job:
     local_version: int | None = None
     is_outdated: bool | None = None
     """None if the server is too old to say."""
+    is_encoded_text: bool | None = None
+    """None if the server is so old that it uploads such files."""
     fallback_pages: str | None = None
     truncated: bool = False
     remaining_pages: str | None = None
@@ -138,7 +140,9 @@ class Job:
 
     @property
     def has_fallback_pages(self) -> bool:
-        """Whether its result has pages from local mode or a fallback. Those that routing kept do not count."""
+        """Whether its result has pages from local mode or a fallback. Routed ones and encoded text do not count."""
+        if self.is_encoded_text:
+            return False
         return self.provenance == Provenance.MOCK or bool(self.fallback_pages)
 
     @property

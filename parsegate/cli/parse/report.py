@@ -16,6 +16,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
 from domain.errors import ADD_CREDITS
+from domain.job.encoded_text import ENCODED_TEXT_WARNING, WHY_NOT_UPLOADED
 from domain.job.states import JobState
 from domain.job.waiting import WaitCause
 from domain.money.amounts import format_usd, to_usd
@@ -119,8 +120,9 @@ class Report:
         paths = ""
         if self._folder is not None:
             paths = " -> " + ", ".join(str(self._folder / entry.outputs[kind][0]) for kind in self._formats)
-        fallback = " (local parser)" if entry.origin == Origin.LOCAL_PARSER else ""
-        self.say(f"{outcome:<9} {name}{paths}{fallback}")
+        is_local = entry.origin == Origin.LOCAL_PARSER or entry.is_encoded_text
+        parser = " (local parser)" if is_local else ""
+        self.say(f"{outcome:<9} {name}{paths}{parser}")
         self._has_result(outcome, name, entry)
 
     def unchanged(self, name: str, entry: Entry, *, why: str = "") -> None:
@@ -181,6 +183,9 @@ class Report:
                 f"To get the rest of {count(self._counts['truncated'], 'truncated result')}, run this again when there "
                 f"is budget ({raise_it}). Only the missing pages are billed."
             )
+        if self._counts["encoded_text"]:
+            results = count(self._counts["encoded_text"], "result")
+            self.note(f"The local parser made {results}, because {WHY_NOT_UPLOADED}.")
         for parser, number in self._stand_ins.items():
             self.note(f"{count(number, 'result')} came from {parser}. A run with LlamaParse replaces such results.")
         if WaitCause.CREDITS in self._wait_causes:
@@ -195,12 +200,16 @@ class Report:
             )
 
     def _has_result(self, outcome: str, name: str, entry: Entry) -> None:
-        for warning in entry.warnings:
+        # The summary gives the reason for encoded text, once for all such files.
+        warnings = [warning for warning in entry.warnings if warning != ENCODED_TEXT_WARNING]
+        for warning in warnings:
             self.note(f"warning   {name}: {warning}")
-        self._counts["warned"] += bool(entry.warnings)
+        self._counts["warned"] += bool(warnings)
         self._counts["truncated"] += bool(entry.remaining_pages)
         is_routed_locally = entry.is_all_local and entry.origin != Origin.LOCAL_PARSER
-        if name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):
+        if entry.is_encoded_text:
+            self._counts["encoded_text"] += 1
+        elif name not in self._local_only and not is_routed_locally and (parser := _STAND_INS.get(entry.origin)):
             self._stand_ins[parser] += 1
         self._count(outcome)
 

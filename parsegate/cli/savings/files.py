@@ -17,6 +17,7 @@ from domain.errors import DocumentRefused, RequestRejected
 from domain.job.document_extensions import has_document_extension
 from domain.job.documents import PageCount
 from domain.job.duplicates import work_key
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name
@@ -57,6 +58,7 @@ class Inventory:
         copies: for the name of each file that is the same work as an earlier one, that one's name.
         lookalikes: the files with an earlier one's bytes, but not its work. They may be billed, or come from a cache.
         left_out: for the name of each file that cannot be priced, the reason.
+        encoded_text: the names of the files that are parsed locally in any case. They cost and save nothing.
         other_types: the files in a folder that were skipped, because neither parser reads their type.
         private_keys: the keys in a folder, which were skipped too.
         unread: how many files there was no time for. The weights of `files` make up for them.
@@ -66,6 +68,7 @@ class Inventory:
     copies: dict[str, str] = field(default_factory=dict)
     lookalikes: set[Input] = field(default_factory=set)
     left_out: dict[str, str] = field(default_factory=dict)
+    encoded_text: list[str] = field(default_factory=list)
     other_types: Sequence[str] = ()
     private_keys: Sequence[str] = ()
     unread: int = 0
@@ -96,6 +99,8 @@ def count_files(
     threshold = priorities[ordered[len(read)]] if inventory.unread else 0.0
     for item, size in sizes.items():
         match read.get(item):
+            case CountedFile() as file if file.count.kind == ENCODED_TEXT:
+                inventory.encoded_text.append(item.shown)
             case CountedFile() as file:
                 unrouted = Unrouted.DUPLICATE if item in inventory.lookalikes else file.unrouted
                 inventory.files.append(replace(file, unrouted=unrouted, weight=max(1.0, threshold / _importance(size))))
@@ -166,6 +171,8 @@ def _distinct_sizes(
                 advance(1)
     originals: dict[object, Input] = {}
     for item, digest in keys.items():
+        if item.has_encoded_text():
+            continue  # It is not uploaded, so its copy under a name such as .txt is paid for.
         work = work_key(str(digest), name_for_provider(readers.parsers, item), "", options, base_url="", tenant=None)
         original = originals.setdefault(work or item, item)
         if reuses_pages and original is not item:
@@ -192,7 +199,7 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> Coun
             count = parsers.count(content, item.filename)
             if count.kind == "pdf" and count.guessed:
                 return _why_unreadable(parsers, content, item.filename)
-            if not has_document_extension(name_for_provider(parsers, item)):
+            if count.kind != ENCODED_TEXT and not has_document_extension(name_for_provider(parsers, item)):
                 return "LlamaParse does not read this type of file."
     except OSError as error:
         return describe_read_error(error)

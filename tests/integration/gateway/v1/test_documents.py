@@ -558,6 +558,7 @@ def test_job_response_has_all_documented_fields(either: Gateway) -> None:
         "local_version": None,
         "is_outdated": False,
         "is_fallback": False,
+        "is_encoded_text": False,
         "simulated": False,
         "saved_credits": 0,
         "estimate_credits": None,

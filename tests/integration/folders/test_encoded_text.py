@@ -1,0 +1,74 @@
+"""What the commands do with mail and other encoded text."""
+
+import json
+from io import BytesIO
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from parsegate.cli.parse import inputs
+from tests.integration.folders.history import start_spending
+from tests.support.samples.encoded_text import BASE64, mailbox, priced_as_ordinary_text
+
+RAW_SOURCE = BASE64[:20].decode()
+
+
+@pytest.fixture(autouse=True)
+def content(site, history, tmp_path):
+    start_spending(site)
+    content = mailbox(tmp_path.name)
+    Path("in").mkdir(exist_ok=True)
+    Path("in/a.mbox").write_bytes(content)
+    return content
+
+
+def run_for_free(site, *arguments):
+    before = len(site.provider_jobs())
+    outcome = site.run(*arguments)
+    assert (outcome.status, outcome.price, outcome.cost) == (0, 0, 0), outcome.output
+    assert len(site.provider_jobs()) == before
+    return outcome.output
+
+
+@pytest.mark.parametrize("flags", [[], ["--routing", "auto"], ["--mode", "local"]], ids=str)
+def test_parse_neither_uploads_it_nor_replaces_its_result(site, flags):
+    run_for_free(site, "parse", "in", "-o", "out", "--dry-run", *flags)
+    first = run_for_free(site, "parse", "in", "-o", "out", *flags)
+    second = run_for_free(site, "parse", "in", "-o", "out", "--retry-failed", *flags)
+    assert "(local parser)" in first
+    assert "1 unchanged" in second
+    assert "replaces" not in first + second
+    assert RAW_SOURCE not in Path("out/a.md").read_text()
+
+
+def test_standard_input_is_not_uploaded(site, content, monkeypatch):
+    monkeypatch.setattr(inputs, "sys", SimpleNamespace(stdin=SimpleNamespace(buffer=BytesIO(content))))
+    run_for_free(site, "parse", "-", "-o", "out")
+    assert RAW_SOURCE not in Path("out/stdin.md").read_text()
+
+
+def test_a_paid_source_stays_and_a_new_output_folder_is_right_and_free(site):
+    with priced_as_ordinary_text():
+        site.run("parse", "in", "-o", "old")
+    run_for_free(site, "parse", "in", "-o", "old")
+    run_for_free(site, "parse", "in", "-o", "new")
+    assert RAW_SOURCE in Path("old/a.md").read_text()
+    assert RAW_SOURCE not in Path("new/a.md").read_text()
+
+
+def test_a_quote_has_neither_a_price_nor_a_saving_for_it(site):
+    quote = json.loads(run_for_free(site, "quote", "in/a.mbox", "--offline", "--json"))
+    assert {(tier["credits"], tier["saved_credits"]) for tier in quote["tiers"]} == {(0, 0)}
+    assert [file["path"] for file in quote["left_out"]] == ["in/a.mbox"]
+    assert "for free" in run_for_free(site, "quote", "in")
+
+
+def test_its_copy_named_txt_is_not_called_free(site, content):
+    Path("in/b.txt").write_bytes(content)
+    assert json.loads(site.run("quote", "in", "--json").output)["paid_pages"] > 0
+    assert site.run("parse", "in", "-o", "out", "--dry-run").price > 0
+
+
+def test_it_is_not_called_free_in_the_mode_real(site):
+    assert site.run("parse", "in", "-o", "out", "--dry-run", "--mode", "real", "--routing", "auto").price > 0

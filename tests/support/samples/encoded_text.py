@@ -1,0 +1,54 @@
+"""Mail, saved pages and other text that only encodes a document."""
+
+import base64
+import json
+import random
+from contextlib import contextmanager
+from dataclasses import replace
+from email.message import EmailMessage
+
+import pytest
+
+WORDS = "The boiler was serviced on Monday."
+PICTURE = random.Random(1).randbytes(9000)
+BASE64 = base64.encodebytes(PICTURE)
+POSTSCRIPT = f"%!PS-Adobe-3.0\n72 720 moveto ({WORDS}) show\nshowpage\n".encode()
+MEMO = f"To: All staff\nFrom: Facilities\nSubject: Boiler\n\n{WORDS}\n".encode()
+
+
+def mail(words=WORDS, attachment=PICTURE):
+    message = EmailMessage()
+    message["From"] = "facilities@example.org"
+    message["To"] = "staff@example.org"
+    message.set_content(words)
+    if attachment:
+        message.add_attachment(attachment, maintype="image", subtype="png", filename="boiler.png")
+        message.set_boundary("part")
+    return bytes(message)
+
+
+def mailbox(words=WORDS):
+    return b"From facilities@example.org Mon Jan  5 10:00:00 2026\n" + mail(words)
+
+
+def saved_page():
+    message = EmailMessage()
+    message.set_content(f"<p>{WORDS}</p>", subtype="html", headers=["Content-Location: https://example.org/"])
+    message.add_related(PICTURE, maintype="image", subtype="png")
+    message.set_boundary("part")
+    return bytes(message)
+
+
+def notebook(picture=None):
+    picture = base64.b64encode(PICTURE).decode() if picture is None else picture
+    return json.dumps({"cells": [{"source": WORDS, "outputs": [{"data": {"image/png": picture}}]}]}, indent=1).encode()
+
+
+@contextmanager
+def priced_as_ordinary_text():
+    """Price jobs as the releases before 0.12.0 do."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(
+            "actors.steps.budget_check.count_for_job", lambda _, count: replace(count, kind="text"), raising=False
+        )
+        yield
