@@ -18,6 +18,8 @@ OWN_PACKAGES = {"typeset": languages.PACKAGES, "scans": scan_pages.PACKAGES, "we
 def missing() -> list[str]:
     """Their names."""
     needed = [server.package for server in (RabbitMQ, Postgres) if not server.installed()]
+    if not shutil.which("tesseract"):
+        needed.append("tesseract-ocr")
     return needed if shutil.which("wrk") else [*needed, "wrk"]
 
 

@@ -81,13 +81,9 @@ class _Scanner:
 
     def _element(self, name: str, tag: str) -> str:
         """Return a tag, or the whole element if its content is raw text."""
-        if "&" in tag:
-            tag = _NAMED_REFERENCE.sub(_escape_unless_entity, tag)
-        if name == "/br":
-            return "<br>"
-        if name == "br" and (end := _BREAK_END.match(self._markup, self._position)):
-            self._position = end.end()
-            return tag + end[0]  # XHTML writes one line break this way.
+        tag = _NAMED_REFERENCE.sub(_escape_unless_entity, tag)
+        if name in {"br", "/br"}:
+            return self._line_break(tag)
         if name in {"svg", "math", "/svg", "/math"}:
             self._is_in_svg_or_math = not name.startswith("/")
         if name not in _RAW_TAGS or tag.endswith("/>"):
@@ -106,6 +102,16 @@ class _Scanner:
         elif name != "style":
             content = content.replace("<", "&lt;")
         return f"{tag}{content}</{name}>"
+
+    def _line_break(self, tag: str) -> str:
+        """Return a line break. A browser takes `</br>` for one too, but XHTML's `<br></br>` is only one."""
+        if tag.startswith("</"):
+            return "<br>"
+        end = _BREAK_END.match(self._markup, self._position)
+        if end is None:
+            return tag
+        self._position = end.end()
+        return tag + end[0]
 
     def _cdata(self) -> str:
         """Return a section's text in XML. In HTML, it is a comment that ends at the next `>`."""
