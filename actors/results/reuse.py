@@ -24,7 +24,7 @@ from domain.job.plan import Plan
 from domain.job.sharing import has_same_selection
 from domain.job.states import JobState, Provenance
 from domain.job.submission import result_paths
-from domain.result.stored import pages_of
+from domain.result.stored import markdown_chunks, pages_of
 from models.jobs import records
 from models.jobs.redo import job_with_result
 from models.jobs.snapshot import Snapshot
@@ -32,7 +32,6 @@ from models.storage.cutting import CannotCut, cut_pages
 from models.storage.merging import NO_PAGES, read_stored
 from models.storage.result_archive import open_archive
 from models.storage.results import read_pages
-from models.storage.staging import markdown_chunks
 from models.storage.store import staged_path
 from models.tables import Job
 

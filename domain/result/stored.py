@@ -34,6 +34,12 @@ def page_chunks(
     yield b"]}"
 
 
+def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes]:
+    """A result's Markdown in UTF-8. A result that came in one piece stays as it came: its sender knows its hash."""
+    pieces = parsed.markdown_pieces() if is_paged else [parsed.pages[0].markdown or parsed.pages[0].text]
+    return (part.encode() for piece in pieces for part in slices(piece))
+
+
 def slices(text: str) -> Iterator[str]:
     """A text in pieces of at most `SLICE_CHARACTERS`."""
     return (text[start : start + SLICE_CHARACTERS] for start in range(0, len(text), SLICE_CHARACTERS))

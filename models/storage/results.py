@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from hashlib import sha256
 from io import BytesIO
-from typing import IO, Any
+from typing import IO, Any, Final
 
 from domain.errors import ResultLost
 from domain.job.coverage import result_provenance
@@ -16,7 +16,7 @@ from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.job.submission import result_paths
 from domain.result.parts import StoredPart, by_provenance, decode_parts, overlay, union
-from domain.result.stored import page_fields, pages_of
+from domain.result.stored import markdown_chunks, page_fields, pages_of
 from models.db.database import reading
 from models.storage.archive_merge import pages_in_order
 from models.storage.errors import store_errors
@@ -24,6 +24,8 @@ from models.storage.result_archive import open_archive
 from models.storage.store import CHUNK_BYTES, Store
 from models.storage.stored_parts import as_result_lost, open_joined, open_part
 from models.tables import Job, Result
+
+_MISMATCH: Final = "The stored result does not match its checksum."
 
 
 def read_markdown(store: Store, job: Job) -> bytes:
@@ -41,7 +43,7 @@ def open_markdown(store: Store, job: Job) -> Iterator[IO[bytes]]:
     with ExitStack() as stack:
         with as_result_lost(job.job_id), store_errors("read", is_local=True):
             file = stack.enter_context(store.open(str(job.parsed_path)))
-            _verify_checksum(job, iter(partial(file.read, CHUNK_BYTES), b""))
+            _verify_markdown(store, job, file)
             file.seek(0)
         yield file
 
@@ -57,10 +59,8 @@ def read_pages(store: Store, job: Job) -> dict[str, Any]:
     if job.parts is not None:
         return _read_joined_pages(store, job)
     with as_result_lost(job.job_id):
-        stored: dict[str, Any] = json.loads(store.read(result_paths(str(job.parsed_path)).pages))
-        parsed = pages_of(stored)
-        if job.parsed_pages is not None:  # the checksum of an unpaged result is that of the original text
-            _verify_checksum(job, (piece.encode() for piece in parsed.markdown_pieces()))
+        stored = _load_pages(store, job)
+        _verify_pages(store, job, stored)
         return stored
 
 
@@ -118,10 +118,57 @@ def is_intact(store: Store, job: Job) -> bool:
     return True
 
 
-def _verify_checksum(job: Job, markdown: Iterable[bytes]) -> None:
+def _load_pages(store: Store, job: Job) -> dict[str, Any]:
+    stored: dict[str, Any] = json.loads(store.read(result_paths(str(job.parsed_path)).pages))
+    return stored
+
+
+def _verify_markdown(store: Store, job: Job, file: IO[bytes]) -> None:
+    """Raise `ValueError` unless the file is the job's Markdown, or the whole Markdown of its redo."""
+    checksum = _file_checksum(file)
+    if checksum == job.parsed_sha256:
+        return
+    if job.provenance != Provenance.MOCK or checksum not in _redo_checksums(_load_pages(store, job)):
+        raise ValueError(_MISMATCH)
+
+
+def _verify_pages(store: Store, job: Job, stored: dict[str, Any]) -> None:
+    """Raise `ValueError` unless the pages are the job's, or those of its redo."""
+    parsed = pages_of(stored)
+    if job.parsed_pages is None:
+        return  # The checksum of an unpaged result is that of the original text.
+    if _checksum(markdown_chunks(parsed, is_paged=True)) == job.parsed_sha256:
+        return
+    if job.provenance != Provenance.MOCK:
+        raise ValueError(_MISMATCH)
+    # A redo replaces the pages first, so the Markdown may still be the job's own.
+    expected = {job.parsed_sha256, *_redo_checksums(stored)}
+    with store_errors("read", is_local=True), store.open(str(job.parsed_path)) as file:
+        if _file_checksum(file) not in expected:
+            raise ValueError(_MISMATCH)
+
+
+def _redo_checksums(stored: dict[str, Any]) -> set[str]:
+    """The checksums that the Markdown of a redo's pages may have. Raises `ValueError` for a local-mode result's pages.
+
+    A redo replaces a local result's files before it is committed, and a restored database may not know of it at all.
+    Its two files can then only be checked against each other.
+    """
+    parsed = pages_of(stored)
+    if Provenance(stored.get("provenance", Provenance.MOCK)) is Provenance.MOCK:
+        raise ValueError(_MISMATCH)
+    checksums = {_checksum(markdown_chunks(parsed, is_paged=True))}
+    if len(parsed.pages) == 1:
+        checksums.add(_checksum(markdown_chunks(parsed, is_paged=False)))
+    return checksums
+
+
+def _file_checksum(file: IO[bytes]) -> str:
+    return _checksum(iter(partial(file.read, CHUNK_BYTES), b""))
+
+
+def _checksum(chunks: Iterable[bytes]) -> str:
     digest = sha256()
-    for chunk in markdown:
+    for chunk in chunks:
         digest.update(chunk)
-    # `jobs redo` replaces a local result just before the new job is marked as completed.
-    if job.provenance != Provenance.MOCK and digest.hexdigest() != job.parsed_sha256:
-        raise ValueError("The stored result does not match its checksum.")
+    return digest.hexdigest()

@@ -18,7 +18,7 @@ from domain.job.submission import result_paths
 from domain.result.missing_files import has_missing_files
 from domain.result.page_warnings import with_current_summary
 from domain.result.parts import StoredPart, by_provenance, combined_sha256, overlay, pages_to_add, parts_to_keep, union
-from domain.result.stored import page_chunks, slices
+from domain.result.stored import markdown_chunks, page_chunks
 from models.jobs.records import StoredFile
 from models.storage.merging import StoredArchive, as_one, open_archive_of, with_archived_margins, with_provenance
 from models.storage.placement import placing
@@ -230,12 +230,6 @@ def stage_part(store: Store, job: Job, part: Part, *, keep_stored: bool = True) 
 def _is_truncated(job: Job, part: Part, *, page_count: int) -> bool:
     lacks_counted_pages = part.is_paged and not job.pages_guessed and page_count < (job.pages or 0)
     return bool(part.remaining) or part.may_go_on or lacks_counted_pages
-
-
-def markdown_chunks(parsed: ParsedDocument, *, is_paged: bool) -> Iterator[bytes]:
-    """A result's Markdown in UTF-8. A result that came in one piece stays as it came: its sender knows its hash."""
-    pieces = parsed.markdown_pieces() if is_paged else [parsed.pages[0].markdown or parsed.pages[0].text]
-    return (part.encode() for piece in pieces for part in slices(piece))
 
 
 def _write(store: Store, path: str, chunks: Iterable[bytes]) -> StoredFile:
