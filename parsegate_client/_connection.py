@@ -8,6 +8,7 @@ import os
 import random
 import ssl
 import time
+import urllib.request
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from email.utils import mktime_tz, parsedate_tz
@@ -27,6 +28,7 @@ CONNECT_TIMEOUT_S: Final = 5.0
 """Also the timeout of the health check that identifies the server as Parsegate."""
 KEEP_ALIVE_S: Final = 3.0
 """Idle connections expire before the server's five seconds, so that it never closes one under a request."""
+MAX_CONNECTIONS: Final = 100
 MAX_RETRIES: Final = 6
 FIRST_DELAY_S: Final = 0.5
 MAX_DELAY_S: Final = 8.0
@@ -69,11 +71,18 @@ class Connection:
         """
         # gevent replaces the class in a forked worker, and a context of the original class fails there.
         by_class: dict[type, ssl.SSLContext] = {}
+        # A proxy set in the environment cannot reach this host's loopback address.
+        reads_proxies = not _is_loopback(self._url.host)
+        has_proxy = reads_proxies and _has_proxy()
 
         def open_http() -> _Http:
+            nonlocal reads_proxies
             if ssl.SSLContext not in by_class:
                 by_class[ssl.SSLContext] = self._ssl_context(verify)
-            return self._open_http(kind, by_class[ssl.SSLContext])
+            http = self._open_http(kind, by_class[ssl.SSLContext], reads_proxies=reads_proxies)
+            # The next one may be for a forked child, where looking up the system's proxies is unsafe on macOS.
+            reads_proxies = has_proxy
+            return http
 
         return open_http
 
@@ -85,11 +94,12 @@ class Connection:
         # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
-    def _open_http(self, kind: type[_Http], context: ssl.SSLContext) -> _Http:
-        limits = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=KEEP_ALIVE_S)
+    def _open_http(self, kind: type[_Http], context: ssl.SSLContext, *, reads_proxies: bool) -> _Http:
+        limits = httpx.Limits(
+            max_connections=MAX_CONNECTIONS, max_keepalive_connections=MAX_CONNECTIONS, keepalive_expiry=KEEP_ALIVE_S
+        )
         try:
-            # A proxy set in the environment cannot reach this host's loopback address.
-            return kind(verify=context, limits=limits, trust_env=not _is_loopback(self._url.host))
+            return kind(verify=context, limits=limits, trust_env=reads_proxies)
         except (httpx.InvalidURL, ValueError, ImportError):
             # The cause is left out, because it may quote a proxy's password.
             raise errors.ConfigurationError(_describe_proxy_problem()) from None
@@ -213,6 +223,11 @@ class Connection:
             message = with_certificate_advice(f"Cannot reach Parsegate at {self.base_url} ({_describe(error)})")
             raise errors.ConnectionFailed(f"{message}.") from error
         return response
+
+
+def _has_proxy() -> bool:
+    """True if the environment or the system names a proxy of a kind that httpx uses."""
+    return not {"http", "https", "all"}.isdisjoint(urllib.request.getproxies())
 
 
 def _is_read(method: str) -> bool:

@@ -14,6 +14,7 @@ from typing import Final
 
 import httpx
 
+from parsegate_client._cancel_safe import CancelSafeHttp
 from parsegate_client._process_pools import CLOSED
 
 MAX_STOPPED_LOOPS: Final = 4
@@ -21,6 +22,7 @@ MAX_STOPPED_LOOPS: Final = 4
 
 Loop = asyncio.AbstractEventLoop | None
 """None stands for another library's loop, such as Trio's, where the calls that need no file or pause work."""
+Http = httpx.AsyncClient | CancelSafeHttp
 
 
 class LoopPools:
@@ -33,7 +35,7 @@ class LoopPools:
         self._by_pid: dict[int, dict[Loop, _Pool]] = {}
         self._is_closed = False
 
-    async def current(self) -> httpx.AsyncClient:
+    async def current(self) -> Http:
         """Return the running loop's httpx client. Raises `RuntimeError` after `aclose`."""
         if self._is_closed:
             raise RuntimeError(CLOSED)
@@ -41,7 +43,8 @@ class LoopPools:
         pool = self._pools.get(loop)
         if pool is None or pool.http.is_closed:
             self._forget_ended_loops()
-            pool = _Pool(self._unused_http())
+            http = self._unused_http() if loop is None else CancelSafeHttp(self._unused_http)
+            pool = _Pool(http)
             self._pools[loop] = pool
             await pool.close_at_shutdown()
         return pool.http
@@ -79,7 +82,7 @@ class LoopPools:
 class _Pool:
     """One loop's connections."""
 
-    def __init__(self, http: httpx.AsyncClient) -> None:
+    def __init__(self, http: Http) -> None:
         self.http = http
         self.pid = os.getpid()
         self._closing: asyncio.Task[None] | None = None

@@ -4,16 +4,19 @@ import asyncio
 import gc
 import itertools
 import json
+import os
+import socket
 import ssl
 import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import AsyncExitStack, closing
+from unittest.mock import Mock
 
 import pytest
 
-from parsegate_client import AsyncClient
+from parsegate_client import AsyncClient, Client, _connection
 from tests.support.scripted_gateway import TOKEN
 from tests.support.system.certificates import server_context, write_certificate
 from tests.support.system.raw_server import RawServer, reply
@@ -165,3 +168,93 @@ def test_a_new_pool_follows_a_replaced_ssl_class(client, monkeypatch):
     for _ in range(2):
         asyncio.run(client.ping())
     assert len(made) == 1
+
+
+async def hold_connections(stack, client, count):
+    async with asyncio.timeout(CLOSE_WAIT_S):
+        return [await stack.enter_async_context(client.stream("GET", "/number")) for _ in range(count)]
+
+
+def test_calls_that_are_cancelled_as_their_turn_comes_keep_no_connection(client, server):
+    async def main():
+        async with AsyncExitStack() as stack:
+            *others, last = await hold_connections(stack, client, 100)
+            waiting = [asyncio.create_task(connection_of(client)) for _ in range(3)]
+            await asyncio.sleep(0)
+            await last.aclose()
+            for call in waiting:
+                call.cancel()
+            await asyncio.wait(waiting)
+
+            assert await asyncio.wait_for(connection_of(client), CLOSE_WAIT_S) == 101
+            assert [int(await response.aread()) for response in others] == list(range(1, 100))
+
+    asyncio.run(main())
+    server.wait_until_open(0)
+
+
+@pytest.mark.parametrize("times", [1, 2])
+def test_a_call_that_is_cancelled_at_any_step_keeps_no_connection(client, server, times):
+    async def main():
+        for steps in range(60):
+            call = asyncio.create_task(connection_of(client))
+            for _ in range(steps):
+                await asyncio.sleep(0)
+            for _ in range(times):
+                call.cancel()
+                await asyncio.sleep(0)
+            await asyncio.wait([call])
+        await asyncio.to_thread(server.wait_until_open, 1)
+        async with AsyncExitStack() as stack:
+            await hold_connections(stack, client, 100)
+
+    asyncio.run(main())
+
+
+def test_a_call_that_is_cancelled_in_the_tls_handshake_closes_its_socket():
+    async def main(listener):
+        call = asyncio.create_task(AsyncClient(f"https://127.0.0.1:{listener.getsockname()[1]}", TOKEN).ping())
+        accepted, _ = await asyncio.to_thread(listener.accept)
+        with accepted, accepted.makefile("rb") as received:
+            accepted.settimeout(CLOSE_WAIT_S)
+            assert await asyncio.to_thread(received.read, 1)
+            call.cancel()
+            await asyncio.to_thread(received.read)  # It times out unless the client closes the socket.
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        asyncio.run(main(listener))
+
+
+def test_the_next_call_closes_expired_connections(client, server, monkeypatch):
+    async def main():
+        async with AsyncExitStack() as stack:
+            for response in await hold_connections(stack, client, 5):
+                await response.aread()
+        await client.ping()
+        await asyncio.to_thread(server.wait_until_open, 1)
+
+    monkeypatch.setattr("parsegate_client._cancel_safe.KEEP_ALIVE_S", -1)
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("has_proxy", [False, True])
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+def test_a_forked_child_looks_up_proxies_only_if_its_parent_found_one(server, monkeypatch, kind, has_proxy):
+    look_up = Mock(return_value={"http": server.url} if has_proxy else {"no": "internal"})
+    monkeypatch.setattr("urllib.request.getproxies", look_up)
+    monkeypatch.setattr("httpx._utils.getproxies", look_up)
+    monkeypatch.setattr(_connection, "_is_loopback", lambda _: False)
+    client = kind(server.url, TOKEN)
+    look_up.reset_mock()
+
+    with monkeypatch.context() as child:
+        child.setattr(os, "getpid", Mock(return_value=os.getpid() + 1))
+        if kind is Client:
+            with client:
+                client.ping()
+        else:
+            for _ in range(2):
+                asyncio.run(client.ping())
+
+    assert look_up.called == has_proxy
+    assert server.requests[-1].target.startswith("http://") == has_proxy
