@@ -15,7 +15,7 @@ import parsegate_client
 from domain.config.proxies import Proxies
 from domain.config.sources import SECRET_KEY_FILE, URL_FILE, redact_url
 from domain.errors import ADD_CREDITS, NO_CREDITS, BadSetting, ParsegateError, StoreUnavailable
-from domain.reach import EVERYTHING
+from domain.reach import EVERYTHING, Reach
 from domain.settings import Mode, SandboxMode, Settings, find_unknown_settings
 from llamaparse.client import LlamaParseClient, Timeouts
 from models.admin import shared_settings
@@ -28,6 +28,7 @@ from models.importing.startup import check_import_finished, describe_unimported_
 from models.migrations import check_schema
 from models.money import drifts
 from models.money.ledger_check import find_ledger_inconsistencies
+from models.outbox.deliveries import DeliveryFilter, list_deliveries
 from models.outbox.endpoints import count_disabled, find_failing
 from models.outbox.service_events import OPERATOR_TENANT
 from models.recovery.checkpoint import read_restored
@@ -83,6 +84,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
     mode = EffectiveMode(settings.effective_mode, settings.mode_source)
     discrepancies = 0
     has_trial_data = False
+    are_alerts_failing = False
     if reachable.ok:
         discrepancies = drifts.count_open()
         has_trial_data = is_trial()
@@ -100,6 +102,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         )
         yield from _check_credits(mode.mode)
         yield from _check_receivers(settings)
+        are_alerts_failing = _are_alerts_failing(settings)
         close_connection()
     running = mode_response = None
     if settings.client_url is not None or (settings.data_dir / URL_FILE).exists():
@@ -123,7 +126,7 @@ def run_checks(settings: Settings, errors: list[str], management_url: str | None
         yield run_check("workers", lambda: check_workers(url), "start 'parsegate worker'")
         yield _check_policies(url, management_url)
     yield from _check_proxy(settings)
-    yield from check_alert_url(settings)
+    yield from check_alert_url(settings, is_failing=are_alerts_failing)
     if settings.public_url is not None:
         fix = "start the gateway and check that PARSEGATE_PUBLIC_URL reaches it, also from the internet"
         yield run_check("public URL", lambda: _check_public_url(str(settings.public_url), settings.proxies), fix)
@@ -363,6 +366,17 @@ def _is_alert_url_disabled(settings: Settings) -> bool:
     return failing is not None and failing.disabled_at is not None
 
 
+def _are_alerts_failing(settings: Settings) -> bool:
+    if settings.budget_alert_url is None:
+        return False
+    url = settings.budget_alert_url.get_secret_value()
+    if find_failing(OPERATOR_TENANT, url) is not None:
+        return True
+    # An alert to a name with a forbidden address is given up at once, and does not count against its endpoint.
+    newest = list_deliveries(DeliveryFilter(Reach(OPERATOR_TENANT)), limit=1)
+    return any(alert.target == url and alert.given_up_at is not None for alert in newest)
+
+
 def _check_proxy(settings: Settings) -> Iterator[Finding]:
     """Show the egress proxy. The provider check tests it, and reports an invalid one."""
     with suppress(BadSetting, ValueError):
@@ -375,8 +389,8 @@ def _check_proxy(settings: Settings) -> Iterator[Finding]:
             yield Finding("proxy", True, message)
 
 
-def check_alert_url(settings: Settings) -> Iterator[Finding]:
-    """Check what can be told from the URL itself. Nothing is sent to it."""
+def check_alert_url(settings: Settings, *, is_failing: bool = False) -> Iterator[Finding]:
+    """Check the URL, and warn if its last alert failed. Nothing is sent to it."""
     if settings.budget_alert_url is None:
         return
     url = settings.budget_alert_url.get_secret_value()
@@ -385,7 +399,13 @@ def check_alert_url(settings: Settings) -> Iterator[Finding]:
         check_url(url, settings.private_hosts)
         return f"sent to {httpx.URL(url).host}"
 
-    yield run_check("budget alerts", check, "check PARSEGATE_BUDGET_ALERT_URL and PARSEGATE_PRIVATE_HOSTS")
+    finding = run_check("budget alerts", check, "check PARSEGATE_BUDGET_ALERT_URL and PARSEGATE_PRIVATE_HOSTS")
+    if finding.ok and is_failing:
+        # The error is left out, because it may quote a response that repeats the URL's secret.
+        message = f"the last alert to {httpx.URL(url).host} was not delivered"
+        fix = "see why in 'parsegate webhooks deliveries', fix that, and run 'parsegate webhooks redeliver'"
+        finding = Finding(finding.name, True, message, fix, is_warning=True)
+    yield finding
 
 
 def _check_public_url(url: str, proxies: Proxies) -> str:

@@ -4,19 +4,21 @@ import json
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
 
 from actors.admission.budget_alerts import report_thresholds
 from actors.scheduler.loop import sweep
-from domain.errors import BadSetting
+from domain.errors import BadSetting, RequestRejected
 from domain.job.states import JobState
 from domain.settings import read_settings
 from domain.wire.events import EventType
 from models.admin.tokens import TokenScope
+from models.db.database import database
 from parsegate.cli import cli
-from parsegate.doctor.checks import check_alert_url
+from parsegate.doctor.checks import check_alert_url, run_checks
 from parsegate_client import InvalidSignature, verify_callback
 from tests.support.database import KINDS, state_of
 from tests.support.gateway_harness import running_gateway
@@ -107,3 +109,38 @@ def test_doctor_reports_a_url_that_would_be_refused(private_hosts, is_ok):
     (finding,) = check_alert_url(read_settings(variables, None))
     assert finding.ok is is_ok
     assert "hush" not in finding.message
+
+
+def alert_finding(folder, url):
+    variables = {
+        "PARSEGATE_DATA_DIR": str(folder),
+        "PARSEGATE_DATABASE_URL": f"sqlite:///{database.database}",
+        "PARSEGATE_BUDGET_ALERT_URL": url,
+        "PARSEGATE_PRIVATE_HOSTS": "127.0.0.1",
+    }
+    return next(one for one in run_checks(read_settings(variables, None), []) if one.name == "budget alerts")
+
+
+def test_doctor_warns_while_the_receiver_refuses_alerts(simulator, tmp_path, receiver):
+    receiver.statuses = [403]
+    url = f"{receiver.url}/hush?key=hush"
+    with alerting(simulator, tmp_path, url) as world:
+        world.run_until(submit(world, 5))
+        deliver(world)
+        finding = alert_finding(tmp_path, url)
+        assert (finding.ok, finding.is_warning) == (True, True)
+        assert "hush" not in repr(finding)
+
+        world.ahead += timedelta(minutes=5)
+        deliver(world)
+        assert not alert_finding(tmp_path, url).is_warning
+
+
+def test_doctor_warns_of_a_blocked_alert_until_the_url_is_changed(simulator, tmp_path, receiver, monkeypatch):
+    monkeypatch.setattr("actors.notify._post", Mock(side_effect=RequestRejected("The address is private.")))
+    url = f"{receiver.url}/alerts"
+    with alerting(simulator, tmp_path, url) as world:
+        world.run_until(submit(world, 5))
+        deliver(world)
+        assert alert_finding(tmp_path, url).is_warning
+        assert not alert_finding(tmp_path, f"{url}/new").is_warning
