@@ -362,3 +362,19 @@ def test_html_in_tenant_name_is_escaped(visit: Visit) -> None:
         page.goto(f"{visit.gateway.url}/dashboard{path}")
         expect(page.locator(table)).to_contain_text(HOSTILE)
         assert page.locator("main img").count() == 0
+
+
+def test_forms_work_if_a_proxy_sets_no_referrer(visit: Visit) -> None:
+    def as_proxy(route):
+        if route.request.method != "GET":
+            route.continue_()
+            return
+        response = route.fetch()
+        route.fulfill(response=response, headers=response.headers | {"referrer-policy": "no-referrer"})
+
+    visit.context.route(re.compile(r"/dashboard(/login)?$"), as_proxy)
+    page = visit.log_in()
+    expect(page.get_by_role("heading", name="Home", level=1)).to_be_visible()
+    page.reload()
+    page.get_by_role("button", name="Log out").click()
+    expect(page.get_by_label("Token")).to_be_visible()
