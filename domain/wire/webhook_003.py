@@ -87,8 +87,17 @@ def parse_003(body: bytes) -> Event003:
         _parse_document_id(payload.get("document_id")),
         _truncate(payload.get("parse_job_id")),
         _non_empty(_parse_result(payload)) if status is Status003.PARSED else None,
-        _truncate(payload.get("error")),
+        _parse_error(payload),
     )
+
+
+def _parse_error(payload: Mapping[str, Any]) -> str | None:
+    """Return the text of `error`, or else that of `meta.error`."""
+    error = _truncate(payload.get("error"))
+    meta = payload.get("meta")
+    if error or not isinstance(meta, dict):
+        return error
+    return _truncate(meta.get("error"))
 
 
 def _non_empty(result: ParsedDocument | None) -> ParsedDocument | None:

@@ -177,3 +177,19 @@ def test_result_page_count_is_limited() -> None:
     with pytest.raises(Malformed003) as refused:
         parse_003(body(result=[{"md": "a"}] * 10_001))
     assert "10,000" in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"meta": {"error": "too dark"}}, "too dark"),
+        ({"error": None, "meta": {"error": "x" * 900}}, "x" * 500),
+        ({"error": "", "meta": {"error": "too dark"}}, "too dark"),
+        ({"error": "locked", "meta": {"error": "too dark"}}, "locked"),
+        ({"meta": {"error": 7}}, None),
+        ({"meta": ["error"]}, None),
+    ],
+    ids=["absent", "null", "empty", "both", "no text", "no object"],
+)
+def test_a_failure_without_an_error_has_the_reason_in_its_meta(fields, reason):
+    assert parse_003(body(status="failed", **fields)).error == reason
