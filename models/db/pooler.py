@@ -10,10 +10,12 @@ import select
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import date, datetime
 from typing import Any, Final
 
 from psycopg import ClientCursor, Connection, Cursor, sql
-from psycopg.adapt import Dumper
+from psycopg.abc import Buffer
+from psycopg.adapt import Dumper, Loader
 from psycopg.pq import TransactionStatus
 
 from domain.errors import BadSetting
@@ -135,6 +137,10 @@ class Pooler:
     def _adopt(self, connection: Connection[Any]) -> _Link:
         connection.prepare_threshold = None
         connection.adapters.register_dumper(_Number, _NumberDumper)
+        # psycopg's own loaders follow the session's DateStyle, which is back in effect by the time that rows are read.
+        connection.adapters.register_loader("timestamptz", _IsoTimeLoader)
+        connection.adapters.register_loader("timestamp", _IsoTimeLoader)
+        connection.adapters.register_loader("date", _IsoDateLoader)
         link = _Link(connection)
         timer = threading.Timer(KEEP_S, self._expire, [link])
         timer.daemon = True
@@ -223,3 +229,13 @@ class _NumberDumper(Dumper):
         size = abs(obj.value)
         kind = "float8" if type(size) is float else "int4" if size < 2**31 else "int8" if size < 2**63 else "numeric"
         return f"'{obj.value!r}'::{kind}".encode()
+
+
+class _IsoTimeLoader(Loader):
+    def load(self, data: Buffer) -> datetime:
+        return datetime.fromisoformat(str(data, "ascii"))
+
+
+class _IsoDateLoader(Loader):
+    def load(self, data: Buffer) -> date:
+        return date.fromisoformat(str(data, "ascii"))

@@ -41,6 +41,8 @@ They apply only to direct connections. Behind a pooler, the server's peer is the
 """
 _REQUIRED: Final = {
     "timezone": "UTC",
+    # psycopg reads times in no other style.
+    "datestyle": "ISO",
     # An attempt must be on disk before it is paid for, whatever the server's default.
     "synchronous_commit": "on",
     # A statement that follows a lock must see what the previous holder committed.

@@ -86,6 +86,22 @@ def test_settings_are_in_effect_in_and_outside_transactions(url, admin):
 
 
 @every_route
+@pytest.mark.parametrize("style", ["SQL, DMY", "German, DMY", "Postgres, MDY"])
+def test_times_are_read_whatever_the_date_style_and_other_clients_keep_it(url, admin, style):
+    admin.execute(f"ALTER DATABASE {admin.info.dbname} SET datestyle = '{style}'")
+    moment = datetime(2026, 3, 4, 5, 6, 7, 890000, UTC)
+    values = (moment, moment.replace(tzinfo=None), moment.date(), [moment])
+    with opened(url):
+        assert row("SELECT %s, %s, %s, %s", *values) == values
+        with transaction():
+            assert row("SELECT %s, %s, %s, %s", *values) == values
+            read_later = database.execute_sql("SELECT %s", [moment])
+        assert read_later.fetchone() == (moment,)
+    with psycopg.connect(url) as other:
+        assert other.execute("SHOW datestyle").fetchone() == (style,)
+
+
+@every_route
 @pytest.mark.parametrize("default", ["serializable", "repeatable read"])
 def test_statements_run_at_read_committed_whatever_the_default(url, admin, default):
     admin.execute(f"ALTER DATABASE {admin.info.dbname} SET default_transaction_isolation = '{default}'")
