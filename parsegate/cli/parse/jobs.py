@@ -82,7 +82,7 @@ class Jobs:
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
             is_local_only=False,
-            server_mode=_mode_to_expect(server, fields),
+            server_mode=server.lasting_mode,
             enforces_local_only=server.enforces_local_only,
         )
 
@@ -131,7 +131,14 @@ class Jobs:
         return not self._server.enforces_local_only and self._server.origin != Origin.LOCAL_PARSER
 
     def _run_for(self, task: Task) -> Run:
-        return replace(self._run, origin=Origin.LOCAL_PARSER, is_local_only=True) if task.is_local_only else self._run
+        run = self._run
+        can_replace_job = not run.has_document_id or task.entry.has_failed
+        if self._fields.get("mode") == Mode.MOCK and can_replace_job:
+            # The next start may have a key that this command cannot see. A new job would stay local even then.
+            run = replace(run, server_mode=Mode.REAL)
+        if task.is_local_only:
+            run = replace(run, origin=Origin.LOCAL_PARSER, is_local_only=True)
+        return run
 
     def _find_copy(self, task: Task) -> Entry | None:
         origin = self._run_for(task).origin
@@ -360,17 +367,6 @@ class Jobs:
         request, origin = task.fingerprints.request, self._run_for(task).origin
         parts = [entry.name, request, origin, entry.generation, scope, self._fields.get("document_id")]
         return f"parse-{hashlib.sha256(json.dumps(parts).encode()).hexdigest()}"
-
-
-def _mode_to_expect(server: Server, fields: Mapping[str, Any]) -> Mode:
-    """Return `Run.server_mode`.
-
-    The next start may have a key that this command cannot see. So ``--mode local`` relies on the installation's mode
-    only with ``--document-id``, where it cannot submit a new job that has local mode as its own.
-    """
-    if fields.get("mode") == Mode.MOCK and "document_id" not in fields:
-        return Mode.REAL
-    return server.lasting_mode
 
 
 def _warn_of_renewal(task: Task, decision: Decision) -> None:
