@@ -34,6 +34,7 @@ SHORTER: Final[tuple[dict[str, Any], ...]] = (
     {"status": "completed", "result": {"md": "# Policy\n", "txt": "Policy\n"}},
     {"status": "completed", "result": [{"page": 1, "md": "# Policy\n"}]},
     {"status": "failed", "error": "scan too dark"},
+    {"status": "failed", "meta": {"error": "scan too dark"}},
     {"status": "processing"},
 )
 
