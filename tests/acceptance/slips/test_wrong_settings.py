@@ -73,6 +73,23 @@ def test_a_lone_worker_without_the_key_warns_and_is_audited(site):
     assert (change["before"], change["after"]) == ("real", "mock")
 
 
+def test_a_switch_to_local_outlasts_a_worker_without_the_key(site):
+    _, worker, _ = site.start()
+    site.http.put("/v1/mode", json={"mode": "local"}).raise_for_status()
+    worker.stop()
+    with keyless_dramatiq(site) as dramatiq:
+        dramatiq.wait_for(r"(?s)worker ready.*worker ready", 120)
+
+    site.start("worker")
+    assert site.http.get("/v1/mode").json()["mode"] == "mock"
+
+    site.http.put("/v1/mode", json={"mode": "real"}).raise_for_status()
+    site.stop()
+    site.start()
+    site.submit("a")
+    site.assert_promise_kept(paid=1)
+
+
 def test_a_start_and_doctor_name_the_settings_that_differ(site):
     site.start("gateway", "worker")
     others = {
