@@ -8,7 +8,6 @@ import os
 import random
 import ssl
 import time
-import urllib.request
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from email.utils import mktime_tz, parsedate_tz
@@ -18,6 +17,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from parsegate_client import errors
+from parsegate_client._proxies import Proxies, proxy_mounts, read_proxies
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
 from parsegate_client._uploads import UploadStream, can_resend
 from parsegate_client.certificates import VERIFY_FAILED, with_certificate_advice
@@ -72,17 +72,12 @@ class Connection:
         # gevent replaces the class in a forked worker, and a context of the original class fails there.
         by_class: dict[type, ssl.SSLContext] = {}
         # A proxy set in the environment cannot reach this host's loopback address.
-        reads_proxies = not _is_loopback(self._url.host)
-        has_proxy = reads_proxies and _has_proxy()
+        proxies = {} if _is_loopback(self._url.host) else read_proxies()
 
         def open_http() -> _Http:
-            nonlocal reads_proxies
             if ssl.SSLContext not in by_class:
                 by_class[ssl.SSLContext] = self._ssl_context(verify)
-            http = self._open_http(kind, by_class[ssl.SSLContext], reads_proxies=reads_proxies)
-            # The next one may be for a forked child, where looking up the system's proxies is unsafe on macOS.
-            reads_proxies = has_proxy
-            return http
+            return self._open_http(kind, by_class[ssl.SSLContext], proxies)
 
         return open_http
 
@@ -94,12 +89,13 @@ class Connection:
         # Loading CA certificates takes longer than most requests, so HTTP gets a context that trusts nothing.
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
-    def _open_http(self, kind: type[_Http], context: ssl.SSLContext, *, reads_proxies: bool) -> _Http:
+    def _open_http(self, kind: type[_Http], context: ssl.SSLContext, proxies: Proxies) -> _Http:
         limits = httpx.Limits(
             max_connections=MAX_CONNECTIONS, max_keepalive_connections=MAX_CONNECTIONS, keepalive_expiry=KEEP_ALIVE_S
         )
         try:
-            return kind(verify=context, limits=limits, trust_env=reads_proxies)
+            mounts = proxy_mounts(kind, proxies, context, limits)
+            return kind(verify=context, limits=limits, mounts=mounts, trust_env=False)
         except (httpx.InvalidURL, ValueError, ImportError):
             # The cause is left out, because it may quote a proxy's password.
             raise errors.ConfigurationError(_describe_proxy_problem()) from None
@@ -223,11 +219,6 @@ class Connection:
             message = with_certificate_advice(f"Cannot reach Parsegate at {self.base_url} ({_describe(error)})")
             raise errors.ConnectionFailed(f"{message}.") from error
         return response
-
-
-def _has_proxy() -> bool:
-    """True if the environment or the system names a proxy of a kind that httpx uses."""
-    return not {"http", "https", "all"}.isdisjoint(urllib.request.getproxies())
 
 
 def _is_read(method: str) -> bool:

@@ -239,7 +239,7 @@ def test_the_next_call_closes_expired_connections(client, server, monkeypatch):
 
 @pytest.mark.parametrize("has_proxy", [False, True])
 @pytest.mark.parametrize("kind", [Client, AsyncClient])
-def test_a_forked_child_looks_up_proxies_only_if_its_parent_found_one(server, monkeypatch, kind, has_proxy):
+def test_a_forked_child_uses_its_parents_proxies_without_looking_them_up(server, monkeypatch, kind, has_proxy):
     look_up = Mock(return_value={"http": server.url} if has_proxy else {"no": "internal"})
     monkeypatch.setattr("urllib.request.getproxies", look_up)
     monkeypatch.setattr("httpx._utils.getproxies", look_up)
@@ -256,5 +256,5 @@ def test_a_forked_child_looks_up_proxies_only_if_its_parent_found_one(server, mo
             for _ in range(2):
                 asyncio.run(client.ping())
 
-    assert look_up.called == has_proxy
+    assert not look_up.called
     assert server.requests[-1].target.startswith("http://") == has_proxy
