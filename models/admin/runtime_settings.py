@@ -177,7 +177,11 @@ def set_mode(mode: Mode, configured: Mode, *, initiator: str, now: datetime) -> 
     with transaction():
         advisory_lock(_WORKERS_MODE_LOCK)  # A starting worker must not write the previous switch back.
         before = effective_mode(configured).mode
-        put_setting("mode", {"mode": mode.value, "over": (workers_mode() or configured).value}, initiator, now)
+        value = {"mode": mode.value, "over": (workers_mode() or configured).value}
+        previous = find_setting("mode")
+        if previous is not None and previous.value["mode"] == mode:
+            value["baseline"] = _baseline(previous).value  # Repeating a switch must not weaken it.
+        put_setting("mode", value, initiator, now)
         _record_mode_change(before, mode, initiator, now)
 
 

@@ -93,6 +93,7 @@ def as_result_lost(job_id: UUID) -> Iterator[None]:
     except (NotFound, ValueError):
         raise ResultLost(
             f"The stored result of job {job_id} is missing or damaged. "
-            "The provider may still have it; repeat the request in a minute.",
+            "If the provider made it, it may still have it; repeat the request in a minute. "
+            "If it stays missing, delete the job and submit the file again.",
             job_id=job_id,
         ) from None

@@ -27,13 +27,15 @@ from actors.startup import build_context, check_parsers, close_context, store_co
 from domain.config.servers import display_address
 from domain.config.sources import SECRET_KEY_FILE, TOKEN_FILE, URL_FILE
 from domain.errors import NotFound, RequestRejected
-from domain.settings import Settings
+from domain.settings import Mode, Settings
 from gateway.publishing.publisher import EmbeddedPublisher
 from gateway.server.threaded import bind
+from models.admin.runtime_settings import workers_mode
 from models.admin.tokens import TokenScope, create_token, find_bearer, revoke_token
-from models.db.database import DatabaseClock, close_connection, open_database
+from models.db.database import DatabaseClock, close_connection, is_postgres, open_database
 from models.db.startup import check_startup_settings, database_url, open_shared_database, wait_for
 from models.importing.startup import check_import_finished, warn_about_database
+from models.importing.target import is_in_use
 from models.jobs.attempts import last_sent_before
 from models.migrations import migrate
 from models.storage.store import StoreGuard
@@ -175,7 +177,8 @@ def _embedded(
         broker = EmbeddedBroker(middleware=[])
         context = replace(build_context(settings, broker, guard), background_jobs=background_jobs)
         stack.callback(close_context, context)
-        if not is_offline:
+        keeps_mode = is_offline or (is_idle and _would_take_others_live(settings))
+        if not keeps_mode:
             store_configured_mode(context)
         for middleware in build_middleware(lambda: context):
             broker.add_middleware(middleware)
@@ -207,6 +210,14 @@ def _embedded(
             apply_retention=partial(apply_retention, context),
             spared_documents=context.spared_documents,
         )
+
+
+def _would_take_others_live(settings: Settings) -> bool:
+    """Whether this process's API key alone would end the local mode of others that are running on its database."""
+    is_live_by_default = settings.mode is None and settings.effective_mode is not Mode.MOCK
+    if not is_live_by_default or not is_postgres():
+        return False
+    return workers_mode() is Mode.MOCK and is_in_use()
 
 
 @contextlib.contextmanager

@@ -210,6 +210,17 @@ def test_a_second_data_folder_leaves_the_admin_token_valid(postgres_url, tmp_pat
         assert http.get("/v1/mode").status_code == 200
 
 
+def test_a_key_in_a_second_data_folder_ends_local_mode_only_if_no_server_runs(provider, live, postgres_url, tmp_path):
+    pdf("in/a.pdf")
+    shared = live | {"PARSEGATE_DATABASE_URL": postgres_url, "PARSEGATE_RESULTS_URL": str(tmp_path / "store")}
+    second = shared | {"PARSEGATE_DATA_DIR": "second", "PARSEGATE_MODE": ""}
+    with running_up(shared | {"PARSEGATE_MODE": "local"}) as http:
+        parse(*FOLDERS, "--dry-run", environment=second)
+        assert http.get("/v1/mode").json()["mode"] == "mock"
+
+    assert credits_after("Cost:", parse(*FOLDERS, environment=second)) == billed(provider) > 0
+
+
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_up_revokes_the_admin_token_whose_file_was_removed(postgres_url, is_shared):
     environment = {"PARSEGATE_DATABASE_URL": postgres_url} if is_shared else {}

@@ -27,6 +27,7 @@ SWITCHES = {"set local": Mode.MOCK, "set real": Mode.REAL, "set hybrid": Mode.HY
         ("set local, no key, key", Mode.MOCK),
         ("key, set local, MODE=local, key", Mode.MOCK),
         ("MODE=real, set local, no key, MODE=real", Mode.MOCK),
+        ("MODE=real, set local, no key, set local, MODE=real", Mode.MOCK),
         ("MODE=hybrid, set local, key, no key, MODE=hybrid", Mode.MOCK),
         ("no key, set local, key, MODE=real, no key, MODE=real", Mode.MOCK),
         ("key, set local, no key, MODE=hybrid", Mode.HYBRID),
