@@ -19,7 +19,10 @@ from domain.settings import Mode
 ENCODED_TEXT: Final = "encoded_text"
 """The kind of its `PageCount`, and the reason on each page of its result."""
 WHY_NOT_UPLOADED: Final = "LlamaParse does not read e-mail, MHTML, PostScript or Base64"
-ENCODED_TEXT_WARNING: Final = f"The file is parsed locally and is not uploaded, because {WHY_NOT_UPLOADED}."
+ENCODED_TEXT_WARNING: Final = (
+    "The file is parsed locally and is not uploaded, "
+    "because LlamaParse does not read e-mail, MHTML, PostScript or Base64."
+)
 """Keep the wording, because an output folder's record knows such a result only by this warning."""
 HOW_TO_UPLOAD: Final = f"It was not uploaded, because {WHY_NOT_UPLOADED}. Naming it .txt sends it as text."
 _MAX_OPTIONS_CHARS: Final = 200

@@ -31,6 +31,8 @@ _OFFICE_SUFFIXES: Final = _SHEET_SUFFIXES | {".doc", ".docx", ".rtf", ".odt", ".
 _HEADER_BLOCK: Final = re.compile(r"(?:From .*\n)?(?:[!-9;-~]+:.*\n(?:[ \t].*\n)*+)++")
 _TRANSPORT_HEADER: Final = re.compile(r"^(?:mime-version: *1|received: *(?:from|by) |message-id:\s*<)", re.I | re.M)
 """A memo that starts with "From:" and "To:" has none of these."""
+_GIT_PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001\n")
+"""Git writes a patch as a mailbox with this fixed date."""
 _XML_WORKBOOK: Final = re.compile(r"<(?:\w+:)?Workbook\s[^<>]*urn:schemas-microsoft-com:office:spreadsheet")
 _HTML_TAG: Final = re.compile(r"<(?:html|head|body|meta|table|style|div|p|h[1-6]|br)[\s/>]", re.I)
 _XML_DECLARATION: Final = re.compile(r"<\?xml\s")
@@ -71,8 +73,9 @@ def is_mail_source(content: BinaryIO, filename: str) -> bool:
         return False
     head = _read_head(content)
     suffix = file_suffix(filename)
-    has_later_headers = suffix in _MAIL_SOURCE_SUFFIXES and _TRANSPORT_HEADER.search(head) is not None
-    return has_later_headers or _starts_as_mail(head, suffix)
+    if suffix in _MAIL_SOURCE_SUFFIXES:
+        return _starts_as_mail(head, suffix) or _TRANSPORT_HEADER.search(head) is not None
+    return _starts_as_mail(head, suffix) and not _GIT_PATCH.match(head)
 
 
 def is_postscript(content: BinaryIO, filename: str) -> bool:

@@ -101,7 +101,7 @@ def _has_tabbed_rows(sample: str) -> bool:
     """Whether tabs separate the cells of the first row or of most rows. A misnamed CSV file may have a stray one."""
     lines = _QUOTED_CELL.sub("x", sample).split("\n")
     rows = [line for line in lines if any(delimiter in line for delimiter in _DELIMITERS)]
-    are_tabbed = ["\t" in row.strip() for row in rows]
+    are_tabbed = ["\t" in row.rstrip() for row in rows]
     if not are_tabbed:
         return False
     return are_tabbed[0] or 2 * sum(are_tabbed) > len(rows)

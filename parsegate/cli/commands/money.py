@@ -110,6 +110,8 @@ def _show_estimate(
         print_json(estimate_json(estimate))
     else:
         print_estimate(estimate, paths, exclude)
+        if estimate.inventory.encoded_text and has_server(settings):
+            click.echo("Your server was not asked. One older than 0.12.0 bills e-mail and other encoded text too.")
     if not left_out.keys().isdisjoint(paths):
         raise click.exceptions.Exit(1)
 

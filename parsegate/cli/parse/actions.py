@@ -37,6 +37,8 @@ class Reason(Enum):
     """The output folder lacks the result, or one of its formats, and the server no longer has the job."""
     OTHER_ROUTING = auto()
     """Its job has or may get local pages that this run does not want, or has not started and can now be routed."""
+    OTHER_PARSER = auto()
+    """It is encoded text, which only one of this run and its failed job's retry would upload."""
     NEEDS_SPLIT = auto()
     """The budget has kept its job from starting, and this run adds ``--split``."""
     FAILED = auto()

@@ -171,7 +171,8 @@ class _Steps:
             decisions = {task: jobs.preview(task) for task in planner.tasks(self.versions, self.local_only.inputs)}
             earlier.resume(decisions, jobs)
         submitted = (task for task, decision in decisions.items() if decision.action is Action.SUBMIT)
-        keys = [jobs.key(task) for task in submitted if not decisions[task].repeats_request]
+        first_requests = (task for task in submitted if not decisions[task].repeats_request)
+        keys = [jobs.key(task) for task in first_requests if not jobs.passes_over_paid_jobs(task)]
         return Plan({item.source for item in self.inputs}, decisions, keys)
 
     def show_price(self, run: PlannedRun) -> None:

@@ -90,7 +90,7 @@ def _decide_by_jobs(entry: Entry, run: Run, facts: Facts) -> Decision:  # noqa: 
     if run.split and not latest.split and _is_stopped_by_budget(latest):
         return Decision(Action.SUBMIT, Reason.NEEDS_SPLIT, latest)
     if _is_retryable(latest, run):
-        return Decision(Action.RETRY, Reason.FAILED, latest)
+        return _try_again(latest, run, facts)
     if latest.is_completed and latest.warnings and not entry.is_unfinished:
         return fill_gaps(entry, run, facts)
     return Decision(Action.COLLECT, Reason.HAS_JOB, latest)
@@ -138,6 +138,14 @@ def needs_another_key(job: Job, run: Run) -> bool:
 def is_redo(job: Job, entry: Entry) -> bool:
     """Whether ``jobs redo`` created this job, to replace the entry's fallback result."""
     return entry.origin == Origin.LOCAL_PARSER and job.job_id != entry.job_id and job.mode == Mode.REAL
+
+
+def _try_again(failed: Job, run: Run, facts: Facts) -> Decision:
+    """Retry a job, unless that would treat encoded text otherwise than the run's quote does."""
+    would_upload = failed.mode == Mode.REAL or failed.paid_pages > 0
+    if facts.has_encoded_text and would_upload != run.has_mode_real:
+        return Decision(Action.SUBMIT, Reason.OTHER_PARSER)
+    return Decision(Action.RETRY, Reason.FAILED, failed)
 
 
 def _replace_lost_job(entry: Entry, run: Run, facts: Facts) -> Decision:

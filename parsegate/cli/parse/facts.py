@@ -22,6 +22,8 @@ class Run:
     """``--retry-failed``."""
     split: bool = False
     is_routed: bool = False
+    has_mode_real: bool = False
+    """``--mode real``, with which encoded text is uploaded too."""
     has_document_id: bool = False
     """With ``--document-id``, another idempotency key does not give another document."""
     verifies_pages: bool = False
@@ -56,6 +58,8 @@ class Facts:
     """The entry's job went to another server, which may still exist."""
     is_renewal_free: bool = False
     """Routing still keeps every page that it kept for the outdated result."""
+    has_encoded_text: bool = False
+    """The input is encoded text, and the server knows such files. This is only looked up for a job without a result."""
     is_edited: bool = False
     """A file of the written result was changed by hand. This is only looked up for a result that may be renewed."""
 

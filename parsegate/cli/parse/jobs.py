@@ -78,6 +78,7 @@ class Jobs:
             retry_all=retry_all,
             split=bool(fields.get("split")),
             is_routed=is_routed,
+            has_mode_real=fields.get("mode") == Mode.REAL,
             has_document_id="document_id" in fields,
             verifies_pages=server.verifies_pages,
             local_version=server.local_version,
@@ -161,9 +162,11 @@ class Jobs:
         jobs = self._server.jobs_of(entry.document_id)
         has_local_pages = entry.origin == Origin.LOCAL_PARSER or any(job.local_version for job in jobs)
         may_be_renewed = has_local_pages and entry.may_be_outdated(self._server.local_version)
+        may_be_retried = any(not job.is_completed and job.is_encoded_text is not None for job in jobs)
         return replace(
             facts,
             jobs=jobs,
+            has_encoded_text=may_be_retried and task.input.has_encoded_text(),
             is_renewal_free=task.is_renewal_free,
             is_edited=may_be_renewed and self.writer.has_edits(entry),
             is_written=self.writer.is_complete(entry),
@@ -333,14 +336,15 @@ class Jobs:
         raise FileFailed("Its earlier jobs were deleted. Run the command again to create a new one.")
 
     def _is_for_raw_source(self, task: Task, job: Job) -> bool:
-        """Whether a key brought back a job that an earlier release priced for the source of encoded text.
-
-        A new job reads the file for free. A run with the mode `real` asks for the source.
-        """
+        """Whether a key brought back a job that an earlier release priced for the source of encoded text."""
         is_earlier = job.correlation_id != task.correlation_id and job.estimate_credits is not None
-        if not is_earlier or job.mode == Mode.REAL or self._run.has_document_id:
+        return is_earlier and job.is_encoded_text is False and self.passes_over_paid_jobs(task)
+
+    def passes_over_paid_jobs(self, task: Task) -> bool:
+        """Whether the input is encoded text that gets a new, free job instead of an earlier one for its source."""
+        if self._run.has_mode_real or self._run.has_document_id:
             return False
-        return job.is_encoded_text is False and task.input.has_encoded_text()
+        return task.input.has_encoded_text()
 
     def _send(self, task: Task) -> Job:
         item = task.input

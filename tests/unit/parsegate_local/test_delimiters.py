@@ -102,6 +102,7 @@ def test_titles_and_signs_within_values_do_not_change_the_delimiter(delimiter, w
         ("\t", "freq,unit,kind,place\t2023\t2024\nA,NR,A,UP\t12\t131\nA,NR,B,DO\t7\t810\n"),
         ("\t", "freq,unit,kind\t2023\nA,NR,A\nA,NR,B\t\nA,NR,C\t7\n"),
         ("\t", "Trips,by,kind\n\nfreq,unit,kind\t2023\nA,NR,A\t12\n"),
+        ("\t", "\ta,b,c\nx,y,z\t1\n"),
         ("\t", "a;b;c\t1\nd;e;f\t2\n"),
         (",", "item,fee\nKey,4\nBox,5\n"),
         (",", "item,fee,tax\t\nKey,4,1\t\nBox,5,1\t\n"),

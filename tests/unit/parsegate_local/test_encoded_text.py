@@ -53,6 +53,7 @@ ORDINARY = {
     "Pose.msg": b"float64 x\nfloat64 y\n",
     "memo": MEMO,
     "0001-fix.patch": mailbox().partition(b"--part")[0],
+    "unnamed patch": b"From " + b"a1" * 20 + b" Mon Sep 17 00:00:00 2001\n" + mail(attachment=None),
     "smtp.log.1": mail(attachment=None),
     "paper": b"%!TEX program = xelatex\n\\documentclass{article}\n",
     "paper.tex": b"%!\n\\documentclass{article}\n",

@@ -174,6 +174,12 @@ CASES = {
     ),
     "broken": (recorded(BROKEN), LIVE, unwritten(BROKEN), collect(BROKEN)),
     "broken, on request": (recorded(BROKEN), RETRY_ALL, unwritten(BROKEN), retry(Reason.FAILED, BROKEN)),
+    "refused encoded text, now with the mode real": (
+        recorded(BROKEN),
+        replace(RETRY_ALL, has_mode_real=True),
+        replace(unwritten(BROKEN), has_encoded_text=True),
+        submit(Reason.OTHER_PARSER),
+    ),
     "deferred": (recorded(DEFERRED), LIVE, unwritten(DEFERRED), collect(DEFERRED)),
     "deferred, now split": (recorded(DEFERRED), SPLIT, unwritten(DEFERRED), submit(Reason.NEEDS_SPLIT, DEFERRED)),
     "paid result to fetch, now split": (recorded(PAID), SPLIT, unwritten(PAID), collect(PAID)),
