@@ -106,6 +106,8 @@ def running_up(
         databases = open_data_for(
             settings, identify_provider(settings) if provider is None else Provider(DataSet.TRIAL)
         )
+        # This comes before joining, because this process's own store watcher would count as another process.
+        keeps_mode = is_offline or (is_idle and _would_take_others_live(settings))
         guard = stack.enter_context(joining(settings, Role.COMMAND if is_idle else Role.UP))
         before_work()
         if not had_key:
@@ -119,7 +121,7 @@ def running_up(
                     guard,
                     is_simulated=provider is not None,
                     is_idle=is_idle,
-                    is_offline=is_offline,
+                    keeps_mode=keeps_mode,
                 )
             )
         else:
@@ -170,14 +172,13 @@ def _embedded(
     *,
     is_simulated: bool,
     is_idle: bool,
-    is_offline: bool,
+    keeps_mode: bool,
 ) -> Iterator[RunningServer]:
     """Run on the in-process broker."""
     with contextlib.ExitStack() as stack:
         broker = EmbeddedBroker(middleware=[])
         context = replace(build_context(settings, broker, guard), background_jobs=background_jobs)
         stack.callback(close_context, context)
-        keeps_mode = is_offline or (is_idle and _would_take_others_live(settings))
         if not keeps_mode:
             store_configured_mode(context)
         for middleware in build_middleware(lambda: context):

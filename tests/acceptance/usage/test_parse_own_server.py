@@ -221,6 +221,14 @@ def test_a_key_in_a_second_data_folder_ends_local_mode_only_if_no_server_runs(pr
     assert credits_after("Cost:", parse(*FOLDERS, environment=second)) == billed(provider) > 0
 
 
+def test_a_key_takes_a_database_live_that_only_commands_have_used(provider, live, postgres_url):
+    pdf("in/a.pdf")
+    shared = {"PARSEGATE_DATABASE_URL": postgres_url, "PARSEGATE_MODE": ""}
+    parse(*FOLDERS, environment=shared)
+
+    assert credits_after("Cost:", parse(*FOLDERS, environment=live | shared)) == billed(provider) > 0
+
+
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_up_revokes_the_admin_token_whose_file_was_removed(postgres_url, is_shared):
     environment = {"PARSEGATE_DATABASE_URL": postgres_url} if is_shared else {}
