@@ -14,6 +14,7 @@ import falcon.asgi
 from pydantic import Field
 
 from domain.job.coverage import has_readable_result
+from domain.job.encoded_text import is_encoded_text
 from domain.job.states import FINAL, Provenance
 from domain.result.completeness import Completeness
 from domain.result.stored import pages_of
@@ -267,6 +268,8 @@ def _render_pages(parts: ResultParts, job_fields: Mapping[str, Any]) -> bytes:
 def _render_part(parts: ResultParts, name: str, job_fields: Mapping[str, Any]) -> bytes:
     """Append the job's fields to the provider's JSON without decoding it, which would take ten times the memory."""
     encoded = parts.read_json(name) or b""
+    if name == "forms" and is_encoded_text(parts.job):
+        encoded = b'{"pages": []}'  # An ignored option gets a warning, and must not fail a folder of forms.
     if not _JSON_OBJECT_START.match(encoded):
         raise Problem(404, "not_in_result", f"This result has no {name}. {_MISSING_PART_HINTS[name]}")
     return b"".join([memoryview(encoded)[: encoded.rindex(b"}")], b",", json.dumps(job_fields).encode()[1:]])

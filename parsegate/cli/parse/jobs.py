@@ -206,7 +206,11 @@ class Jobs:
             task.is_new = True
             return self._record(task, job)
         facts = Facts(jobs=self._server.jobs_of(job.document_id))
-        return self._carry_out(task, decide_for_earlier_job(job, entry, self._run_for(task), facts))
+        decision = decide_for_earlier_job(job, entry, self._run_for(task), facts)
+        if decision.action is Action.RETRY and job.paid_pages and self._is_for_raw_source(task, job):
+            # The retry would buy more of it, although the file was quoted as free.
+            raise FileFailed("Its document was parsed as raw source. To read it for free, use another --document-id.")
+        return self._carry_out(task, decision)
 
     def _retry(self, task: Task, decision: Decision) -> Job:
         assert decision.job is not None
@@ -329,7 +333,8 @@ class Jobs:
                 if error.code != "idempotency_key_reused" or run.has_document_id:
                     raise
             else:
-                if not needs_another_key(job, run) and not self._is_for_raw_source(task, job):
+                gets_free_job = not run.has_document_id and self._is_for_raw_source(task, job)
+                if not gets_free_job and not needs_another_key(job, run):
                     return job
             entry.generation += 1
         self._manifest.save(entry)
@@ -341,10 +346,8 @@ class Jobs:
         return is_earlier and job.is_encoded_text is False and self.passes_over_paid_jobs(task)
 
     def passes_over_paid_jobs(self, task: Task) -> bool:
-        """Whether the input is encoded text that gets a new, free job instead of an earlier one for its source."""
-        if self._run.has_mode_real or self._run.has_document_id:
-            return False
-        return task.input.has_encoded_text()
+        """Whether the input is encoded text that is quoted as free, so no earlier job for its source may go on."""
+        return not self._run.has_mode_real and task.input.has_encoded_text()
 
     def _send(self, task: Task) -> Job:
         item = task.input

@@ -92,3 +92,16 @@ def test_the_mode_real_sends_a_file_that_was_refused(site):
     Path("in/a.mbox").write_bytes(b"MIME-Version: 1.0\nContent-Type: application/pkcs7-mime\n\n" + BASE64)
     assert site.run("parse", "in", "-o", "out").status == 1
     assert site.run("parse", "in", "-o", "out", "--mode", "real", "--retry-failed").cost > 0
+
+
+def test_a_request_for_forms_does_not_fail_it(site):
+    options = json.dumps({"processing_options": {"forms": "enrich"}})
+    run_for_free(site, "parse", "in", "-o", "out", "--format", "forms", "--options", options)
+    assert json.loads(Path("out/a.forms.json").read_text())["pages"] == []
+
+
+def test_an_earlier_document_id_does_not_buy_the_rest_of_its_source(site):
+    with priced_as_ordinary_text(), site.budget(6):
+        assert "truncated" in site.run("parse", "in", "-o", "old", "--document-id", "mail").output
+    outcome = site.run("parse", "in", "-o", "new", "--document-id", "mail")
+    assert (outcome.status, outcome.cost) == (1, 0)
