@@ -3,6 +3,7 @@
 import pytest
 
 from domain.errors import PERMANENT_FAILURES, TRANSIENT_FAILURES
+from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
@@ -26,7 +27,7 @@ CODES = {
     "state": JobState,
     "attempt": AttemptState,
     "provenance": set(Provenance) - FROM_LOCAL_PARSER,
-    "page_reason": [*PageReason, *Unrouted],
+    "page_reason": [*PageReason, *Unrouted, ENCODED_TEXT],
     "tier": TIERS,
     "mode": Mode,
     "scope": TokenScope,
