@@ -14,9 +14,8 @@ from actors.transitions import apply
 from domain.errors import DocumentRefused, Permanent, ResultLost, Waiting
 from domain.job import events
 from domain.job.coverage import needed_pages
-from domain.job.documents import ParsedDocument, StagedArchive
+from domain.job.documents import ENCODED_TEXT, ParsedDocument, StagedArchive
 from domain.job.encoded_text import (
-    ENCODED_TEXT,
     ENCODED_TEXT_WARNING,
     HOW_TO_UPLOAD,
     ignored_option_warnings,

@@ -15,9 +15,8 @@ from actors.transitions import apply
 from domain.errors import FileArchived, NotFound, Permanent, RequestRejected, Waiting
 from domain.job import events
 from domain.job.coverage import awaits_first_pages
-from domain.job.documents import PageCount
+from domain.job.documents import ENCODED_TEXT, PageCount
 from domain.job.duplicates import WorkKeys
-from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.options import check_options
 from domain.job.states import WAITING, JobState
 from domain.money.amounts import Millicredits

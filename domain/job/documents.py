@@ -8,6 +8,8 @@ from typing import Final
 
 from domain.job.states import Provenance
 
+ENCODED_TEXT: Final = "encoded_text"
+"""The kind of an encoded text's `PageCount`, and the reason on each page of its result."""
 UNVERIFIED_WARNING: Final = (
     "The pages were not verified, because PARSEGATE_VERIFY_PAGES is off. "
     "They may contain hidden or blacked-out text, and wrong characters."

@@ -10,14 +10,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from domain.job.documents import PageCount
+from domain.job.documents import ENCODED_TEXT, PageCount
 from domain.job.local_only import own_mode
 from domain.job.routing import provider_options
 from domain.job.rows import JobRow
 from domain.settings import Mode
 
-ENCODED_TEXT: Final = "encoded_text"
-"""The kind of its `PageCount`, and the reason on each page of its result."""
 WHY_NOT_UPLOADED: Final = "LlamaParse does not read e-mail, MHTML, PostScript or Base64"
 ENCODED_TEXT_WARNING: Final = (
     "The file is parsed locally and is not uploaded, "

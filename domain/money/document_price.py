@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from domain.job.documents import PageCount
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT, PageCount
 from domain.money.amounts import Millicredits
 from domain.money.page_limits import PagePlan, plan_pages, without_free_pages
 from domain.money.pricing import Terms

@@ -8,8 +8,7 @@ from typing import Any, Final
 
 from domain.errors import RequestRejected
 from domain.job.coverage import inherited_pages, needed_pages
-from domain.job.documents import PageCount
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT, PageCount
 from domain.job.page_ranges import PROVIDER_MAX_PAGES, billable_pages, requested_pages
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.rows import JobRow

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from domain.job.coverage import inherited_pages
-from domain.job.documents import PageCount
-from domain.job.encoded_text import ENCODED_TEXT, as_ordinary_text, count_in_mode, is_encoded_text
+from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.encoded_text import as_ordinary_text, count_in_mode, is_encoded_text
 from domain.job.local_only import own_mode
 from domain.settings import Mode
 from models.db.database import reading

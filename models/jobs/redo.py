@@ -12,7 +12,7 @@ from peewee import fn
 from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options

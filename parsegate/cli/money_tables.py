@@ -12,7 +12,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from domain.ids import NO_USER
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT
 from domain.job.provenance_labels import provenance_label
 from domain.money.amounts import format_usd_estimate
 from domain.money.budgets import GLOBAL_DAY

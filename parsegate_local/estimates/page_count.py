@@ -13,8 +13,7 @@ from typing import BinaryIO, Final
 from xml.parsers import expat
 
 from domain.errors import DocumentRefused
-from domain.job.documents import PageCount
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT, PageCount
 from parsegate_local.estimates.html import estimate_epub, estimate_html
 from parsegate_local.estimates.old_office import estimate_old_office
 from parsegate_local.estimates.ooxml import estimate_ooxml

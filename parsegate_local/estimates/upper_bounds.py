@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import BinaryIO, Final
 
-from domain.job.documents import PageCount
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT, PageCount
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import FileKind, file_kind, file_size, file_suffix, reject_media
 

@@ -17,8 +17,8 @@ from pydantic_core import ErrorDetails
 from typing_extensions import TypeAliasType
 
 from domain.errors import RequestRejected, StoreUnavailable
-from domain.job.documents import PageCount
-from domain.job.encoded_text import ENCODED_TEXT, as_ordinary_text, count_in_mode
+from domain.job.documents import ENCODED_TEXT, PageCount
+from domain.job.encoded_text import as_ordinary_text, count_in_mode
 from domain.job.local_only import own_mode
 from domain.job.page_sets import EMPTY, PageSet
 from domain.job.routing import ROUTED_KINDS

@@ -14,8 +14,8 @@ from decimal import Decimal
 from typing import Any
 
 from domain.job.document_extensions import has_document_extension
+from domain.job.documents import ENCODED_TEXT
 from domain.job.duplicates import work_key
-from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.page_sets import PageSet
 from domain.money.amounts import from_credits, to_usd
 from domain.money.prices import CreditRate, Prices

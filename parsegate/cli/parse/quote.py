@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Final
 
-from domain.job.encoded_text import ENCODED_TEXT, WHY_NOT_UPLOADED
+from domain.job.documents import ENCODED_TEXT
+from domain.job.encoded_text import WHY_NOT_UPLOADED
 from domain.job.page_sets import PageSet
 from domain.job.routing import provider_option
 from domain.job.states import Provenance

@@ -15,9 +15,8 @@ from typing import Any, BinaryIO, Final
 
 from domain.errors import DocumentRefused, RequestRejected
 from domain.job.document_extensions import has_document_extension
-from domain.job.documents import PageCount
+from domain.job.documents import ENCODED_TEXT, PageCount
 from domain.job.duplicates import work_key
-from domain.job.encoded_text import ENCODED_TEXT
 from domain.job.page_sets import PageSet
 from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name

@@ -3,7 +3,7 @@
 import pytest
 
 from domain.errors import PERMANENT_FAILURES, TRANSIENT_FAILURES
-from domain.job.encoded_text import ENCODED_TEXT
+from domain.job.documents import ENCODED_TEXT
 from domain.job.page_classes import PageReason
 from domain.job.routing import Unrouted
 from domain.job.states import FROM_LOCAL_PARSER, AttemptState, JobState, Provenance
