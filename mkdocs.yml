@@ -67,4 +67,5 @@ nav:
       - contributors/terms.md
       - contributors/failure-modes.md
       - contributors/benchmarks.md
+      - contributors/local-quality.md
       - contributors/decisions/README.md

@@ -17,6 +17,7 @@ from typing import Any, Final, Self
 
 ROOT: Final = Path(__file__).parents[1]
 REPORT: Final = ROOT / "docs" / "contributors" / "benchmarks.md"
+QUALITY_REPORT: Final = ROOT / "docs" / "contributors" / "local-quality.md"
 FIGURES: Final = ROOT / "docs" / "contributors" / "benchmarks"
 QUIET: Final = 0.9
 """Of its time that a quiet machine is idle."""
@@ -206,19 +207,29 @@ def publish(table: Table, before: Mapping[str, Any], took_s: float) -> None:
 
 
 def put_into_report(table: Table, before: Mapping[str, Any]) -> None:
-    """Replace what stands between the table's marks.
-
-    The report names its version once. A table from any other version names its own.
+    """Replace what stands between the table's marks, on the page that has them.
 
     Raises:
-        ValueError: the report has no place for it.
+        ValueError: the pages have no place for it, or more than one.
     """
-    report = REPORT.read_text()
-    caption = "On {cores} cores of {processor}.".format_map(before)
-    if f"The figures describe version {before['version']}," not in report:
-        caption = f"Version {before['version']}. {caption}"
-    mark = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(<!-- end -->)", re.DOTALL)
-    text, places = mark.subn(lambda found: f"{found[1]}\n{table.figures}\n{caption}\n\n{found[2]}", report)
-    if places != 1:
-        raise ValueError(f"{REPORT.name} has {places} places for {table.name}")
-    REPORT.write_text(text)
+    marks = re.compile(rf"(<!-- {re.escape(table.name)} -->\n).*?(<!-- end -->)", re.DOTALL)
+    places = [page for page in (REPORT, QUALITY_REPORT) for _ in marks.finditer(page.read_text())]
+    if len(places) != 1:
+        raise ValueError(f"{REPORT.name} and {QUALITY_REPORT.name} have {len(places)} places for {table.name}")
+    [page] = places
+    text = page.read_text()
+    content = table.figures
+    if caption := _caption(text, before):
+        content += f"\n{caption}\n"
+    page.write_text(marks.sub(lambda found: f"{found[1]}\n{content}\n{found[2]}", text))
+
+
+def _caption(page_text: str, before: Mapping[str, Any]) -> str:
+    """Name a table's version if its page describes another, and its machine if the method in `REPORT` does."""
+    sentences = []
+    if f"The figures describe version {before['version']}," not in page_text:
+        sentences.append(f"Version {before['version']}.")
+    hardware = "{cores} cores of {processor}".format_map(before)
+    if f"was measured on {hardware}." not in REPORT.read_text():
+        sentences.append(f"On {hardware}.")
+    return " ".join(sentences)
