@@ -13,8 +13,11 @@ from tests.support.docs.reference_tables import NOTE, table
 BEFORE: Final = """\
 # Settings
 
-Parsegate reads settings from the environment, then from a `.env` file in the working directory. An empty value counts
-as unset. To read a value from a file, add `_FILE` to the setting's name.
+Parsegate reads settings from the environment and from a `.env` file in the working directory. For the same name, the
+environment wins. Of a setting's two names, the first wins wherever it is set: `PARSEGATE_MODE` in `.env` overrides
+`SERVICE_MODE` in the environment.
+
+An empty value counts as unset. To read a value from a file, add `_FILE` to the setting's name.
 
 `parsegate doctor` prints the effective settings, with secrets masked, and reports misspelled names. An invalid setting
 or an unreadable `.env` stops every command with an error.
