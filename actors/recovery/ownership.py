@@ -13,9 +13,12 @@ from enum import Enum, auto
 from typing import Final
 
 from actors.context import Context
+from actors.transitions import apply
+from domain.job import events
 from llamaparse.provider import ProviderJob
 from models.jobs import attempts, records
 from models.jobs.corrections import file_of
+from models.jobs.snapshot import Snapshot
 from models.tables import Attempt
 
 DATE_LAG: Final = timedelta(seconds=2)
@@ -51,6 +54,15 @@ def classify_created(context: Context, attempt: Attempt, provider_job: ProviderJ
     if is_foreign or predates_call(provider_job, began=attempt.submitted_at, ended=context.clock()):
         return Origin.BORROWED
     return Origin.CREATED
+
+
+def confirm_origin(context: Context, snapshot: Snapshot, attempt: Attempt, provider_job: ProviderJob) -> Snapshot:
+    """Correct a sent attempt's `borrowed` if a poll shows tags that the create response lacked."""
+    is_wrong = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
+    if not is_wrong(context.instance, attempt.attempt_id) or attempts.is_shared(attempt):
+        return snapshot
+    event = events.OriginCorrected(attempt_id=attempt.attempt_id, borrowed=not attempt.borrowed)
+    return apply(context, snapshot, event).snapshot
 
 
 def predates_call(provider_job: ProviderJob, *, began: datetime, ended: datetime) -> bool:

@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 from actors.admission.admit import admit_after
-from actors.admission.reservations import plan_again
 from actors.context import Context, log
-from actors.recovery.in_doubt import bind_provider_job
-from actors.recovery.late_events import record_ignored_event, record_late_event, record_rejected_event
+from actors.recovery.early_events import bind_if_early, remember_hint
+from actors.recovery.late_events import record_if_unexpected, record_unknown_job
 from actors.recovery.no_result import NoResult
+from actors.recovery.nothing_to_fetch import choose_provider_job, resume_if_interrupted
+from actors.recovery.ownership import confirm_origin
 from actors.results.fetch import collect_result
 from actors.results.parse_locally import finish_local_parse
-from actors.results.parts import AttemptEnd, end_without_more_pages, store_part
+from actors.results.parts import AttemptEnd, store_part
 from actors.results.settlement import provider_for, read_bill, recheck_drifts, settle_late, with_cache_hit
-from actors.transitions import apply
 from domain.errors import InvalidResponse, Misconfigured, NotFound, ProviderBusy, ProviderRejected, Transient
-from domain.job import events
 from domain.job.coverage import requested_pages_of
 from domain.job.parts import provider_part
-from domain.job.polling import was_sent, was_stored
-from domain.job.states import FINAL, AttemptState, JobState, Provenance
+from domain.job.states import FINAL, Provenance
 from domain.money.pricing import has_mixed_prices
-from domain.wire.messages import MAX_EVENT_FIELD_CHARS, EventMessage
+from domain.wire.messages import EventMessage
 from llamaparse.provider import JobStatus, ProviderJob, ProviderResult
 from models.jobs import attempts
 from models.jobs.snapshot import Snapshot, find_snapshot
@@ -29,75 +27,50 @@ from models.tables import Attempt
 
 
 def ingest_result(context: Context, event: EventMessage) -> None:
-    """Fetch the status of a job's attempt, and store the result if it is ready. Idempotent."""
+    """Find the job, fetch its result, store it if it is ready, and settle. Idempotent."""
+    snapshot = _find_job(context, event)
+    if snapshot is None:
+        return
+    attempt = snapshot.attempt
+    if attempt is None or attempt.provenance == Provenance.CACHED:
+        resume_if_interrupted(context, snapshot)
+    elif attempt.provenance == Provenance.MOCK:
+        finish_local_parse(context, snapshot)
+    else:
+        _fetch_and_store(context, snapshot, attempt, event)
+        NoResult(context, snapshot, attempt).abandon_if_expired()
+    # The result comes first: only a message's first call is guaranteed a permit.
+    _settle(context, snapshot)
+
+
+def _find_job(context: Context, event: EventMessage) -> Snapshot | None:
+    """Load the event's job. An event that comes early, comes late or matches nothing is recorded."""
     snapshot = find_snapshot(event.job_id)
     if snapshot is None:
-        log.warning("event for an unknown job", job_id=str(event.job_id), event_id=event.event_id)
-        record_rejected_event(context, event, "unknown_job")
-        return
-    if event.provider_job_id is not None and not was_sent(snapshot, event.provider_job_id):
-        # Before any provider call, which the rate limiter may postpone: the scheduler's message will not name the job.
-        snapshot = apply(context, snapshot, events.Hinted(provider_job_id=event.provider_job_id)).snapshot
-    job = snapshot.job
-    attempt = snapshot.attempt
-    # An ended job's create call may have been in flight, so an event about its open attempt may be genuine.
-    if attempt is None or (attempt.state == AttemptState.OPEN and job.state not in FINAL):
-        record_ignored_event(context, snapshot, event)
-    if attempt is None and job.state == JobState.INGESTING:
-        end_without_more_pages(context, snapshot)  # The worker that stored its last range has stopped.
-    elif attempt is not None:
-        if attempt.provenance == Provenance.MOCK:
-            finish_local_parse(context, snapshot)
-        elif attempt.provenance == Provenance.CACHED:
-            plan_again(context, snapshot, attempt.attempt_id)  # The worker that took a paid result has stopped.
-        else:
-            _poll_provider(context, snapshot, attempt, event)
-            if job.state in FINAL:
-                NoResult(context, snapshot, attempt).abandon_if_expired()
-    # The result comes first: only a message's first call is guaranteed a permit.
-    settle_late(context, snapshot)
-    recheck_drifts(context, snapshot)
-    admit_after(context, job)
+        record_unknown_job(context, event)
+        return None
+    snapshot = remember_hint(context, snapshot, event)
+    record_if_unexpected(context, snapshot, event)
+    return snapshot
 
 
-def _poll_provider(context: Context, snapshot: Snapshot, attempt: Attempt, event: EventMessage) -> None:
-    job = snapshot.job
-    if event.provider_job_id != attempt.provider_job_id and was_stored(snapshot, event.provider_job_id):
-        if attempt.state != AttemptState.OPEN:
-            record_late_event(context, event, event.event_type)
-        return  # It is about an earlier range.
-    provider_job_id = attempt.provider_job_id or event.provider_job_id
-    if event.provider_job_id not in {None, provider_job_id}:
-        record_rejected_event(context, event, "other_provider_job")
-    if provider_job_id is None or attempt.state == AttemptState.OPEN:
-        if job.state in FINAL:
-            # The job was cancelled during the create call. Find the provider job, if any, and cancel it.
-            context.enqueue("search_in_doubt", job_id=job.job_id)
+def _fetch_and_store(context: Context, snapshot: Snapshot, attempt: Attempt, event: EventMessage) -> None:
+    provider_job_id = choose_provider_job(context, snapshot, attempt, event)
+    if provider_job_id is None:
         return
-    if (fetched := _fetch(context, snapshot, attempt, provider_job_id)) is None:
+    fetched = _fetch(context, snapshot, attempt, provider_job_id)
+    if fetched is None:
         return
     provider_job, result = fetched
-    if attempt.state != AttemptState.SENT:
-        if (bound := _bind(context, snapshot, attempt, provider_job, event)) is None:
-            return
-        snapshot = bound
-    snapshot = _confirm_origin(context, snapshot, snapshot.get(attempt.attempt_id), provider_job)
-    if snapshot.is_active(attempt.attempt_id):  # Otherwise another worker has ended it.
-        _handle_response(context, snapshot, snapshot.get(attempt.attempt_id), provider_job, result, event.event_id)
-
-
-def _handle_response(
-    context: Context,
-    snapshot: Snapshot,
-    attempt: Attempt,
-    provider_job: ProviderJob,
-    result: ProviderResult | None,
-    event_id: str | None,
-) -> None:
-    if result is not None and provider_job.status is JobStatus.COMPLETED and snapshot.job.state not in FINAL:
-        _store(context, snapshot, attempt, result, event_id)
+    current = _confirm_attempt(context, snapshot, attempt, provider_job, event)
+    if current is None:
+        return
+    attempt = current.get(attempt.attempt_id)
+    is_wanted = current.job.state not in FINAL
+    if result is not None and provider_job.status is JobStatus.COMPLETED and is_wanted:
+        _store(context, current, attempt, result, event.event_id)
     else:
-        NoResult(context, snapshot, attempt).handle_status(provider_job)
+        NoResult(context, current, attempt).handle_status(provider_job)
 
 
 def _fetch(
@@ -131,36 +104,21 @@ def _fetch(
     return provider_job, result
 
 
-def _bind(
+def _confirm_attempt(
     context: Context, snapshot: Snapshot, attempt: Attempt, provider_job: ProviderJob, event: EventMessage
 ) -> Snapshot | None:
-    """Bind an attempt to the job that a webhook named before the create response was recorded; None if it is not."""
-    job_id = snapshot.job.job_id
-    attempt_id = attempt.attempt_id
-    # A signed event may name any provider job. Only that job's tags bind it to an attempt.
-    if not provider_job.tags.match(context.instance, attempt_id):
-        log.error("provider job does not belong to this attempt", job_id=str(job_id), provider_job_id=provider_job.id)
-        bounded = event.model_copy(update={"provider_job_id": provider_job.id[:MAX_EVENT_FIELD_CHARS]})
-        record_rejected_event(context, bounded, "not_this_attempts_job")
+    """Check that the provider job is the attempt's. None if it is not, or if another worker has ended the attempt."""
+    bound = bind_if_early(context, snapshot, attempt, provider_job, event)
+    if bound is None:
         return None
-    snapshot = bind_provider_job(context, snapshot, attempt_id, provider_job).snapshot
-    attempt = snapshot.get(attempt_id)
-    is_bound = attempt.state == AttemptState.SENT and attempt.provider_job_id == provider_job.id
-    return snapshot if is_bound else None
-
-
-def _confirm_origin(context: Context, snapshot: Snapshot, attempt: Attempt, provider_job: ProviderJob) -> Snapshot:
-    """Correct a sent attempt's `borrowed` if a poll shows tags that the create response lacked."""
-    is_wrong = provider_job.tags.match if attempt.borrowed else provider_job.tags.contradict
-    if not is_wrong(context.instance, attempt.attempt_id) or attempts.is_shared(attempt):
-        return snapshot
-    event = events.OriginCorrected(attempt_id=attempt.attempt_id, borrowed=not attempt.borrowed)
-    return apply(context, snapshot, event).snapshot
+    current = confirm_origin(context, bound, bound.get(attempt.attempt_id), provider_job)
+    return current if current.is_active(attempt.attempt_id) else None
 
 
 def _store(
     context: Context, snapshot: Snapshot, attempt: Attempt, result: ProviderResult, event_id: str | None
 ) -> None:
+    """Store the result and its files. If its bill is known, the same transaction settles the attempt."""
     job = snapshot.job
     asked = requested_pages_of(job, attempt)
     try:
@@ -182,3 +140,10 @@ def _store(
         NoResult(context, snapshot, attempt).again(str(error), context.after(error.retry_after_s or 1.0))
     except InvalidResponse as error:
         NoResult(context, snapshot, attempt).handle_unusable_result(result.job, error)
+
+
+def _settle(context: Context, snapshot: Snapshot) -> None:
+    """Settle the bills that the provider reports late, and admit the jobs that can now start."""
+    settle_late(context, snapshot)
+    recheck_drifts(context, snapshot)
+    admit_after(context, snapshot.job)
