@@ -2,10 +2,27 @@
 
 from __future__ import annotations
 
+from typing import Protocol
+
 from domain.job.local_only import own_mode
 from domain.job.rows import JobRow
 from domain.job.states import Provenance
 from domain.settings import Mode
+
+
+class PageSources(Protocol):
+    """Where a job's pages came from. A job's row and its API response both say so."""
+
+    @property
+    def provenance(self) -> Provenance | None: ...
+
+    @property
+    def fallback_pages(self) -> str | None: ...
+
+
+def has_mock_pages(job: PageSources) -> bool:
+    """True if any of a job's pages has the provenance `mock`. `fallback_pages` is never an empty text."""
+    return job.provenance == Provenance.MOCK or job.fallback_pages is not None
 
 
 def is_fallback(job: JobRow) -> bool:
@@ -14,8 +31,7 @@ def is_fallback(job: JobRow) -> bool:
     It is no fallback if the submission asked for the local parser, the server was in local mode, or the file is encoded
     text. Nor are the pages that routing keeps, which have the provenance `local`.
     """
-    has_mock_pages = job.provenance == Provenance.MOCK or job.fallback_pages is not None
-    return has_mock_pages and not was_meant_to_be_local(job)
+    return has_mock_pages(job) and not was_meant_to_be_local(job)
 
 
 def was_meant_to_be_local(job: JobRow) -> bool | None:

@@ -7,8 +7,8 @@ from enum import Enum, auto
 from typing import Final
 
 from domain.job.coverage import is_spreadsheet
+from domain.job.fallback import has_mock_pages
 from domain.job.rows import JobRow
-from domain.job.states import Provenance
 
 FIRST_LOCAL_VERSION: Final = 1
 """That of the results which were stored before versions were."""
@@ -41,7 +41,7 @@ A change for rare cases is left out, because it would renew every result. ``CHAN
 
 def local_version_of(job: JobRow) -> int | None:
     """The oldest version that gave a job local pages; None if the local parser made none of its stored pages."""
-    has_local_pages = job.local_pages or job.fallback_pages or job.provenance == Provenance.MOCK
+    has_local_pages = job.local_pages or has_mock_pages(job)
     return job.local_version if has_local_pages else None
 
 

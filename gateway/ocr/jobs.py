@@ -13,10 +13,11 @@ import falcon.asgi
 
 from domain.job.duplicates import suits_routing
 from domain.job.encoded_text import is_encoded_text
+from domain.job.fallback import has_mock_pages
 from domain.job.local_only import LOCAL_ONLY_TAG
 from domain.job.local_version import has_outdated_pages
 from domain.job.page_sets import PageSet
-from domain.job.states import FINAL, JobState, Provenance
+from domain.job.states import FINAL, JobState
 from domain.job.submission import Submission, extension
 from domain.money.pricing import DEFAULT_TIER, TIERS
 from domain.settings import Mode, Routing
@@ -131,8 +132,7 @@ class OcrJobs(Service):
         if not self._is_fresh(job, now):
             return False
         if job.state == JobState.COMPLETED:
-            has_mock_pages = job.provenance == Provenance.MOCK or bool(job.fallback_pages)
-            is_fallback = has_mock_pages and not expects_local and not is_encoded_text(job)
+            is_fallback = has_mock_pages(job) and not expects_local and not is_encoded_text(job)
             # A URL is fetched again. If its content is the same, the pages are copied.
             return work.upload is not None and not job.truncated and not is_fallback
         return job.state == JobState.FAILED and job.reason != NO_BUDGET and _may_be_billed_without_result(job)

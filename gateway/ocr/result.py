@@ -15,6 +15,7 @@ import msgspec
 from domain.job.coverage import result_provenance
 from domain.job.documents import ParsedPage
 from domain.job.encoded_text import ENCODED_TEXT_WARNING, is_encoded_text
+from domain.job.fallback import has_mock_pages
 from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
@@ -151,7 +152,7 @@ class OcrResult:
             yield SIMULATED
         # The local parser's warnings are about the text, except the one that says why it was chosen.
         # The provider's are about other parts.
-        if page is self._pages[0] and (self.job.provenance == Provenance.MOCK or self.job.fallback_pages):
+        if page is self._pages[0] and has_mock_pages(self.job):
             yield from (warning for warning in self.job.warnings or () if warning != ENCODED_TEXT_WARNING)
         if page is self._pages[-1] and self.job.truncated:
             yield TRUNCATED

@@ -18,6 +18,7 @@ from peewee import fn
 
 from domain.errors import RequestRejected
 from domain.job.documents import PageCount
+from domain.job.fallback import has_mock_pages
 from domain.job.states import JobState, Provenance
 from domain.money.prices import Prices
 from domain.money.savings import (
@@ -257,8 +258,7 @@ def _request_of(job: Job) -> Request:
 
 def _has_full_result(job: Job) -> bool:
     """True if a job delivered what the provider would have. A fallback or a truncated result is not that."""
-    has_fallback = job.provenance == Provenance.MOCK or job.fallback_pages is not None
-    return job.state == JobState.COMPLETED and not has_fallback and not job.truncated
+    return job.state == JobState.COMPLETED and not has_mock_pages(job) and not job.truncated
 
 
 def _has_reported_saving(job: Job) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple, Self
 
 from domain.job.callers import Caller
+from domain.job.fallback import has_mock_pages
 from domain.job.local_only import has_local_only_tag
 from domain.job.page_sets import PageSet
 from domain.job.states import FINAL, JobState, Provenance
@@ -141,9 +142,7 @@ class Job:
     @property
     def has_fallback_pages(self) -> bool:
         """Whether its result has pages from local mode or a fallback. Routed ones and encoded text do not count."""
-        if self.is_encoded_text:
-            return False
-        return self.provenance == Provenance.MOCK or bool(self.fallback_pages)
+        return has_mock_pages(self) and not self.is_encoded_text
 
     @property
     def is_all_local(self) -> bool:
