@@ -67,7 +67,7 @@ class Context:
         backlog: the scheduler's messages that may still be queued.
         endpoints: the provider's circuit breakers, cached for half a second.
         background_jobs: the ids of the jobs that must not keep their tenant's others from the local parser.
-        spared_documents: the ids of those that retention passes over, because a command's price relies on them.
+        spared_documents: the ids of the documents that retention keeps, because a command's price relies on them.
         flags: the quota state and the freeze after a database restore, cached likewise.
         max_poll_delay_s: the longest delay between polls without webhooks, cached likewise.
     """

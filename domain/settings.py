@@ -74,7 +74,7 @@ class Mode(StrEnum):
 
 
 class Routing(StrEnum):
-    """Which pages are paid for: `provider` sends every page, and `auto` parses the easy pages of a PDF locally."""
+    """Which pages are paid for: `provider` sends every page, and `auto` parses easy PDF pages and files locally."""
 
     PROVIDER = "provider"
     AUTO = "auto"
