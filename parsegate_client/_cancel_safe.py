@@ -34,9 +34,13 @@ class CancelSafeHttp:
         request.extensions["trace"] = link.trace
         try:
             response = await link.http.send(request, stream=stream)
-        except BaseException:
-            await self.give_back(link, is_reusable=False)
+        except BaseException as error:
+            # After a network error, httpx has closed the connection itself.
+            await self.give_back(link, is_reusable=isinstance(error, httpx.TransportError))
             raise
+        if response.is_closed:  # A mock or an event hook has read it, so httpx will not close its body again.
+            await self.give_back(link, is_reusable=True)
+            return response
         assert isinstance(response.stream, httpx.AsyncByteStream)
         response.stream = _Body(response.stream, self, link)
         return response

@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from parsegate_client import errors
-from parsegate_client._proxies import Proxies, proxy_mounts, read_proxies
+from parsegate_client._proxies import Proxies, proxy_arguments, read_proxies
 from parsegate_client._steps import Operation, Receive, Send, Sleep, T, blocking
 from parsegate_client._uploads import UploadStream, can_resend
 from parsegate_client.certificates import VERIFY_FAILED, with_certificate_advice
@@ -27,7 +27,7 @@ TIMEOUT_S: Final = 60.0
 CONNECT_TIMEOUT_S: Final = 5.0
 """Also the timeout of the health check that identifies the server as Parsegate."""
 KEEP_ALIVE_S: Final = 3.0
-"""Idle connections expire before the server's five seconds, so that it never closes one under a request."""
+"""Idle connections expire before the server (after 30 seconds) or a proxy can close one under a request."""
 MAX_CONNECTIONS: Final = 100
 MAX_RETRIES: Final = 6
 FIRST_DELAY_S: Final = 0.5
@@ -94,8 +94,7 @@ class Connection:
             max_connections=MAX_CONNECTIONS, max_keepalive_connections=MAX_CONNECTIONS, keepalive_expiry=KEEP_ALIVE_S
         )
         try:
-            mounts = proxy_mounts(kind, proxies, context, limits)
-            return kind(verify=context, limits=limits, mounts=mounts, trust_env=False)
+            return kind(verify=context, limits=limits, **proxy_arguments(kind, proxies, context, limits))
         except (httpx.InvalidURL, ValueError, ImportError):
             # The cause is left out, because it may quote a proxy's password.
             raise errors.ConfigurationError(_describe_proxy_problem()) from None
