@@ -284,6 +284,9 @@ class Job(Base):
     simulated = BooleanField(default=False)
     """A trial's job that was left in live data; see `models.trial.open_data`."""
 
+    accepts_retry_result: bool = False
+    """Not a column. Set it to read the files with which a later retry has replaced the job's own."""
+
 
 class Attempt(Base):
     """One attempt to parse a job's document. It stays active after the job has ended, until it is settled.

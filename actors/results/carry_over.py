@@ -27,7 +27,7 @@ from models.jobs.redo import last_job_with_pages
 from models.jobs.snapshot import Snapshot
 from models.lifecycle import Outcome
 from models.storage.merging import NO_PAGES, merged, read_stored
-from models.storage.results import read_reasons
+from models.storage.results import read_markdown, read_reasons
 from models.tables import Job
 
 _TIER_REASON: Final = "parsed_on_"
@@ -56,7 +56,7 @@ def carry_over(context: Context, snapshot: Snapshot, keep: PageSet) -> Outcome:
 
 def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet) -> Outcome:
     job = snapshot.job
-    stored = read_stored(context.store, source)
+    stored = _read_source(context, source)
     reasons = read_reasons(context.store, source)
     remaining = needed_pages(job) - keep
     renewed = NO_PAGES
@@ -91,6 +91,26 @@ def _take_over(context: Context, snapshot: Snapshot, source: Job, keep: PageSet)
             job_columns=columns,
         )
         return store_part(context, snapshot, part)
+
+
+def _read_source(context: Context, source: Job) -> ParsedDocument:
+    """Read the earlier result. Raises `ResultLost`.
+
+    A renewal that was interrupted before its commit has replaced the files already. They still have the paid pages.
+    """
+    try:
+        return read_stored(context.store, source)
+    except ResultLost:
+        if not has_outdated_pages(source):
+            raise
+    source.accepts_retry_result = True
+    stored = read_stored(context.store, source)
+    markdown = read_markdown(context.store, source).decode()
+    paid = tuple(page for page in stored.pages if page.provenance in FROM_PROVIDER)
+    are_intact = all(page.markdown.strip() in markdown for page in paid)
+    if len(paid) != source.paid_pages or not are_intact:
+        raise ResultLost("The stored result does not have the job's paid pages.", job_id=source.job_id)
+    return stored
 
 
 def _parse_again(

@@ -8,19 +8,22 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from functools import partial
 from tempfile import SpooledTemporaryFile
 from typing import IO, Final
 
 import falcon.asgi
 
+from domain.errors import ResultLost
 from gateway.dependencies import Dependencies
 from gateway.http.connection import disconnected
 from gateway.http.problems import Problem
 from gateway.http.result_child import Pieces, write_in_child, write_pieces
 from gateway.http.threads import run_in
-from models.storage.results import markdown_size
+from models.jobs.redo import has_later_retry
+from models.storage.results import markdown_size, open_markdown
 from models.storage.store import CHUNK_BYTES, Store
 from models.tables import Job
 
@@ -75,10 +78,13 @@ def is_large(job: Job) -> bool:
     return markdown_size(job) > LARGE_BYTES
 
 
-async def open_body(dependencies: Dependencies, opening: AbstractContextManager[IO[bytes]]) -> Body:
-    """A body that needs no building. Entering `opening` may block."""
-    stack = ExitStack()
-    return Body(dependencies, await run_in(dependencies.pool, stack.enter_context, opening), stack)
+async def markdown_body(dependencies: Dependencies, job: Job) -> Body:
+    """The stored Markdown of `job`'s result, which needs no building."""
+
+    def read() -> Awaitable[Body]:
+        return _open(dependencies, open_markdown(dependencies.store, job))
+
+    return await _read_old_or_new(dependencies, job, read)
 
 
 async def build_body(
@@ -86,13 +92,41 @@ async def build_body(
 ) -> Body:
     """Build a body from `job`'s result, in a thread or in a child process. The request's own body must have been read.
 
+    `pieces` must read the result through this `job` object, and may be called twice.
+
     Raises:
         ParsegateError, Problem: from `pieces`.
         StoreUnavailable: the body cannot be written.
         Problem: 503 its turn did not come in time, 499 the client has left.
     """
+    return await _read_old_or_new(dependencies, job, partial(_build, dependencies, req, job, pieces, in_child=in_child))
+
+
+async def _read_old_or_new(dependencies: Dependencies, job: Job, read: Callable[[], Awaitable[Body]]) -> Body:
+    """Read a job's result, or the one with which a retry has just replaced it.
+
+    The retry is looked up here, because a child process has no database. It may have begun during the first read.
+    """
+    try:
+        return await read()
+    except ResultLost:
+        if not await run_in(dependencies.pool, has_later_retry, job):
+            raise
+    job.accepts_retry_result = True
+    return await read()
+
+
+async def _open(dependencies: Dependencies, opening: AbstractContextManager[IO[bytes]]) -> Body:
+    """Enter `opening`, which may block."""
+    stack = ExitStack()
+    return Body(dependencies, await run_in(dependencies.pool, stack.enter_context, opening), stack)
+
+
+async def _build(
+    dependencies: Dependencies, req: falcon.asgi.Request, job: Job, pieces: Pieces, *, in_child: bool
+) -> Body:
     if not in_child:
-        return await open_body(dependencies, _spooled(pieces, dependencies.store))
+        return await _open(dependencies, _spooled(pieces, dependencies.store))
     building = asyncio.create_task(_build_in_child(dependencies, job.tenant, pieces))
     left = asyncio.create_task(disconnected(req))
     try:

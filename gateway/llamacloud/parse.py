@@ -277,7 +277,7 @@ class ParseJob(Resource):
         is_completed = job.state == JobState.COMPLETED
         pieces = partial(_pieces, view, result_job if is_completed else None, names, filenames, links)
         in_child = is_completed and reads_content(names) and await run_in(self._pool, is_large, result_job)
-        body = await build_body(self._dependencies, req, job, pieces, in_child=in_child)
+        body = await build_body(self._dependencies, req, result_job, pieces, in_child=in_child)
         await body.send(resp)
         resp.content_type = falcon.MEDIA_JSON
         resp.set_headers(headers)

@@ -13,6 +13,7 @@ from domain.errors import FAILURES_BEFORE_PARSING, RequestConflict
 from domain.job.callers import Caller
 from domain.job.coverage import inherited_pages, remaining_pages, retryable_pages
 from domain.job.documents import ENCODED_TEXT
+from domain.job.fallback import has_mock_pages
 from domain.job.local_only import has_local_only_tag
 from domain.job.local_version import has_earlier_version
 from domain.job.options import check_options
@@ -247,7 +248,7 @@ def _resubmit(
 
 def job_with_result(job: Job) -> Job:
     """The job whose result is stored for this document: `job`, or the later job that replaced it."""
-    has_gaps = job.provenance == Provenance.MOCK or job.fallback_pages or job.failed_pages or remaining_pages(job)
+    has_gaps = has_mock_pages(job) or job.failed_pages or remaining_pages(job)
     may_be_replaced = has_gaps or has_earlier_version(job) or job.state in WITHOUT_RESULT
     return (find_replacement(job) or job) if may_be_replaced else job
 
@@ -260,18 +261,23 @@ def last_job_with_pages(job: Job) -> Job | None:
     return found
 
 
+def has_later_retry(job: Job) -> bool:
+    """Whether the job's document has a later re-parse or retry, in any state."""
+    with reading():
+        return bool(Job.select().where(_is_later_retry(job)).exists())
+
+
+def _is_later_retry(job: Job) -> Any:
+    return of_same_submission(job) & Job.redoes.is_null(False) & (Job.created_at > job.created_at)
+
+
 def find_replacement(job: Job) -> Job | None:
     """Find the latest completed re-parse or retry of the job's document."""
     with reading():
         found: Job | None = (
             Job.select(Job, Document)
             .join(Document)
-            .where(
-                of_same_submission(job),
-                Job.redoes.is_null(False),
-                Job.created_at > job.created_at,
-                Job.state == JobState.COMPLETED,
-            )
+            .where(_is_later_retry(job), Job.state == JobState.COMPLETED)
             .order_by(*_NEWEST)
             .limit(1)
             .get_or_none()

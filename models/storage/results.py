@@ -124,38 +124,49 @@ def _load_pages(store: Store, job: Job) -> dict[str, Any]:
 
 
 def _verify_markdown(store: Store, job: Job, file: IO[bytes]) -> None:
-    """Raise `ValueError` unless the file is the job's Markdown, or the whole Markdown of its redo."""
+    """Raise `ValueError` unless the file is the job's Markdown, or the whole Markdown of its replacement."""
     checksum = _file_checksum(file)
     if checksum == job.parsed_sha256:
         return
-    if job.provenance != Provenance.MOCK or checksum not in _redo_checksums(_load_pages(store, job)):
+    if not _may_be_replaced(job) or checksum not in _replacement_checksums(job, _load_pages(store, job)):
         raise ValueError(_MISMATCH)
 
 
 def _verify_pages(store: Store, job: Job, stored: dict[str, Any]) -> None:
-    """Raise `ValueError` unless the pages are the job's, or those of its redo."""
+    """Raise `ValueError` unless the pages are the job's, or those of its replacement."""
     parsed = pages_of(stored)
     if job.parsed_pages is None:
         return  # The checksum of an unpaged result is that of the original text.
     if _checksum(markdown_chunks(parsed, is_paged=True)) == job.parsed_sha256:
         return
-    if job.provenance != Provenance.MOCK:
+    if not _may_be_replaced(job):
         raise ValueError(_MISMATCH)
-    # A redo replaces the pages first, so the Markdown may still be the job's own.
-    expected = {job.parsed_sha256, *_redo_checksums(stored)}
+    # The pages are replaced first, so the Markdown may still be the job's own.
+    expected = {job.parsed_sha256, *_replacement_checksums(job, stored)}
     with store_errors("read", is_local=True), store.open(str(job.parsed_path)) as file:
         if _file_checksum(file) not in expected:
             raise ValueError(_MISMATCH)
 
 
-def _redo_checksums(stored: dict[str, Any]) -> set[str]:
-    """The checksums that the Markdown of a redo's pages may have. Raises `ValueError` for a local-mode result's pages.
+def _may_be_replaced(job: Job) -> bool:
+    """Whether a later job's files may stand in for the job's own.
 
-    A redo replaces a local result's files before it is committed, and a restored database may not know of it at all.
-    Its two files can then only be checked against each other.
+    A retry or redo replaces them before it is committed. A restored database may not know of a redo at all.
+    """
+    return job.accepts_retry_result or job.provenance == Provenance.MOCK
+
+
+def _replacement_checksums(job: Job, stored: dict[str, Any]) -> set[str]:
+    """The checksums that the Markdown of a later job's pages may have.
+
+    Its two files can only be checked against each other. Raises `ValueError` if the pages cannot be a later job's.
     """
     parsed = pages_of(stored)
-    if Provenance(stored.get("provenance", Provenance.MOCK)) is Provenance.MOCK:
+    may_be_redo = Provenance(stored.get("provenance", Provenance.MOCK)) is not Provenance.MOCK
+    if not may_be_redo and not job.accepts_retry_result:
+        raise ValueError(_MISMATCH)
+    lacks_pages = not job.pages_guessed and len(parsed.pages) < (job.parsed_pages or 0)
+    if job.accepts_retry_result and lacks_pages:
         raise ValueError(_MISMATCH)
     checksums = {_checksum(markdown_chunks(parsed, is_paged=True))}
     if len(parsed.pages) == 1:

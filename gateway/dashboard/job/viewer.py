@@ -91,42 +91,45 @@ async def read_view(
     dependencies: Dependencies, req: falcon.asgi.Request, job: Job, first_page: int, *, only_paid: bool
 ) -> DocumentView:
     """Read the pages from `first_page` on, as plain text. A result without paid pages ignores `only_paid`."""
-    build = partial(_pickled_view, job, first_page, only_paid)
-    in_child = has_readable_result(job) and await run_in(dependencies.pool, is_large, job)
+    view = DocumentView()
     try:
-        body = await build_body(dependencies, req, job, build, in_child=in_child)
-    except StoreUnavailable as error:
-        return DocumentView(problem=error)
+        await run_in(dependencies.pool, _add_original, view, dependencies.store, job)
+        if not has_readable_result(job):
+            return view
+        build = partial(_pickled_view, view, job, first_page, only_paid)
+        body = await build_body(dependencies, req, job, build, in_child=await run_in(dependencies.pool, is_large, job))
+    except (ResultLost, StoreUnavailable) as error:
+        return replace(view, problem=error)
     try:
-        view: DocumentView = await run_in(dependencies.pool, pickle.load, body.file)
+        view = await run_in(dependencies.pool, pickle.load, body.file)
     finally:
         await body.close()
     return view
 
 
-def _pickled_view(job: Job, first_page: int, only_paid: bool, store: Store) -> Iterator[bytes]:
-    view = DocumentView()
-    try:
-        if job.document.raw_sha256 is not None and job.replaced_by is None:
-            with suppress(NotFound), store.open_lazily(job.document.raw_path) as content:
-                view.has_original, view.has_preview = True, preview_kind(content.read(HEAD_BYTES)) is not None
-        if has_readable_result(job):
-            with open_parts(store, job) as parts:
-                _add_downloads(view, parts)
-                pages = pages_of(parts.pages).pages
-            view.is_unpaged = job.parsed_pages is None and len(pages) == 1
-            paid = [page for page in pages if (page.provenance or job.provenance) == Provenance.REAL]
-            view.page_count = len(pages)
-            view.paid_count = len(paid)
-            if only_paid and paid:
-                view.only_paid = True
-                pages = tuple(paid)
-            view.numbers = [page.page_number for page in pages]
-            later = (index for index, number in enumerate(view.numbers) if number >= first_page)
-            view.start = next(later, max(0, len(pages) - 1))
-            view.pages = [_plain_view(page) for page in pages[view.start : view.start + PAGES_PER_VIEW]]
-    except (ResultLost, StoreUnavailable) as error:
-        view.problem = error
+def _add_original(view: DocumentView, store: Store, job: Job) -> None:
+    if job.document.raw_sha256 is not None and job.replaced_by is None:
+        with suppress(NotFound), store.open_lazily(job.document.raw_path) as content:
+            view.has_preview = preview_kind(content.read(HEAD_BYTES)) is not None
+            view.has_original = True
+
+
+def _pickled_view(view: DocumentView, job: Job, first_page: int, only_paid: bool, store: Store) -> Iterator[bytes]:
+    """Add the job's result to the view."""
+    with open_parts(store, job) as parts:
+        _add_downloads(view, parts)
+        pages = pages_of(parts.pages).pages
+    view.is_unpaged = job.parsed_pages is None and len(pages) == 1
+    paid = [page for page in pages if (page.provenance or job.provenance) == Provenance.REAL]
+    view.page_count = len(pages)
+    view.paid_count = len(paid)
+    if only_paid and paid:
+        view.only_paid = True
+        pages = tuple(paid)
+    view.numbers = [page.page_number for page in pages]
+    later = (index for index, number in enumerate(view.numbers) if number >= first_page)
+    view.start = next(later, max(0, len(pages) - 1))
+    view.pages = [_plain_view(page) for page in pages[view.start : view.start + PAGES_PER_VIEW]]
     yield pickle.dumps(view)
 
 

@@ -68,7 +68,7 @@ class ReaderResult(Resource):
         is_raw = self.is_raw and kind in TEXTS
         pieces = partial(_raw_pieces if is_raw else _json_pieces, source, kind)
         in_child = await run_in(self._pool, is_large, source.job)
-        body = await build_body(self._dependencies, req, job, pieces, in_child=in_child)
+        body = await build_body(self._dependencies, req, source.job, pieces, in_child=in_child)
         resp.content_type = MEDIA_TYPES[kind] if is_raw else JSON
         await body.send(resp)
 

@@ -34,7 +34,7 @@ from gateway.http.responses import (
     Truncated,
     Warnings,
 )
-from gateway.http.result_bodies import Body, build_body, is_large, open_body
+from gateway.http.result_bodies import Body, build_body, is_large, markdown_body
 from gateway.http.threads import run_in
 from gateway.openapi.description import JSON, Download, Parameter, ResponseSpec
 from gateway.resource import Resource, operation, requires
@@ -44,7 +44,7 @@ from gateway.v1.results.provenance import SIMULATED_HEADER, provenance_headers
 from models.admin.tokens import Bearer, TokenScope
 from models.jobs.redo import job_with_result
 from models.storage.completeness import completeness_of
-from models.storage.results import open_markdown, read_markdown, read_pages
+from models.storage.results import read_markdown, read_pages
 from models.storage.store import Store
 from models.tables import Job
 
@@ -92,7 +92,8 @@ class PageResponse(ResponseModel):
     success: bool = Field(description="False if the page could not be parsed.")
     error: str | None = Field(description="Why the page could not be parsed.")
     provenance: Provenance = Field(
-        description="The page's source: the provider (`real`), `cached`, fallback (`mock`) or routing (`local`)."
+        description="The page's source: the provider (`real`), `cached`, routing (`local`), or the local parser in "
+        "local mode, as a fallback or for encoded text (`mock`)."
     )
     reason: str | None = Field(
         description="With `routing=auto`, a stable code that says why the page was parsed there, such as `table`. "
@@ -185,7 +186,7 @@ class Result(Resource):
 
     async def _body(self, req: falcon.asgi.Request, job: Job, format_name: str, completeness: Completeness) -> Body:
         if format_name == "markdown" and job.parts is None:
-            return await open_body(self._dependencies, open_markdown(self._store, job))
+            return await markdown_body(self._dependencies, job)
         pieces = partial(_pieces, job, format_name, completeness)
         return await build_body(self._dependencies, req, job, pieces, in_child=await run_in(self._pool, is_large, job))
 
