@@ -34,7 +34,10 @@ _TIME: Final = "datetime | None"
 class Job(Record):
     """A job at the time it was fetched. `reason` and `message` say why it waits or has no result.
 
-    `waits_for` is what a deferred job lacks: `budget`, `credits` or `duplicate`. An older server leaves it None.
+    `waits_for` is what a deferred job lacks: `budget`, `credits` or `duplicate`.
+    `is_fallback` is True if the local parser stood in for pages that were meant for the provider.
+    `is_encoded_text` is True if the file is parsed locally because the provider does not read it, as with mail.
+    An older server leaves these three None.
     """
 
     job_id: str
@@ -63,6 +66,8 @@ class Job(Record):
     credits: float = field(default=0, repr=False)
     usd: float = field(default=0, repr=False)
     provenance: str | None = field(default=None, repr=False)
+    is_fallback: bool | None = field(default=None, repr=False)
+    is_encoded_text: bool | None = field(default=None, repr=False)
     simulated: bool = field(default=False, repr=False)
     truncated: bool = field(default=False, repr=False)
     failed_pages: list[int] = field(default_factory=list, repr=False)

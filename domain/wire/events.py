@@ -1,12 +1,13 @@
-"""Outgoing events, in the CloudEvents 1.0 JSON format (cloudevents.io)."""
+"""Outgoing events, in the CloudEvents 1.0 JSON format (cloudevents.io).
 
-from __future__ import annotations
+Annotations are not postponed here, because a `TypedDict` would then not know which of its keys are required.
+"""
 
 import json
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final, Required
+from typing import Any, Final, NotRequired, Required
 from uuid import UUID, uuid4, uuid5
 
 from typing_extensions import TypedDict
@@ -36,6 +37,9 @@ class DocumentData(TypedDict):
     the result's store path and `parsed_sha256` its checksum. `reason` and `message` explain why there is no result.
     `truncated` and `failed_pages` (page numbers) flag an incomplete result, and `warnings` says how to get the rest.
     `simulated` is true if the bundled simulator stood in for the provider.
+
+    `is_fallback` is true if the local parser stood in for pages that were meant for the provider. `is_encoded_text` is
+    true if the file is parsed locally because the provider does not read it. Events from before 0.12.1 lack both.
     """
 
     job_id: str
@@ -51,6 +55,8 @@ class DocumentData(TypedDict):
     pages: int | None
     parsed_pages: int | None
     provenance: str | None
+    is_fallback: NotRequired[bool]
+    is_encoded_text: NotRequired[bool]
     simulated: bool
     truncated: bool
     failed_pages: list[int] | None

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from domain.job.coverage import shows_result
+from domain.job.encoded_text import is_encoded_text
+from domain.job.fallback import is_fallback
 from domain.job.states import STATUS_003, JobState
 from domain.money.amounts import to_credits
 from domain.wire.events import DocumentData, EventType, cloud_event, encode_event
@@ -30,7 +32,8 @@ def add_event(
 
 
 def _event_data(snapshot: Snapshot) -> DocumentData:
-    job, has_result = snapshot.job, shows_result(snapshot.job)
+    job = snapshot.job
+    has_result = shows_result(job)
     return {
         "job_id": str(job.job_id),
         "document_id": str(job.document.given_id),
@@ -45,6 +48,8 @@ def _event_data(snapshot: Snapshot) -> DocumentData:
         "pages": job.pages,
         "parsed_pages": job.parsed_pages if has_result else None,
         "provenance": job.provenance.value if has_result and job.provenance else None,
+        "is_fallback": has_result and is_fallback(job),
+        "is_encoded_text": is_encoded_text(job),
         "simulated": is_simulated(job),
         **completeness_of(job),
         "credits": float(to_credits(job.cost)),
