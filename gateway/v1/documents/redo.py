@@ -118,7 +118,7 @@ class Redo(Resource):
         """Re-parse local-mode and fallback results with LlamaParse (billable).
 
         Without `only_fallbacks`, this includes documents that were parsed in mode `mock` on purpose. It never includes
-        one with the tag `local-only`, or encoded text such as e-mail.
+        one with the tag `local-only`, a private key, or encoded text such as e-mail.
         Returns the documents, their price and, without `dry_run`, the jobs created.
 
         Raises:

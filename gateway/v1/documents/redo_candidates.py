@@ -11,27 +11,32 @@ from models.jobs.redo import find_fallback_jobs
 from models.storage.store import Store
 from models.tables import Job
 from parsegate_local.file_types.encoded_text import detect_encoded_text, may_name_encoded_text
+from parsegate_local.file_types.private_keys import MAX_KEY_FILE_BYTES, detect_private_key
 
 _STEMS_OF_UNNAMED_FILES: Final = frozenset({"stdin", "document"})
 
 
 def find_redo_candidates(store: Store, limit: int, *, only_fallbacks: bool) -> list[Job]:
-    """`find_fallback_jobs` without encoded text. Before 0.12.0, a job did not record that, so its file is examined."""
+    """`find_fallback_jobs` without the files that a redo never uploads."""
     candidates: list[Job] = []
     last = None
     while jobs := find_fallback_jobs(limit - len(candidates), only_fallbacks=only_fallbacks, after=last):
-        candidates += [job for job in jobs if not _has_encoded_file(store, job)]
+        candidates += [job for job in jobs if not _is_never_uploaded(store, job)]
         last = jobs[-1]
     return candidates
 
 
-def _has_encoded_file(store: Store, job: Job) -> bool:
+def _is_never_uploaded(store: Store, job: Job) -> bool:
+    """Whether a job's file is a private key or encoded text. Jobs record only the second, and only since 0.12.0."""
+    if not job.pages_guessed:
+        return False  # a PDF or an image
     name = _without_added_extension(job.document.filename)
-    if not job.pages_guessed or not may_name_encoded_text(name):
+    may_be_key = job.document.counted_bytes <= MAX_KEY_FILE_BYTES
+    if not may_be_key and not may_name_encoded_text(name):
         return False
     try:
         with store.open(job.document.raw_path) as content:
-            return detect_encoded_text(content, name)
+            return detect_private_key(content) or detect_encoded_text(content, name)
     except NotFound:
         return False  # Its redo reports that, at no cost.
 

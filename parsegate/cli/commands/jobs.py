@@ -245,8 +245,8 @@ def redo_jobs(provenance: str, only_fallbacks: bool, dry_run: bool, yes: bool, a
     """Upload local-mode and fallback documents to LlamaParse.
 
     This includes documents that were parsed locally on purpose, unless you add --only-fallbacks. It leaves out routed
-    results, encoded text such as e-mail, and documents with the tag local-only. Shows the documents and the price
-    first. Once the new results are ready, the original jobs return them too.
+    results, private keys, encoded text such as e-mail, and documents with the tag local-only. Shows the documents and
+    the price first. Once the new results are ready, the original jobs return them too.
 
     Example: parsegate jobs redo --provenance local
     """
