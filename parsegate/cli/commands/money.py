@@ -60,23 +60,26 @@ def quote(
 
     Example: parsegate quote contracts
     """
+    from parsegate.cli.parse.exclude_patterns import ExcludePatterns, describe_excluded
     from parsegate.cli.parse.inputs import is_pattern
-    from parsegate.cli.parse.selection import describe_excluded, is_excluded_argument
 
     names = [path for path in paths if not os.path.isdir(path) and not is_pattern(path)]
     for name in names:
         if not os.path.isfile(name):
             raise click.BadParameter(f"{name!r} is not a file or a folder.", param_hint="PATH")
+    patterns = ExcludePatterns(exclude)
+    excluded = set(filter(patterns.check_argument, names))
+    taken = [name for name in names if name not in excluded]
     if not as_json:  # A script may read both outputs as one stream.
-        warn_of_keys([name for name in names if not is_excluded_argument(name, exclude)])
+        warn_of_keys(taken)
     settings = read_settings()
     if offline or len(names) < len(paths) or not has_server(settings):
         _show_estimate(paths, exclude, fields, settings, as_json=as_json)
         return
-    excluded = {path for path in paths if is_excluded_argument(path, exclude)}
     if excluded:
         click.echo(describe_excluded(excluded), err=True)
-    files = [DOCUMENT.convert(path, None, click.get_current_context()) for path in paths if path not in excluded]
+    patterns.warn([(name, name) for name in taken])
+    files = [DOCUMENT.convert(path, None, click.get_current_context()) for path in taken]
     if not files:
         raise RequestRejected("Found no documents to quote.")
     check_document_id(fields, len(files))
@@ -173,7 +176,9 @@ def file_part(path: Path, stack: ExitStack) -> tuple[str, tuple[str, BinaryIO]]:
         # A name on disk need not be valid UTF-8.
         return "file", (click.format_filename(path.name), stack.enter_context(path.open("rb")))
     except OSError as error:
-        raise RequestRejected(f"Cannot read {path}: {error.strerror}.") from None
+        from parsegate.cli.tables import printable
+
+        raise RequestRejected(f"Cannot read {printable(path)}: {error.strerror}.") from None
 
 
 @click.group()

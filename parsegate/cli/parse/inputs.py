@@ -11,7 +11,7 @@ import stat
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from hashlib import file_digest, sha256
@@ -21,15 +21,10 @@ from urllib.parse import unquote, urlsplit
 
 from domain.config.sources import redact_url
 from parsegate.cli.formatting import pluralize
+from parsegate.cli.parse.exclude_patterns import ExcludePatterns, describe_excluded
 from parsegate.cli.parse.manifest import STATE_FOLDER, Manifest, filename_of
 from parsegate.cli.parse.private_keys import is_private_key, key_warning
-from parsegate.cli.parse.selection import (
-    describe_excluded,
-    has_readable_type,
-    is_clutter,
-    is_excluded,
-    is_excluded_argument,
-)
+from parsegate.cli.parse.selection import has_readable_type, is_clutter
 from parsegate.runtime.data_folder import is_internal
 from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.file_types.file_kind import file_kind, file_suffix
@@ -84,7 +79,7 @@ class Finder:
     """Finds the inputs of ``parse``, ``quote`` and ``compare``.
 
     It never returns earlier results or the files of a data folder, which include secrets. `other_types` has the
-    files that it left out because neither parser reads their type. `private_keys` has the keys that it left out,
+    files that it left out because neither parser reads their type. `key_inputs` has the private keys that it left out,
     which are all but those that an argument names. `excluded` has the `Input.source` of these keys, and of each
     file, folder and URL that ``--exclude`` left out.
 
@@ -92,7 +87,7 @@ class Finder:
         manifest: of the output folder. Without one, standard input cannot be read.
         fail: called with a name and a message for each argument or file that cannot be used.
         note: called with a message about what is left out.
-        exclude: the patterns of ``--exclude``.
+        exclude: the patterns of ``--exclude``. Warnings about them go to standard error.
     """
 
     def __init__(
@@ -104,15 +99,20 @@ class Finder:
         exclude: Sequence[str] = (),
     ) -> None:
         self.other_types: list[str] = []
-        self.private_keys: list[str] = []
+        self.key_inputs: list[Input] = []
         self.excluded: set[str] = set()
         self._manifest = manifest
         self._data_dir = data_dir.resolve()
         self._fail = fail
         self._note = note
-        self._exclude = exclude
+        self._exclude = ExcludePatterns(exclude)
         self._visited: set[str] = set()
         self._named_keys: list[str] = []
+
+    @property
+    def private_keys(self) -> list[str]:
+        """The paths of `key_inputs`."""
+        return [item.location for item in self.key_inputs]
 
     def find(self, arguments: Sequence[str], stdin_name: str | None = None) -> list[Input]:
         """Return each document once. Labels are relative to the deepest folder that contains every argument."""
@@ -128,7 +128,8 @@ class Finder:
                 root, paths = self._expand(argument)
                 for start in paths:
                     typed = root if is_pattern(argument) else argument
-                    if is_excluded_argument(typed, self._exclude):
+                    is_excluded = self._exclude.check_argument(typed)
+                    if is_excluded:
                         self.excluded.add(_source(start))
                         roots.add(os.path.abspath(root))  # The results of the others keep their places.
                         continue
@@ -139,36 +140,42 @@ class Finder:
             self._note(describe_excluded(self.excluded))
         base = os.path.commonpath(roots) if roots else ""
         named = set(map(_source, arguments))
-        files = self._without_private_keys(files, named)
+        found = [Input(path, source, os.path.relpath(path, base), path) for source, path in files.items()]
+        found = self._without_private_keys(found, named)
         self._named_keys += [item.shown for item in others if not item.is_url and is_private_key(item.location)]
-        documents = self._without_other_types(files, named)
-        return [Input(path, source, os.path.relpath(path, base), path) for source, path in documents.items()] + others
+        documents = self._without_other_types(found, named)
+        taken = [(item.location, item.shown) for item in documents]
+        taken += [(_url_path(item.location), item.shown) for item in others if item.is_url]
+        self._exclude.warn(taken)
+        return documents + others
 
     def warn_of_named_keys(self) -> None:
         """Warn of each private key among the inputs that `find` returned."""
         for name in self._named_keys:
             self._note(key_warning(name))
 
-    def _without_private_keys(self, files: dict[str, str], named: set[str]) -> dict[str, str]:
-        kept = {}
-        for source, path in files.items():
-            if not is_private_key(path):
-                kept[source] = path
-            elif source in named:
-                kept[source] = path
-                self._named_keys.append(path)
+    def _without_private_keys(self, files: Sequence[Input], named: set[str]) -> list[Input]:
+        kept = []
+        for item in files:
+            if not is_private_key(item.location):
+                kept.append(item)
+            elif item.source in named:
+                kept.append(item)
+                self._named_keys.append(item.shown)
             else:
-                self.private_keys.append(path)
-                self.excluded.add(source)
-                self._note(f"Left out {path}, which is a private key.")
+                self.key_inputs.append(item)
+                self.excluded.add(item.source)
+                self._note(f"Left out {item.shown}, which is a private key.")
         return kept
 
-    def _without_other_types(self, files: dict[str, str], named: set[str]) -> dict[str, str]:
+    def _without_other_types(self, files: Sequence[Input], named: set[str]) -> list[Input]:
+        documents = []
         with closing(ParserPool(max_children=1)) as parsers:
-            documents = {
-                source: path for source, path in files.items() if source in named or has_readable_type(path, parsers)
-            }
-        self.other_types = [path for source, path in files.items() if source not in documents]
+            for item in files:
+                if item.source in named or has_readable_type(item.location, parsers):
+                    documents.append(item)
+                else:
+                    self.other_types.append(item.location)
         if self.other_types:
             self._note(_describe_other_types(self.other_types))
         return documents
@@ -186,15 +193,34 @@ class Finder:
         matches = [os.path.join(root, match) for match in found]
         if not matches:
             self._fail(argument, "No file matches this pattern.")
-        return root, [path for path in matches if not self._is_within_skipped(path, root or ".")]
+        kept = [path for path in matches if not self._is_within_skipped(path, root or ".")]
+        is_root_excluded = self._exclude.check_argument(root)
+        if not is_root_excluded:
+            for folder in {root, *map(os.path.dirname, kept)}:
+                self._note_hidden(folder or ".", root or ".")
+        return root, kept
+
+    def _note_hidden(self, folder: str, root: str) -> None:
+        """Let a folder's hidden files count as matches of ``--exclude``."""
+        if not self._exclude.unmatched:
+            return
+        with suppress(OSError):
+            for name in filter(is_clutter, os.listdir(folder)):
+                self._exclude.note_hidden(os.path.join(folder, name), root)
 
     def _is_within_skipped(self, path: str, root: str) -> bool:
         below = Path(os.path.relpath(path, root))
-        return any(self._is_skipped(os.path.join(root, part), root) for part in (below, *below.parents)[:-1])
+        paths = [os.path.join(root, part) for part in (below, *below.parents)[:-1]]
+        if not any(self._is_skipped(one, root) for one in paths):
+            return False
+        for folder in paths[1:]:
+            self._exclude.check_found(folder, root)  # Its pattern counts, even if another matched the file first.
+        return True
 
     def _is_skipped(self, path: str, root: str) -> bool:
         """Whether a path that was found, rather than named, is excluded, Parsegate's own or a folder of results."""
-        if is_excluded(path, root, self._exclude):
+        is_excluded = self._exclude.check_found(path, root)
+        if is_excluded:
             self.excluded.add(_source(path))
             return True
         if not os.path.isdir(os.path.join(path, STATE_FOLDER)):
@@ -233,6 +259,7 @@ class Finder:
         if leads_back or str(real) in self._visited:
             return []
         self._visited.add(str(real))
+        self._note_hidden(folder, root)
         paths = (os.path.join(folder, name) for name in sorted(os.listdir(folder)) if not is_clutter(name))
         return [path for path in paths if not self._is_skipped(path, root)]
 
@@ -243,12 +270,19 @@ class Finder:
         except ValueError:
             self._fail(redact_url(url), "Invalid URL.")
             return
-        path = url if parts.scheme == "s3" else unquote(parts.path)  # An S3 key is not encoded.
-        if is_excluded_argument(path, self._exclude):
+        path = _url_path(url)
+        is_excluded = self._exclude.check_argument(path)
+        if is_excluded:
             self.excluded.add(URL_SOURCE + digest)
             return
         name = posixpath.basename(path.rstrip("/")) or parts.hostname or "document"
         yield Input(redact_url(url), URL_SOURCE + digest, name, url)
+
+
+def _url_path(url: str) -> str:
+    """The part of a URL that names its file."""
+    parts = urlsplit(url)
+    return url if parts.scheme == "s3" else unquote(parts.path)  # An S3 key is not encoded.
 
 
 def _describe_other_types(paths: Sequence[str]) -> str:

@@ -1,19 +1,13 @@
-"""Decides which of a folder's files are documents, and what ``--exclude`` leaves out."""
+"""Decides which of a folder's files are documents."""
 
 from __future__ import annotations
 
 import os
 import re
-import unicodedata
-from collections import Counter
-from collections.abc import Collection, Sequence
-from fnmatch import fnmatchcase
-from pathlib import Path
 from typing import BinaryIO, Final
 
 from domain.errors import RequestRejected
 from domain.job.document_extensions import has_document_extension
-from parsegate.cli.formatting import pluralize
 from parsegate_local.file_types.file_kind import HEAD_BYTES, ZIP_MAGIC, file_kind, file_suffix, reject_media
 from parsegate_local.pool import ParserInternalError, ParserPool
 
@@ -47,57 +41,6 @@ _SHORTCUT_SUFFIXES: Final = frozenset(
 def is_clutter(name: str) -> bool:
     """Whether a file or folder is hidden, or is one that a system or a program keeps for itself."""
     return _CLUTTER.fullmatch(name) is not None
-
-
-def is_excluded(path: str, root: str, patterns: Sequence[str]) -> bool:
-    """Whether a pattern of ``--exclude`` matches a path that was found in the folder `root`."""
-    below = os.path.relpath(path, root)
-    return any(_matches_path(pattern, path, below, is_folder=os.path.isdir(path)) for pattern in patterns)
-
-
-def is_excluded_argument(path: str, patterns: Sequence[str]) -> bool:
-    """Whether a pattern of ``--exclude`` matches a path from the command line, or one of the folders that it spells."""
-    typed = Path(os.path.normpath(path))
-    return any(
-        _matches_path(pattern, str(part), str(part), is_folder=part != typed or os.path.isdir(path))
-        for part in (typed, *typed.parents)
-        if part.name not in {"", ".."}
-        for pattern in patterns
-    )
-
-
-def describe_excluded(paths: Collection[str]) -> str:
-    """Count what ``--exclude`` left out. A folder counts once, whatever it holds."""
-    kinds = Counter("folder" if os.path.isdir(path) else "file" for path in paths)
-    counts = " and ".join(pluralize(number, kind) for kind, number in sorted(kinds.items()))
-    return f"Left out {counts} because of --exclude."
-
-
-def _matches_path(pattern: str, path: str, tail: str, *, is_folder: bool) -> bool:
-    """Whether a pattern matches the end of a path, or its absolute form. With a final slash, it matches only folders.
-
-    A pattern that begins with a wildcard must match within `tail`, the last part of the path.
-    """
-    wanted = _parts(os.path.expanduser(pattern))
-    if not wanted or (pattern.endswith("/") and not is_folder):
-        return False
-    if _matches(["**", *wanted], _parts(tail)):
-        return True
-    if "*" in wanted[0]:
-        return False
-    return _matches(["**", *wanted], _parts(path)) or _matches(wanted, _parts(os.path.abspath(path)))
-
-
-def _parts(path: str) -> list[str]:
-    return [part for part in unicodedata.normalize("NFC", path).split("/") if part not in {"", "."}]
-
-
-def _matches(pattern: Sequence[str], parts: Sequence[str]) -> bool:
-    if not pattern or not parts:
-        return not pattern and not parts
-    if pattern[0] == "**":
-        return _matches(pattern[1:], parts) or _matches(pattern, parts[1:]) or len(pattern) == 1
-    return fnmatchcase(parts[0], pattern[0]) and _matches(pattern[1:], parts[1:])
 
 
 def has_readable_type(path: str, parsers: ParserPool) -> bool:

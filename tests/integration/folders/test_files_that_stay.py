@@ -170,3 +170,13 @@ def test_a_waiting_job_is_cancelled_if_the_server_is_too_old_to_tag_it(history, 
     [job] = site.jobs()
     assert (outcome.status, job["state"]) == (1, "cancelled")
     assert f"parsegate jobs delete {job['job_id']}" in outcome.output
+
+
+@pytest.mark.parametrize("command", ["parse -o out --dry-run", "quote", "quote --offline", "compare --dry-run"])
+def test_every_command_first_warns_of_a_pattern_that_misses(history, site, command):
+    write("in/A.PDF")
+    outcome = site.run(*command.split(), "in/A.PDF", "--exclude", "*.pdf")
+    unmatched, by_case, *_ = outcome.output.splitlines()
+    assert outcome.status == 0
+    assert "'*.pdf'" in unmatched
+    assert "in/A.PDF" in by_case
