@@ -11,6 +11,7 @@ from typing import Any, Final
 import click
 
 from domain.errors import RequestRejected
+from domain.job.local_only import has_local_only_tag
 from domain.settings import Mode, read_settings
 from parsegate.cli.commands.parameters import Choice
 from parsegate.cli.parse.actions import Action
@@ -107,7 +108,9 @@ def parse(
             finder = Finder(manifest, settings.data_dir, report.failed, report.note, exclude)
             inputs = finder.find(paths, stdin_name)
             finder.warn_of_named_keys()
-            if not inputs and not manifest.may_have_unfinished_jobs():
+            adds_tag = has_local_only_tag(fields.get("tags", ())) and not dry_run
+            keys_to_tag = finder.key_inputs if adds_tag else []
+            if not inputs and not keys_to_tag and not manifest.may_have_unfinished_jobs():
                 raise RequestRejected(NO_INPUTS)
             if report.is_printed:
                 check_single(len(inputs), "documents")
@@ -116,11 +119,12 @@ def parse(
                 versions = read_inputs(inputs, report)
             local_only = LocalOnly(versions, manifest, fields, report, dry_run=dry_run)
             local_only.read_record(inputs)
+            local_only.add_left_out(keys_to_tag)
             steps = _Steps(inputs, versions, local_only, manifest, report, fields, formats, retry_failed, dry_run)
             with plan_run(
                 steps.plan, settings, manifest, report, finder.excluded, run_mode, simulator=simulator, dry_run=dry_run
             ) as run:
-                if not inputs:  # The jobs of the files that are excluded or gone had to be withdrawn first.
+                if not inputs:  # The jobs of the files that are left out or gone had to be tagged or withdrawn first.
                     raise RequestRejected(NO_INPUTS)
                 steps.show_price(run)
                 if not dry_run:

@@ -46,6 +46,7 @@ class LocalOnly:
         self.inputs: set[Input] = set()
         self.has_tag = has_local_only_tag(fields.get("tags", ()))
         self._contents = {item: version.content for item, version in versions.items()}
+        self._left_out: dict[Input, str] = {}
         self._versions = versions
         self._manifest = manifest
         self._user_id = fields.get("user_id")
@@ -64,8 +65,19 @@ class LocalOnly:
         ]
         self._add(known)
         if self.has_tag and not self._dry_run:
-            for item, entry in self._recorded(inputs).items():
-                self._manifest.add_local_only(item.source, item.label, entry.content)  # its earlier version
+            self._record_earlier_versions(inputs)
+
+    def add_left_out(self, files: Sequence[Input]) -> None:
+        """Extend this run's tag to files that it does not parse, because they may have earlier jobs."""
+        for item in files:
+            with contextlib.suppress(FileFailed):
+                self._left_out[item] = read_input(item).content
+                self._manifest.add_local_only(item.source, item.label, self._left_out[item])
+        self._record_earlier_versions(files)
+
+    def _record_earlier_versions(self, inputs: Sequence[Input]) -> None:
+        for item, entry in self._recorded(inputs).items():
+            self._manifest.add_local_only(item.source, item.label, entry.content)
 
     def ask_server(self, server: Server) -> None:
         """Add the inputs whose content, or whose earlier version, has the tag on the server."""
@@ -93,7 +105,7 @@ class LocalOnly:
         """Tag the unprotected entries' documents. With this run's tag, check all documents of its inputs."""
         if self._dry_run:
             return
-        contents = set(self._contents.values()) if self.has_tag else set()
+        contents = {*self._contents.values(), *self._left_out.values()} if self.has_tag else set()
         entries = self._manifest.local_only_entries()
         self._protect([one for one in entries if not one.is_local_only or one.content in contents], server, contents)
 
@@ -107,8 +119,9 @@ class LocalOnly:
             for document in server.tag_local_only(hashes, document_ids, user_id)
         ]
         tagged = {document["document_id"] for document in documents}
-        names = {content: item.shown for item, content in self._contents.items()}
-        sources = {item.source: item.shown for item in self._contents}
+        files = self._left_out | self._contents
+        names = {content: item.shown for item, content in files.items()}
+        sources = {item.source: item.shown for item in files}
         uploaded = [document for document in documents if document["was_uploaded"] and not server.is_trial]
         uploads = {names[document["sha256"]]: UPLOADED for document in uploaded if document["sha256"] in names}
         for entry in entries:

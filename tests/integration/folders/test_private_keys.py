@@ -1,11 +1,13 @@
 """What the commands do with private keys."""
 
 import json
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
 
 from domain.errors import RequestRejected
+from models.tables import Document, Job
 from tests.integration.folders.history import History, start_spending
 from tests.support.commands.earlier_runs import states
 from tests.support.samples.private_keys import pem
@@ -70,3 +72,34 @@ def test_the_unsent_job_of_a_key_is_withdrawn(site, is_only_file):
     else:
         assert uploads(site, "parse", "in", "-o", "out") == ["a.pdf"]
     assert ("key.txt", "cancelled") in states(site)
+
+
+def tags_of(content):
+    return [job.tags for job in Job.select().join(Document).where(Document.raw_sha256 == sha256(content).hexdigest())]
+
+
+def test_a_redo_skips_a_key_but_not_a_guide_that_shows_one(site):
+    Path("in/id_rsa").write_text(pem())
+    Path("in/guide.txt").write_text(f"A key looks like this:\n\n{pem()}")
+    site.run("parse", KEY, "in/id_rsa", "in/guide.txt", "-o", "out", "--mode", "local")
+    redo = json.loads(site.run("jobs", "redo", "--provenance", "local", "--dry-run", "--json").output)
+    assert [file["filename"] for file in redo["files"]] == ["guide.txt"]
+
+
+@pytest.mark.parametrize("change", ["none", "other output folder", "edited", "only file"])
+def test_the_tag_local_only_reaches_the_earlier_job_of_a_key_that_is_left_out(site, change):
+    content = Path(KEY).read_bytes()
+    site.run("parse", KEY, "-o", "other" if change == "other output folder" else "out", "--mode", "local")
+    if change == "edited":
+        Path(KEY).write_bytes(content + b"\n")
+    if change == "only file":
+        Path("in/a.pdf").unlink()
+    site.run("parse", "in", "-o", "out", "--tag", "local-only", expected=[RequestRejected])
+    assert tags_of(content) == [["local-only"]]
+
+
+def test_a_dry_run_and_a_run_without_the_tag_leave_a_key_untagged(site):
+    site.run("parse", KEY, "-o", "out", "--mode", "local")
+    site.run("parse", "in", "-o", "out", "--tag", "local-only", "--dry-run")
+    site.run("parse", "in", "-o", "out")
+    assert tags_of(Path(KEY).read_bytes()) == [[]]
