@@ -51,6 +51,8 @@ def submit(
 
     Example: parsegate submit policy.pdf --wait
     """
+    from parsegate.cli.tables import printable
+
     check_document_id(fields, len(files))
     warn_of_keys([str(path) for path in files])
     if mode is not None:
@@ -71,7 +73,7 @@ def submit(
         if wait and failure is None:
             print_outcomes(jobs)
         for path, job in zip(files, jobs, strict=False):
-            click.echo(f"{job['job_id']}  {job['state']}  {click.format_filename(path)}")
+            click.echo(f"{job['job_id']}  {job['state']}  {printable(path)}")
     if failure is not None:
         raise failure
     if wait and any(job["state"] != JobState.COMPLETED for job in jobs):
@@ -92,15 +94,17 @@ def _submit_all(
 
 
 def _submit(client: Client, path: Path, fields: Mapping[str, Any]) -> dict[str, Any]:
+    from parsegate.cli.tables import printable
+
     with ExitStack() as stack:
         try:
             return call(client, "POST", "/v1/documents", files=[file_part(path, stack)], data=form_fields(fields))
         except AuthenticationError:
             raise
         except APIError as error:
-            raise ProviderRejected(f"{click.format_filename(path)}: {error}", status=error.status) from None
+            raise ProviderRejected(printable(f"{path}: {error}"), status=error.status) from None
         except OSError as error:
-            raise RequestRejected(f"Cannot read {path}: {error.strerror or error}") from None
+            raise RequestRejected(f"Cannot read {printable(path)}: {error.strerror or error}") from None
 
 
 @click.group()
