@@ -13,6 +13,7 @@ from typing import BinaryIO, Final
 from xml.parsers import expat
 
 from domain.errors import DocumentRefused
+from domain.job.document_extensions import has_document_extension
 from domain.job.documents import ENCODED_TEXT, PageCount
 from parsegate_local.estimates.html import estimate_epub, estimate_html
 from parsegate_local.estimates.old_office import estimate_old_office
@@ -25,6 +26,7 @@ from parsegate_local.estimates.text import estimate_delimited, estimate_text
 from parsegate_local.estimates.upper_bounds import SPREADSHEET_SUFFIXES, estimate_unreadable
 from parsegate_local.file_types.archives import ARCHIVE_ERRORS
 from parsegate_local.file_types.encoded_text import detect_encoded_text
+from parsegate_local.file_types.file_extension import detect_extension
 from parsegate_local.file_types.file_kind import HEAD_BYTES, FileKind, file_kind, file_size, file_suffix, reject_media
 from parsegate_local.pdf.document import count_pdf_pages
 
@@ -100,7 +102,16 @@ def _estimate_text_format(content: BinaryIO, filename: str, kind: FileKind, head
         is_spreadsheet and head.lstrip(b"\xef\xbb\xbf \r\n").lower().startswith((b"<table", b"<meta"))
     ):
         return estimate_html(raw, scale=scale, as_spreadsheet=is_spreadsheet)
-    return estimate_delimited(raw, scale=scale) if is_spreadsheet else estimate_text(raw, scale=scale)
+    if is_spreadsheet:
+        return estimate_delimited(raw, scale=scale)
+    return estimate_text(raw, counts_base64=_is_billed_as_source(content, filename), scale=scale)
+
+
+def _is_billed_as_source(content: BinaryIO, filename: str) -> bool:
+    """Whether the provider would get a text as ``.txt`` or as mail. It decodes neither, so every character counts."""
+    if has_document_extension(filename):
+        return file_suffix(filename) in {".txt", ".eml", ".msg"}
+    return detect_extension(content) == "txt"
 
 
 def _count_frames(content: BinaryIO) -> int:

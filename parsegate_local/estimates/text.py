@@ -42,10 +42,13 @@ def strip_inline_data(text: str) -> str:
     return _BASE64_LINES.sub("", text) if _DECLARES_BASE64.search(text) else text
 
 
-def estimate_text(raw: bytes, *, scale: float = 1.0) -> PageCount:
+def estimate_text(raw: bytes, *, counts_base64: bool, scale: float = 1.0) -> PageCount:
     """Estimate plain text, in which a form feed ends a page."""
+    text = decode(raw)
+    if not counts_base64:
+        text = strip_inline_data(text)
     layout = Layout(font=10.0)
-    for page in strip_inline_data(decode(raw)).removesuffix("\f").split("\f"):
+    for page in text.removesuffix("\f").split("\f"):
         for line in page.splitlines():
             layout.text(line)
             layout.end_line()

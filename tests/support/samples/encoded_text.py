@@ -4,10 +4,11 @@ import base64
 import json
 import random
 from contextlib import contextmanager
-from dataclasses import replace
 from email.message import EmailMessage
 
 import pytest
+
+from domain.job.documents import PageCount
 
 WORDS = "The boiler was serviced on Monday."
 PICTURE = random.Random(1).randbytes(9000)
@@ -46,9 +47,8 @@ def notebook(picture=None):
 
 @contextmanager
 def priced_as_ordinary_text():
-    """Price jobs as the releases before 0.12.0 do."""
+    """Price jobs as the releases before 0.12.0 do: without their Base64, which leaves one page of each sample."""
+    count = PageCount(1, guessed=True, kind="text", headroom=4)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(
-            "actors.steps.budget_check.count_for_job", lambda _, count: replace(count, kind="text"), raising=False
-        )
+        patch.setattr("actors.steps.budget_check.count_for_job", lambda *_: count, raising=False)
         yield

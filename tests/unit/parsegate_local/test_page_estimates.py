@@ -16,6 +16,7 @@ from domain.errors import RequestRejected
 from parsegate_local.estimates.page_count import count_pages
 from parsegate_local.file_types import archives
 from tests.support.samples import office as samples
+from tests.support.samples.encoded_text import mail
 from tests.support.samples.local_parsing import saved
 from tests.support.samples.office import PARAGRAPH, PHOTO, WORD_BREAK, archive, docx, opendocument, word_text
 
@@ -174,3 +175,14 @@ def test_the_estimate_does_not_load_an_oversized_directory(monkeypatch):
     assert counted(document, "a.docx").pages > 1
     monkeypatch.setattr(archives, "MAX_ENTRIES", 2)
     assert counted(document, "a.docx").pages == 1
+
+
+@pytest.mark.parametrize("name", ["a.txt", "A.TXT", "a.eml", "a.mbox", "Inbox"])
+@pytest.mark.parametrize("content", [mail(attachment=PHOTO), f"See {INLINE_PHOTO}"], ids=["mail", "data URL"])
+def test_base64_counts_in_text_that_is_uploaded_as_its_source(name, content):
+    assert counted(content, name).pages == pytest.approx(len(content) / 3000, rel=0.05)
+
+
+@pytest.mark.parametrize("name", ["a.md", "a.html", "a.json", "a.xml", "a.doc", "unnamed XML"])
+def test_base64_does_not_count_in_other_types(name):
+    assert counted(f'<?xml version="1.0"?><img src="{INLINE_PHOTO}"/>', name).pages == 1

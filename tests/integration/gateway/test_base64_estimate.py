@@ -1,0 +1,33 @@
+"""What text with Base64 is quoted and billed, if it is uploaded."""
+
+import pytest
+
+from models.jobs.records import get_job
+from tests.support.gateway_harness import uuid_of
+from tests.support.page_ranges import billed, run, select, submit
+from tests.support.samples.encoded_text import PICTURE, mail, priced_as_ordinary_text
+from tests.support.serving_site import site_of
+
+
+@pytest.fixture
+def site(simulator, tmp_path):
+    with site_of(simulator, tmp_path, kind="sqlite") as site:
+        yield site
+
+
+def test_the_quote_covers_the_bill(site):
+    content = mail(attachment=PICTURE * 10)
+    quote = site.http.post("/v1/quote", files={"file": ("a.txt", content)}).raise_for_status().json()
+    job = run(site, submit(site, content, "a.txt"))
+    assert not job["truncated"]
+    assert billed(site) <= quote["pages"]
+
+
+def test_a_job_that_is_priced_already_keeps_its_estimate(site):
+    with priced_as_ordinary_text():
+        leader = select(site, mail(), "1", name="a.txt")
+        follower = submit(site, mail(), "a.txt")
+        site.world.drain()
+    run(site, leader)
+    assert run(site, follower)["state"] == "completed"
+    assert get_job(uuid_of(follower)).page_count["pages"] == 1
