@@ -29,10 +29,12 @@ from parsegate_local.office.package import (
 from parsegate_local.office.unread import note_objects_in_xml
 from parsegate_local.office.word.changes import join_paragraphs, remove_deletions
 from parsegate_local.office.word.headers import shown_margins
+from parsegate_local.office.word.headings import has_outline, mark_headings
 from parsegate_local.office.word.lists import check_clauses, join_lists
 from parsegate_local.office.word.notes import label_notes
 from parsegate_local.office.word.omissions import may_have_omissions, note_omissions
 from parsegate_local.office.word.runs import RunFormatter, literal_text, symbol_text
+from parsegate_local.office.word.styles import Stylesheet
 from parsegate_local.office.word.underlines import inserted_runs
 
 _WRAPPERS: Final = frozenset({"sdt", "sdtContent", "ins", "moveTo", "customXml"})
@@ -56,7 +58,10 @@ class WordContent(NamedTuple):
 
 def read_word(package: Package, main: str) -> ParsedPage:
     """Return one page: each distinct header, the body, each distinct footer, and the notes."""
-    clause_openings = simplify_word(package, main)
+    styles = Stylesheet(package, main)
+    clause_openings = simplify_word(package, main, styles)
+    if not has_outline(package.parts[main], styles):
+        _guess_headings(package, main, styles)
     content = convert_simplified(package, main)
     blocks = [*content.headers, *content.body.blocks, *content.footers]
     page = render_page(1, blocks, content.body.notes, content.note_labels)
@@ -65,17 +70,17 @@ def read_word(package: Package, main: str) -> ParsedPage:
 
 
 def convert_word(package: Package, main: str) -> WordContent:
-    """Convert a Word document to anydoc's model. This changes `package`."""
-    simplify_word(package, main)
+    """Convert a Word document to anydoc's model, without guessing headings. This changes `package`."""
+    simplify_word(package, main, Stylesheet(package, main))
     return convert_simplified(package, main)
 
 
-def simplify_word(package: Package, main: str) -> list[str]:
+def simplify_word(package: Package, main: str, styles: Stylesheet) -> list[str]:
     """Rewrite what anydoc would skip or misread as ordinary text. Return the result of `join_lists`."""
     names = (main, *package.related(main, "footnotes", "endnotes", "header", "footer"))
     for name in names:
         check_element_count(package.parts[name])
-    formatter = RunFormatter(package, main)
+    formatter = RunFormatter(package, main, styles)
     for name in names:
         root = _parse_if_needed(package, name, formatter)
         if root is not None:
@@ -103,6 +108,15 @@ def convert_simplified(package: Package, main: str) -> WordContent:
     headers = _margin_blocks(package, [name for name in package.related(main, "header") if name in shown])
     footers = _margin_blocks(package, [name for name in package.related(main, "footer") if name in shown])
     return WordContent(headers, body, footers, note_labels)
+
+
+def _guess_headings(package: Package, main: str, styles: Stylesheet) -> None:
+    root = package.read_optional(main)
+    if root is None:  # anydoc may still repair it
+        return
+    has_changed = mark_headings(root, styles)
+    if has_changed:
+        package.write(main, root)
 
 
 def _margin_blocks(package: Package, parts: list[str]) -> list[Block]:

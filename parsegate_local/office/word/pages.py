@@ -16,6 +16,8 @@ from parsegate_local.office.markdown import BEFORE_LINE, BEFORE_ROW, NO_TEXT, PA
 from parsegate_local.office.package import Package, attribute, child, descendants, local_name
 from parsegate_local.office.word.document import convert_simplified, simplify_word
 from parsegate_local.office.word.fields import fields_in
+from parsegate_local.office.word.headings import has_outline, mark_headings
+from parsegate_local.office.word.styles import Stylesheet
 
 _FALSE: Final = frozenset({"0", "false", "off"})
 _NOTE_MARK: Final = re.compile(r"\[\^[^\s\[\]]+\]")
@@ -27,8 +29,11 @@ def read_word_pages(package: Package, main: str) -> list[ParsedPage]:
 
     The headers open the first page, and the footers close the last. A note follows the page that first cites it.
     """
-    simplify_word(package, main)
+    styles = Stylesheet(package, main)
+    simplify_word(package, main, styles)
     root = package.read(main)
+    if not has_outline(package.parts[main], styles):
+        mark_headings(root, styles)
     breaks = _BreakMarker(_styles_that_start_a_page(package, main), descendants(root, "sectPr"))
     breaks.mark(root)
     package.write(main, root)
