@@ -152,7 +152,7 @@ def text_too_large_error(size: int, limit: int = MAX_TEXT_BYTES) -> DocumentRefu
     """Return the error for a file of more than `limit` bytes."""
     return DocumentRefused(
         f"The document is {size:,} bytes. The local parser's limit for this file type is {limit:,} bytes. "
-        "Split it into smaller files.",
+        "Split it into smaller files, and parse those in local mode.",
         reason="DOCUMENT_TOO_LARGE",
     )
 
