@@ -144,7 +144,7 @@ def _handle_task(parent: socket.socket, task: dict[str, Any], content: BinaryIO)
     except HelperFinished:
         return {}
     except MemoryError:
-        error = resource_limit_error()
+        error = resource_limit_error(is_mailbox=task.get("is_mailbox", False))
         return {"refused": [type(error).__name__, str(error), error.reason]}
     except (DocumentRefused, RequestRejected) as error:
         if isinstance(error.__cause__, LookupError | StopIteration | ValueError):  # damage, or a reader's bug

@@ -38,7 +38,7 @@ def _read(
             detected = "text"
     match detected:
         case "mail":
-            return _filter_pages(read_mail(content), select_pages)
+            return _filter_pages(read_mail(content, filename), select_pages)
         case "xml_workbook":
             return _filter_pages(read_xml_workbook(content), select_pages)
         case "docx" | "xlsx" | "pptx" | "old_office" | "unknown":

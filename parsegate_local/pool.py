@@ -4,6 +4,7 @@ PDFium and the other readers are not safe against hostile files: 2 KB can demand
 contains the damage. Children are reused, so a small document does not pay for a process start.
 
 Time limits count CPU time, so a busy machine fails no document, and apply to each step, so neither does its length.
+A mailbox is one step, whose limit grows with its size.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import io
 import json
 import logging
 import math
+import os
 import shutil
 import threading
 import time
@@ -29,6 +31,7 @@ from domain.job.page_classes import ClassifiedPages, PageClass, PageReason
 from domain.settings import SandboxMode, Settings, validate_settings
 from domain.system import usable_cores
 from parsegate_local.estimates.upper_bounds import estimate_unreadable
+from parsegate_local.file_types.text_kind import TEXT_HEAD_BYTES, is_mailbox
 from parsegate_local.process.child_handle import Child, ChildDied, Sandbox, resource_limit_error
 from parsegate_local.process.sharing import Abandoned, Cores, SharedDocument
 
@@ -44,6 +47,9 @@ MEMORY_BYTES: Final = 1536 * 1024 * 1024
 MAX_RESIDENT_BYTES: Final = 400 * 1024 * 1024
 """A child that grows beyond this is replaced, so that one document's memory is not retained forever."""
 PARSE_TIMEOUT_S: Final = 45.0
+MAILBOX_S_PER_MB: Final = 7.0
+"""What a mailbox gets on top of that: twice as much as HTML mail takes."""
+MAX_MAILBOX_S: Final = 15 * 60.0
 COUNT_TIMEOUT_S: Final = 20.0
 RENDER_TIMEOUT_S: Final = 10.0
 STALL_TIMEOUT_S: Final = 120.0
@@ -152,6 +158,9 @@ class ParserPool:
         options["require_text"] = require_text
         task = {"do": "parse", "filename": filename, "options": options, "limit_s": self._parse_s}
         with _as_file(content) as descriptor, self._parse_permit():
+            if size := _mailbox_size(descriptor, filename):
+                task["is_mailbox"] = True
+                task["limit_s"] = min(self._parse_s + MAILBOX_S_PER_MB * size / 10**6, MAX_MAILBOX_S)
             response = self._parse_around_bad_pages(task, descriptor, on_wait)
         pages = tuple(ParsedPage(*page) for page in response["pages"])
         return ParsedDocument(pages, warnings=tuple(response["warnings"]))
@@ -302,7 +311,7 @@ class ParserPool:
                 if skipped and "refused" in response:
                     break
                 return _raise_for_error(response)
-        raise resource_limit_error()
+        raise resource_limit_error(is_mailbox=task.get("is_mailbox", False))
 
     def _parse_shared(self, task: dict[str, Any], descriptor: int, on_wait: Callable[[], None]) -> dict[str, Any]:
         """Run a task in a lead child, which may get a helper. The failure of either ends both."""
@@ -393,6 +402,12 @@ class ParserPool:
         with self._lock:
             self._children.discard(child)
         child.close()
+
+
+def _mailbox_size(descriptor: int, filename: str) -> int | None:
+    """Return a mailbox's size in bytes, or None for any other file. The file's position does not move."""
+    head = io.BytesIO(os.pread(descriptor, TEXT_HEAD_BYTES, 0))
+    return os.fstat(descriptor).st_size if is_mailbox(head, filename) else None
 
 
 def _check_temporary_folder() -> None:

@@ -9,6 +9,7 @@ from domain.errors import DocumentRefused
 from parsegate_local.file_types.file_kind import (
     FileKind,
     detect_bomless_utf16,
+    file_kind,
     file_suffix,
     is_source_name,
     original_suffix,
@@ -16,7 +17,7 @@ from parsegate_local.file_types.file_kind import (
 
 TextKind = FileKind | Literal["mail", "xml_workbook"]
 
-_HEAD_BYTES: Final = 64 * 1024
+TEXT_HEAD_BYTES: Final = 64 * 1024
 """The routing headers of an e-mail can be this long."""
 _MAIL_SUFFIXES: Final = frozenset({".eml", ".mht", ".mhtml", ".mbox", ".msg"})
 _MARKDOWN_DIALECTS: Final = frozenset({".mdx", ".qmd", ".rmd"})
@@ -28,7 +29,7 @@ _POSTSCRIPT: Final = re.compile(r"\x04?%!(?:PS|\s*\n)|\x1b%-12345X")
 """The start of a program, or of the print job around it. A TeX file may start with "%!TEX"."""
 _SHEET_SUFFIXES: Final = frozenset({".xls", ".xlsx", ".xlsm", ".xlt", ".ods"})
 _OFFICE_SUFFIXES: Final = _SHEET_SUFFIXES | {".doc", ".docx", ".rtf", ".odt", ".ppt", ".pptx"}
-_HEADER_BLOCK: Final = re.compile(r"(?:From .*\n)?(?:[!-9;-~]+:.*\n(?:[ \t].*\n)*+)++")
+_HEADER_BLOCK: Final = re.compile(r"(?:From .*\n(?:>From .*\n)*)?(?:[!-9;-~]+:.*\n(?:[ \t].*\n)*+)++")
 _TRANSPORT_HEADER: Final = re.compile(r"^(?:mime-version: *1|received: *(?:from|by) |message-id:\s*<)", re.I | re.M)
 """A memo that starts with "From:" and "To:" has none of these."""
 _GIT_PATCH: Final = re.compile(r"From [0-9a-f]{40,64} Mon Sep 17 00:00:00 2001\n")
@@ -78,6 +79,13 @@ def is_mail_source(content: BinaryIO, filename: str) -> bool:
     return _starts_as_mail(head, suffix) and not _GIT_PATCH.match(head)
 
 
+def is_mailbox(content: BinaryIO, filename: str) -> bool:
+    """Whether a file is read as mail, and starts with the line that separates messages. This opens no archive."""
+    if not _read_head(content).startswith("From "):
+        return False
+    return text_kind(content, filename, file_kind(content, filename)) == "mail"
+
+
 def is_postscript(content: BinaryIO, filename: str) -> bool:
     """Whether a text is a PostScript program. Under such a name, any first comment shows that."""
     head = _read_head(content)
@@ -107,6 +115,6 @@ def _kind_of_export(head: str, suffix: str) -> TextKind:
 def _read_head(content: BinaryIO) -> str:
     """Return the start of the text. Only its ASCII characters are reliable."""
     content.seek(0)
-    raw = content.read(_HEAD_BYTES)
+    raw = content.read(TEXT_HEAD_BYTES)
     encoding = "utf-16" if raw.startswith((b"\xff\xfe", b"\xfe\xff")) else detect_bomless_utf16(raw)
     return raw.decode(encoding or "utf-8-sig", errors="replace").replace("\r\n", "\n").replace("\r", "\n").lstrip()

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import quopri
+import math
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from copy import deepcopy
-from email import message_from_bytes
 from email.errors import HeaderParseError
 from email.header import decode_header
 from email.message import Message
@@ -16,54 +14,91 @@ from typing import BinaryIO, Final
 from domain.errors import DocumentRefused
 from domain.job.documents import ParsedPage
 from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.file_types.file_kind import MAX_TEXT_BYTES, file_size
+from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
+from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.text.encoding import declared_encoding, decode_text
-from parsegate_local.text.mailbox import has_message, split_messages
-from parsegate_local.text.reader import read_all
+from parsegate_local.text.mail_source import read_blocks
+from parsegate_local.text.mailbox import has_message, header_block, split_messages
+from parsegate_local.text.mime import attached_message, decode_payload, message_from_bytes, subparts
 from parsegate_local.web.linked_files import LinkedFiles, resolve
 from parsegate_local.web.reader import html_page
 from parsegate_local.writing.clean_text import clean, text_page
 
+MAX_MARKDOWN_CHARACTERS: Final = MAX_TEXT_BYTES
+"""A mailbox that is larger than any other text file may not have a larger result, which is held in memory."""
+
 _HEADERS: Final = ("From", "To", "Cc", "Bcc", "Date", "Subject")
+_DELIVERY_HEADERS: Final = ("To", "Cc", "Bcc", "Received", "Return-Path", "Delivered-To")
+"""A saved page has none of these. It may have a Message-ID, as Confluence's exports do."""
 _ENCRYPTED: Final = frozenset({"multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime"})
-_BLANK_LINE: Final = re.compile(rb"^[ \t]++(?=\r?\n)", re.M)
-"""With spaces, it would continue the last header instead of ending the headers."""
 _ENCODED_WORDS: Final = re.compile(r"=\?[^?\s]+\?[bq]\?[^?]*\?=(?:\s*=\?[^?\s]+\?[bq]\?[^?]*\?=)*", re.I)
-_PADDED_SOFT_BREAK: Final = re.compile(rb"=[ \t]++(?=\r?\n|\Z)")
-"""A mail server may add spaces to a quoted-printable line (RFC 2045, 6.7). The library then misses that it goes on."""
 _MARKDOWN_SYNTAX: Final = re.compile(r"[\\*`\[]|<(?![^<>\s]+@[^<>\s]+>)")
 
 
-def read_mail(content: BinaryIO) -> list[ParsedPage]:
+def read_mail(content: BinaryIO, filename: str) -> list[ParsedPage]:
     """Return the headers, the body and the names of the attachments.
 
     Raises:
         DocumentRefused: UNSUPPORTED_FILE_TYPE (encrypted or damaged) or DOCUMENT_TOO_LARGE, if no message can be read.
+            DOCUMENT_TOO_LARGE also if a mailbox has too much text.
     """
-    raw = read_all(content)
-    if b"\0" in raw[:4]:  # an editor saved it as UTF-16
-        raw = decode_text(raw).encode()
-    if b"\n" not in raw:  # the line ends of the classic Mac OS
-        raw = raw.replace(b"\r", b"\n")
-    raw = _BLANK_LINE.sub(b"", raw.removeprefix(b"\xef\xbb\xbf").lstrip())
-    sections = _read_messages(split_messages(raw))
+    size = file_size(content)
+    is_large = size > MAX_TEXT_BYTES
+    if is_large and not is_mailbox(content, filename):
+        raise DocumentRefused(
+            f"The file is {size:,} bytes. The local parser's limit for one e-mail or saved page is "
+            f"{MAX_TEXT_BYTES:,} bytes. Save it without its attachments or pictures.",
+            reason="DOCUMENT_TOO_LARGE",
+        )
+    sources = split_messages(read_blocks(content), MAX_TEXT_BYTES)
+    sections = _collect(_read_messages(sources), MAX_MARKDOWN_CHARACTERS if is_large else math.inf)
     markdown = "\n\n".join(section.markdown for section in sections if section.markdown)
     return [ParsedPage(1, markdown, "\n\n".join(section.text for section in sections if section.text))]
 
 
-def _read_messages(sources: Iterable[bytes]) -> list[ParsedPage]:
-    """Return the sections of all messages. One that cannot be read keeps its headers, and gets a warning."""
-    sections: list[ParsedPage] = []
+def _collect(sections: Iterable[ParsedPage], max_characters: float) -> list[ParsedPage]:
+    """Return the sections, or raise `DocumentRefused` as soon as their Markdown is too long."""
+    collected = []
+    characters = 0
+    for section in sections:
+        collected.append(section)
+        characters += len(section.markdown)
+        if characters > max_characters:
+            raise DocumentRefused(
+                f"The mailbox's text exceeds the local parser's limit of {max_characters:,} characters. "
+                f"{LARGE_MAILBOX_ADVICE}",
+                reason="DOCUMENT_TOO_LARGE",
+            )
+    return collected
+
+
+def _read_messages(sources: Iterable[bytearray]) -> Iterator[ParsedPage]:
+    """Yield the sections of all messages. One that cannot be read keeps its headers, and gets a warning."""
+    too_large: list[int] = []
     unread: list[int] = []
     first_refusal: DocumentRefused | None = None
     count = 0
     for count, source in enumerate(sources, start=1):
         try:
-            _add_message(source, sections)
+            if len(source) > MAX_TEXT_BYTES:
+                too_large.append(count)
+                yield _headers(message_from_bytes(header_block(source)))
+            else:
+                yield from _read_message(source)
         except DocumentRefused as refusal:
             unread.append(count)
-            first_refusal = first_refusal or refusal
+            # A copy, because the traceback would keep the message in memory.
+            first_refusal = first_refusal or DocumentRefused(str(refusal), reason=refusal.reason)
+        source.clear()  # Free it before the next message is collected.
+    if too_large:
+        note_caveat(
+            Caveat.LARGE_MESSAGE,
+            f"Only the headers of {len(too_large):,} of the mailbox's {count:,} messages were read, because the limit "
+            f"for a message is {MAX_TEXT_BYTES // 2**20} MiB. The first is message {too_large[0]:,}.",
+        )
     if first_refusal is None:
-        return sections
+        return
     if len(unread) == count:
         raise first_refusal
     note_caveat(
@@ -71,14 +106,12 @@ def _read_messages(sources: Iterable[bytes]) -> list[ParsedPage]:
         f"{len(unread):,} of the mailbox's {count:,} messages could not be read in full. "
         f"The first is message {unread[0]:,}: {first_refusal}",
     )
-    return sections
 
 
-def _add_message(source: bytes, sections: list[ParsedPage]) -> None:
-    """Add the sections of a message, up to the part for which it raises `DocumentRefused`."""
+def _read_message(source: bytearray) -> Iterator[ParsedPage]:
+    """Yield the sections of a message, up to the part for which it raises `DocumentRefused`."""
     try:
-        for section in _message(message_from_bytes(source)):
-            sections.append(section)
+        yield from _message(message_from_bytes(source))
     except RecursionError:
         raise DocumentRefused("The e-mail is too deeply nested.", reason="DOCUMENT_TOO_LARGE") from None
 
@@ -87,8 +120,7 @@ def _message(message: Message) -> Iterator[ParsedPage]:
     if _is_web_page(message):
         yield from _saved_pages(message)
         return
-    headers = [(name.title(), value) for name, value in message.raw_items()]
-    yield _fields([(name, _decode_header(value)) for name in _HEADERS for key, value in headers if key == name])
+    yield _headers(message)
     attachments: list[str] = []
     yield from _parts(message, attachments)
     yield _fields([("Attachment (not read)", name) for name in attachments])
@@ -105,10 +137,21 @@ def _message(message: Message) -> Iterator[ParsedPage]:
         )
 
 
+def _headers(message: Message) -> ParsedPage:
+    headers = [(name.title(), value) for name, value in message.raw_items()]
+    return _fields([(name, _decode_header(value)) for name in _HEADERS for key, value in headers if key == name])
+
+
 def _is_web_page(message: Message) -> bool:
     """Whether it is MHTML. Its headers describe the program that saved it, and each frame is a part."""
-    if "To" in message or not any(part.get_content_type() == "text/html" for part in message.walk()):
+    if any(name in message for name in _DELIVERY_HEADERS):
         return False
+    pages = [part for part in message.walk() if part.get_content_type() == "text/html"]
+    if not pages:
+        return False
+    has_sender = "@" in str(message.get("From", ""))
+    if has_sender:  # a mail's pictures may have a location too
+        return any("Content-Location" in page for page in pages)
     return any("Content-Location" in part for part in message.walk())
 
 
@@ -135,14 +178,14 @@ def _address(part: Message) -> str:
 def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
     """Yield the text of a part, and add the names of its other content to `attachments`."""
     kind = part.get_content_type()
-    children = [child for child in part.get_payload() if isinstance(child, Message)] if part.is_multipart() else []
+    children = subparts(part)
     if kind in _ENCRYPTED:
         raise DocumentRefused(
             "The e-mail is encrypted or wrapped in S/MIME. Save it as PDF from a mail program.",
             reason="UNSUPPORTED_FILE_TYPE",
         )
     if kind == "message/rfc822":
-        yield from (section for child in children for section in _message(child))
+        yield from _attached_mail(part, attachments)
     elif kind == "multipart/alternative":
         yield from _best_alternative(children, attachments)
     elif part.get_content_maintype() == "multipart":
@@ -153,6 +196,14 @@ def _parts(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
         yield _body(part)
     else:
         attachments.append(_filename(part) or kind)
+
+
+def _attached_mail(part: Message, attachments: list[str]) -> Iterator[ParsedPage]:
+    """Yield the text of an attached mail. One that cannot be read keeps its headers, and is added to `attachments`."""
+    try:
+        yield from _message(attached_message(part))
+    except DocumentRefused:
+        attachments.append(_filename(part) or part.get_content_type())
 
 
 def _best_alternative(children: list[Message], attachments: list[str]) -> list[ParsedPage]:
@@ -176,26 +227,9 @@ def _body(part: Message) -> ParsedPage:
 
 
 def _text(part: Message) -> str:
-    raw = _payload(part)
+    raw = decode_payload(part)
     declared = declared_encoding(raw) if part.get_content_type() == "text/html" else None
     return decode_text(raw, part.get_content_charset(), declared)
-
-
-def _payload(part: Message) -> bytes:
-    """Return a part's content without its transfer encoding."""
-    # The library does not know "base64 " or "base64;".
-    encoding = str(part.get("Content-Transfer-Encoding", "")).strip(' \t\r\n;"').lower()
-    if encoding == "quoted-printable":
-        return quopri.decodestring(_PADDED_SOFT_BREAK.sub(b"=", _payload_as(part, "8bit")))
-    return _payload_as(part, encoding)
-
-
-def _payload_as(part: Message, transfer_encoding: str) -> bytes:
-    part = deepcopy(part)  # a saved page's frames are read twice
-    del part["Content-Transfer-Encoding"]
-    part["Content-Transfer-Encoding"] = transfer_encoding
-    payload = part.get_payload(decode=True)
-    return payload if isinstance(payload, bytes) else b""
 
 
 def _decode_header(value: str) -> str:

@@ -1,4 +1,4 @@
-"""Divides a mailbox into its messages, in one pass.
+"""Divides a mailbox into its messages, in one pass and with one message in memory.
 
 A line that starts with "From " comes before each message. Programs write the rest of that line in many forms, and many
 do not escape a sentence that starts with "From".
@@ -7,9 +7,10 @@ do not escape a sentence that starts with "From".
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from email.parser import BytesHeaderParser
-from functools import cache, partial
+from functools import cached_property
+from itertools import chain, pairwise
 from typing import Final, NamedTuple
 
 _SENDER_AND_TIME: Final = (
@@ -24,46 +25,83 @@ _FIRST_HEADER: Final = rb">From |[!-9;-~]++:"
 _USUAL_SEPARATOR: Final = re.compile(
     rb"From (?:%s|%s|%s)\n(?=%s)" % (_SENDER_AND_TIME, _ADDRESS_AND_DAY, _NO_SENDER, _FIRST_HEADER)
 )
-_FROM_LINE: Final = re.compile(rb"^From .*+\n?(?=(?P<headers>(?:[!-9;-~]++:.*+\n(?:[ \t].*+\n)*+)*+))", re.M)
+_ESCAPED_SEPARATORS: Final = rb"(?:>From .*+\n)+(?=[!-9;-~]++:)"
+"""A message that was copied from another mailbox may still have that one's separator before its headers."""
+_FROM: Final = re.compile(rb"^From ", re.M)
+_FROM_LINE: Final = re.compile(
+    rb"(?P<text>From .*+)\n?(?:%s)?(?=(?P<headers>(?:[!-9;-~]++:.*+\n(?:[ \t].*+\n)*+)*+))" % _ESCAPED_SEPARATORS
+)
 _TIME: Final = re.compile(rb"\d:\d\d")
 _TRANSPORT_HEADER: Final = re.compile(rb"^(?:message-id|received|return-path|mime-version|content-type):", re.I | re.M)
 """A memo or a quoted message has none of these."""
 _SENTENCE_ENDS: Final = (b".", b",", b":", b"!", b"?")
 _SENDER: Final = re.compile(rb'From (?:"|\S*@|(?:-|MAILER-DAEMON)(?!\S))')
-_LAST_DELIMITER: Final = re.compile(rb"^--(.{1,200})--[ \t\r]*+\n\s*+(?=From )", re.M)
 _HEADER_BLOCK: Final = re.compile(rb"(?:(?:%s|[ \t]).*+\n)*+" % _FIRST_HEADER)
+_TAIL_BYTES: Final = 4096
+"""Enough of a message's end for the delimiter after its last part, and for the blank lines after that."""
 
 
 class _Line(NamedTuple):
     """A line that starts with "From ". `first_header` is the name of the header after it, or empty."""
 
-    start: int
-    end: int
+    source: bytes
     text: bytes
     is_usual_separator: bool
     first_header: bytes
     has_transport_header: bool
 
 
-def split_messages(raw: bytes) -> Iterator[bytes]:
-    """Yield each message without its separator. A file that is no mailbox has one."""
-    closed_boundaries = {delimiter.end(): delimiter[1] for delimiter in _LAST_DELIMITER.finditer(raw)}
-    boundary_at = cache(partial(_own_boundary, raw))
+class _Message:
+    """A message that is being collected. Beyond `max_bytes`, only its end is kept."""
+
+    def __init__(self, max_bytes: int) -> None:
+        self._max_bytes = max_bytes
+        self.source = bytearray()
+
+    def add(self, text: bytes) -> None:
+        self.source += text
+        del self.source[self._max_bytes : -_TAIL_BYTES]
+
+    def ends_with_last_part(self) -> bool:
+        """Whether no more text can follow. The boundary of an inner or a quoted message proves nothing."""
+        tail = self.source[-_TAIL_BYTES:].rstrip()
+        if not tail.endswith(b"--") or not self._boundary:
+            return False
+        return tail.endswith(b"\n--%s--" % self._boundary.encode(errors="replace"))
+
+    @cached_property
+    def _boundary(self) -> str | None:
+        return BytesHeaderParser().parsebytes(header_block(self.source)).get_boundary()
+
+
+def split_messages(blocks: Iterable[bytes], max_bytes: int) -> Iterator[bytearray]:
+    """Yield each message without its separator. A file that is no mailbox has one.
+
+    A message of more than `max_bytes` is shortened, but stays longer than that.
+    """
+    message = _Message(max_bytes)
     separator: _Line | None = None
-    start = 0
-    for line in _from_lines(raw):
-        if line.start == 0:
-            separator = line
-            start = line.end
-            continue
-        # Such a line cannot be the message's text. The boundary of an inner or a quoted message proves nothing.
-        follows_last_part = line.start in closed_boundaries and closed_boundaries[line.start] == boundary_at(start)
-        if follows_last_part or _starts_message(line, separator):
-            yield raw[start : line.start]
-            separator = line
-            may_be_text = not line.is_usual_separator and not line.first_header
-            start = line.start - 1 if may_be_text else line.end  # after a line end, it is read as a body
-    yield raw[start:]
+    for piece in _divide_at_from_lines(blocks):
+        if isinstance(piece, bytes):
+            message.add(piece)
+        elif separator is None and not message.source:  # the file's first line
+            separator = piece
+        elif _starts_message(piece, separator) or message.ends_with_last_part():
+            yield message.source
+            message = _Message(max_bytes)
+            separator = piece
+            may_be_text = not piece.is_usual_separator and not piece.first_header
+            if may_be_text:
+                message.add(b"\n" + piece.source)  # after a line end, it is read as a body
+        else:
+            message.add(piece.source)
+    yield message.source
+
+
+def header_block(source: bytearray) -> bytes:
+    """Return the headers with which a message starts."""
+    headers = _HEADER_BLOCK.match(source)
+    return headers[0] if headers else b""
 
 
 def has_message(text: str) -> bool:
@@ -71,23 +109,30 @@ def has_message(text: str) -> bool:
     return _TRANSPORT_HEADER.search(text.encode(errors="replace")) is not None
 
 
-def _from_lines(raw: bytes) -> Iterator[_Line]:
-    for line in _FROM_LINE.finditer(raw):
-        yield _Line(
-            line.start(),
-            line.end(),
-            text=line[0].rstrip(),
-            is_usual_separator=_USUAL_SEPARATOR.match(raw, line.start()) is not None,
-            first_header=line["headers"].partition(b":")[0].lower(),
-            has_transport_header=_TRANSPORT_HEADER.search(line["headers"]) is not None,
-        )
+def _divide_at_from_lines(blocks: Iterable[bytes]) -> Iterator[bytes | _Line]:
+    """Yield the lines that start with "From ", and the text between them."""
+    position = 0
+    for block, next_block in pairwise(chain(blocks, [b""])):
+        window = block + next_block  # the headers after a line may be in the next block
+        for start in _FROM.finditer(block, position):
+            line = _describe_line(window, start.start())
+            yield block[position : start.start()]
+            yield line
+            position = start.start() + len(line.source)
+        yield block[position:]
+        position = max(position - len(block), 0)
 
 
-def _own_boundary(raw: bytes, start: int) -> bytes | None:
-    """Return the boundary between the parts of the message that begins at `start`, if it has parts."""
-    headers = _HEADER_BLOCK.match(raw, start)
-    boundary = headers and BytesHeaderParser().parsebytes(headers[0]).get_boundary()
-    return boundary.encode(errors="replace") if boundary else None
+def _describe_line(raw: bytes, start: int) -> _Line:
+    line = _FROM_LINE.match(raw, start)
+    assert line is not None, "all but its first word is optional"
+    return _Line(
+        source=line[0],
+        text=line["text"].rstrip(),
+        is_usual_separator=_USUAL_SEPARATOR.match(raw, start) is not None,
+        first_header=line["headers"].partition(b":")[0].lower(),
+        has_transport_header=_TRANSPORT_HEADER.search(line["headers"]) is not None,
+    )
 
 
 def _starts_message(line: _Line, last_separator: _Line | None) -> bool:

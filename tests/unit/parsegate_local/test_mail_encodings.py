@@ -1,6 +1,6 @@
-"""Japanese signs and quoted-printable lines in e-mails."""
+"""Japanese signs, quoted-printable lines and Base64 in e-mails."""
 
-from base64 import b64encode
+from base64 import b64encode, encodebytes
 
 import pytest
 
@@ -60,3 +60,27 @@ def test_spaces_after_a_soft_line_break_split_no_number(line_end, kind):
 @pytest.mark.parametrize(("transfer", "body"), [("quoted-printable", b"x =3D \n2=\n50"), ("7bit", b"x = \n250")])
 def test_an_equals_sign_at_the_end_of_a_line_stays(transfer, body):
     assert mail(body, transfer=transfer).text.split()[-3:] == ["x", "=", "250"]
+
+
+@pytest.mark.parametrize("between", [b"", b"\n", b" \r\n\r\n"])
+@pytest.mark.parametrize("size", [1, 2, 13, 100])
+def test_base64_that_was_encoded_in_pieces_is_read_whole(size, between):
+    raw = " ".join(["Die Gebühr steigt auf 14 €."] * 9).encode()
+    pieces = [encodebytes(raw[start : start + size]).strip() for start in range(0, len(raw), size)]
+    parsed = mail(between.join(pieces), transfer="base64")
+    assert parsed.text.endswith(raw.decode())
+    assert not parsed.warnings
+
+
+@pytest.mark.parametrize("rest", [b"VGhlI", b"VGhl!IGZlZQ==", b"--\nVGhlIGxvY2tlciBmZWUgcmlzZXMg", b"\nJohn\n"])
+def test_a_later_piece_of_base64_that_is_uncertain_gets_a_warning(rest):
+    parsed = mail(b"SGVsbG8=\n" + rest, transfer="base64")
+    assert parsed.text.endswith("Hello")
+    assert parsed.warnings
+
+
+@pytest.mark.parametrize("footer", [b"Sent through the list\n", b"=====\nhttps://example.org/?list=4\n"])
+def test_a_footer_after_base64_is_not_decoded(footer):
+    parsed = mail(b"SGVsbG8=\n\n" + footer, transfer="base64")
+    assert parsed.text.endswith("Hello")
+    assert not parsed.warnings

@@ -1,8 +1,11 @@
 """A mailbox is divided between its messages, and nowhere else."""
 
+from io import BytesIO
+
 import pytest
 
 from parsegate_local.caveats import Caveat, collect_caveats
+from parsegate_local.file_types.encoded_text import detect_encoded_text
 from parsegate_local.text import mail
 from tests.support.samples.local_parsing import one_page, refused
 
@@ -143,3 +146,23 @@ def test_an_encrypted_message_keeps_its_headers():
 
 def test_a_mailbox_without_a_readable_message_is_refused():
     assert refused(joined(USUAL, *[UNREADABLE["encrypted"]] * 2), "a.mbox") == "UNSUPPORTED_FILE_TYPE"
+
+
+@pytest.mark.parametrize("name", ["a.mbox", "Inbox"])
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+@pytest.mark.parametrize("separator", [USUAL, UNKNOWN[0]])
+def test_an_escaped_separator_before_the_headers_is_skipped(separator, line_end, name):
+    message = f"MIME-Version: 1.0\n{ENCODED}"
+    content = joined(f"{separator}\n>From - Mon Mar  2 08:00:00 2026", message, message).replace("\n", line_end)
+    assert one_page(content, name).text == "Subject: No. 1\n\nHello\n\nSubject: No. 2\n\nHello"
+    assert detect_encoded_text(BytesIO(content.encode()), name)
+
+
+@pytest.mark.parametrize(("encoding", "line_end"), [("utf-8", "\n"), ("utf-8-sig", "\r"), ("utf-16", "\r\n")])
+def test_the_result_does_not_depend_on_where_blocks_end(monkeypatch, encoding, line_end):
+    usual = joined(f"{USUAL}\n>From - ", " \nGrüße\nFrom Köln on.\n", WITH_PARTS)
+    source = (usual + joined("From Ann Lee Jr.", WITH_PARTS, ENCODED)) * 3
+    expected = read(source)
+    for size in range(250, 350):
+        monkeypatch.setattr("parsegate_local.text.mail_source.BLOCK_BYTES", size)
+        assert read(source.replace("\n", line_end).encode(encoding)) == expected

@@ -1,0 +1,120 @@
+"""Parses a message into its parts and removes their transfer encodings, also where the standard library does not."""
+
+from __future__ import annotations
+
+import binascii
+import quopri
+import re
+from contextlib import suppress
+from copy import deepcopy
+from email.message import Message
+from email.parser import BytesFeedParser
+from io import BytesIO
+from typing import Final
+
+from domain.errors import DocumentRefused
+from parsegate_local.caveats import Caveat, note_caveat
+from parsegate_local.text.mail_source import read_blocks
+
+_FEED_BYTES: Final = 64 * 1024
+_PADDED_SOFT_BREAK: Final = re.compile(rb"=[ \t]++(?=\r?\n|\Z)")
+"""A mail server may add spaces to a quoted-printable line (RFC 2045, 6.7). The library then misses that it goes on."""
+_MESSAGE_START: Final = re.compile(rb"From |[!-9;-~]++:")
+_UNQUOTED_PARAMETER: Final = re.compile(rb";\s*+(?:charset|boundary)=(?!3D|\s)", re.I)
+"""Quoted-printable would have "=3D" for the equals sign."""
+_OTHER_LINE: Final = re.compile(rb"^(?![ \t]*+[A-Za-z0-9+/=]*+[ \t\r]*+$)", re.M)
+"""The start of a line that is neither Base64 nor blank."""
+_BASE64_PIECE: Final = re.compile(rb"[A-Za-z0-9+/]++={0,2}")
+_WORDS: Final = re.compile(rb"(?:[A-Z]?[a-z]++)+")
+_SIGN_OF_BASE64: Final = re.compile(rb"^[A-Za-z0-9+/]{20}|[A-Za-z0-9+/]==?\r?$", re.M)
+"""A line that starts with no ordinary word, or ends with padding. A mailing list's footer has neither."""
+
+
+class _Part(Message):
+    def get_content_maintype(self) -> str:
+        """Hide the type of an encoded attached mail, which the library would parse without decoding it."""
+        if self.get_content_type() == "message/rfc822" and _transfer_encoding(self) in {"base64", "quoted-printable"}:
+            return "application"
+        return super().get_content_maintype()
+
+
+def message_from_bytes(source: bytes | bytearray) -> Message:
+    """Parse a message. The library's function of this name first copies it into five times its size."""
+    parser = BytesFeedParser(_Part)
+    for start in range(0, len(source), _FEED_BYTES):
+        parser.feed(source[start : start + _FEED_BYTES])
+    return parser.close()
+
+
+def subparts(part: Message) -> list[Message]:
+    """Return the parts directly within a part."""
+    if not part.is_multipart():
+        return []
+    return [child for child in part.get_payload() if isinstance(child, Message)]
+
+
+def attached_message(part: Message) -> Message:
+    """Return the mail in a part of the type ``message/rfc822``. Raises `DocumentRefused` if it encodes no mail."""
+    if parsed := subparts(part):
+        return parsed[0]
+    if _only_claims_encoding(part):
+        return message_from_bytes(_payload_as(part, "8bit"))
+    source = b"".join(read_blocks(BytesIO(decode_payload(part))))
+    if _transfer_encoding(part) == "base64" and not _MESSAGE_START.match(source):
+        raise DocumentRefused("The attachment is no e-mail.", reason="UNSUPPORTED_FILE_TYPE")
+    return message_from_bytes(source)
+
+
+def decode_payload(part: Message) -> bytes:
+    """Return a part's content without its transfer encoding."""
+    encoding = _transfer_encoding(part)
+    if encoding == "quoted-printable":
+        return quopri.decodestring(_PADDED_SOFT_BREAK.sub(b"=", _payload_as(part, "8bit")))
+    if encoding == "base64":
+        return _decode_base64(part)
+    return _payload_as(part, encoding)
+
+
+def _transfer_encoding(part: Message) -> str:
+    # The library does not know "base64 " or "base64;".
+    return str(part.get("Content-Transfer-Encoding", "")).strip(' \t\r\n;"').lower()
+
+
+def _only_claims_encoding(attached_mail: Message) -> bool:
+    """Whether an attached mail is plain despite its label, so that decoding would damage it."""
+    raw = _payload_as(attached_mail, "8bit")
+    if _transfer_encoding(attached_mail) == "base64":
+        return _MESSAGE_START.match(raw) is not None
+    return _UNQUOTED_PARAMETER.search(raw) is not None
+
+
+def _decode_base64(part: Message) -> bytes:
+    """Decode Base64 that may have been encoded in pieces. The library stops at the padding of the first."""
+    first_piece, _, rest = _payload_as(part, "8bit").partition(b"=")
+    other_line = _OTHER_LINE.search(rest)
+    end = other_line.start() if other_line else len(rest)
+    if _SIGN_OF_BASE64.search(rest, end):
+        _note_damaged_base64()
+    later_pieces = _BASE64_PIECE.findall(b"".join(rest[:end].split()))
+    if not later_pieces:
+        return _payload_as(part, "base64")
+    may_be_footer = _WORDS.fullmatch(b"".join(later_pieces)) is not None
+    if not may_be_footer:
+        with suppress(binascii.Error):
+            return b"".join(map(binascii.a2b_base64, [first_piece + b"==", *later_pieces]))
+    _note_damaged_base64()
+    return _payload_as(part, "base64")
+
+
+def _note_damaged_base64() -> None:
+    note_caveat(
+        Caveat.DAMAGED_BASE64, "The end of a message's text may be missing, because its Base64 encoding is damaged."
+    )
+
+
+def _payload_as(part: Message, transfer_encoding: str) -> bytes:
+    part = deepcopy(part)  # a saved page's frames are read twice
+    del part["Content-Transfer-Encoding"]
+    part["Content-Transfer-Encoding"] = transfer_encoding
+    payload = part.get_payload(decode=True)
+    return payload if isinstance(payload, bytes) else b""
