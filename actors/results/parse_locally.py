@@ -17,7 +17,7 @@ from domain.job.coverage import needed_pages
 from domain.job.documents import ENCODED_TEXT, ParsedDocument, StagedArchive
 from domain.job.encoded_text import (
     ENCODED_TEXT_WARNING,
-    HOW_TO_UPLOAD,
+    NOT_UPLOADED,
     ignored_option_warnings,
     is_encoded_text,
 )
@@ -117,7 +117,7 @@ def _parse_encoded_text(context: Context, job: Job) -> ParsedDocument:
     try:
         parsed = parse_pages(context, job, str(PageSet.selected_by({})))
     except DocumentRefused as error:
-        raise DocumentRefused(f"{error} {HOW_TO_UPLOAD}", reason=error.reason) from error
+        raise DocumentRefused(f"{error} {NOT_UPLOADED}", reason=error.reason) from error
     pages = tuple(replace(page, reason=ENCODED_TEXT) for page in parsed.pages)
     warnings = (ENCODED_TEXT_WARNING, *parsed.warnings, *ignored_option_warnings(job))
     return replace(parsed, pages=pages, warnings=warnings)

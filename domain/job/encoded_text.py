@@ -22,7 +22,8 @@ ENCODED_TEXT_WARNING: Final = (
     "because LlamaParse does not read e-mail, MHTML, PostScript or Base64."
 )
 """Keep the wording, because an output folder's record knows such a result only by this warning."""
-HOW_TO_UPLOAD: Final = f"It was not uploaded, because {WHY_NOT_UPLOADED}. Naming it .txt sends it as text."
+NOT_UPLOADED: Final = f"It was not uploaded, because {WHY_NOT_UPLOADED}."
+"""Ends a refusal. It names no way to upload the file, because its raw source can cost a whole budget."""
 _MAX_OPTIONS_CHARS: Final = 200
 """The names of unknown options can have any length."""
 

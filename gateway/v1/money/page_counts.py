@@ -33,6 +33,7 @@ from gateway.http.threads import run_in
 from gateway.v1.documents.submission import FIELDS, FILE, form_fields, json_fields
 from llamaparse.file_names import upload_name
 from models.storage.store import CHUNK_BYTES, Store
+from parsegate_local.file_types.size_limit import size_refusal
 from parsegate_local.pool import MAX_CHILDREN, ParserPool
 
 MAX_FILES: Final = 100
@@ -125,6 +126,7 @@ class Counted:
         reused_pages: how many pages its job would copy from other jobs.
         copied_pages: their true number, if the file was uploaded. `reused_pages` is a part of the estimate.
         reused_ranges: which pages `reused_pages` counts, if the file was uploaded and others must be paid for.
+        size_refusal: says that the file is too large for the local parser, if it was uploaded and is.
     """
 
     filename: str
@@ -138,6 +140,7 @@ class Counted:
     upload_name: str = ""
     copied_pages: int = 0
     reused_ranges: PageSet = EMPTY
+    size_refusal: str | None = None
 
     @property
     def is_encoded_text(self) -> bool:
@@ -251,7 +254,7 @@ class PageCounter:
     def _count_content(self, content: BinaryIO, filename: str, limit_s: float) -> Counted:
         pages = self._parsers.count(content, filename, limit_s=limit_s)
         name = upload_name(filename, lambda: self._parsers.detect_extension(content))
-        return Counted(filename, pages, upload_name=name)
+        return Counted(filename, pages, upload_name=name, size_refusal=size_refusal(content, filename))
 
     async def _count_part(
         self,

@@ -176,7 +176,9 @@ class FileQuote(RoutedPages):
         default=None, description="Present if the tenant repeats a request that LlamaParse still has in its cache."
     )
     routing_note: Omittable[str] = Field(
-        default=None, description="Why every page is priced despite `routing=auto`, or why encoded text is free."
+        default=None,
+        description="Why every page is priced despite `routing=auto`, why encoded text is free, "
+        "or that the local parser will refuse the file for its size.",
     )
     price_note: Omittable[str] = Field(default=None, description="Why the document can cost more, for people.")
     error: Omittable[str] = Field(
@@ -290,13 +292,13 @@ class Quotes(Resource):
         now = self._clock()
         prices = self._settings.prices_at(now)
         terms = pricing_terms(submission.tier, submission.options, prices)
-        results = [self._price(submission, terms, document, now) for document in documents]
+        mode = own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode
+        results = [self._price(submission, terms, document, mode, now) for document in documents]
         _reject_single_unpriced(results)
         priced = [result for result in results if isinstance(result, _Priced)]
         keys = applicable_budgets(submission.tenant, submission.user_id, bearer.name)
         capacities = _capacities(self._settings, keys, now)
         fits = self._fits([one.price for one in priced], capacities, now, split=submission.split)
-        mode = own_mode(submission) or effective_mode(self._dependencies.configured_mode).mode
         predictor = SavingPredictor(self._settings, submission, mode, now)
         lines = [
             self._line(submission, one, fit, capacities, predictor, now) for one, fit in zip(priced, fits, strict=True)
@@ -323,7 +325,7 @@ class Quotes(Resource):
         return response
 
     def _price(
-        self, submission: Submission, terms: Terms, document: Counted | Unpriced, now: datetime
+        self, submission: Submission, terms: Terms, document: Counted | Unpriced, mode: Mode, now: datetime
     ) -> _Priced | Unpriced:
         if isinstance(document, Unpriced):
             return document
@@ -331,6 +333,9 @@ class Quotes(Resource):
             document = replace(document, routing_note=ENCODED_TEXT_WARNING)
         else:
             document = with_reused_pages(self._settings, now, submission, document)
+        is_parsed_locally = document.is_encoded_text or mode is Mode.MOCK
+        if is_parsed_locally and document.size_refusal:
+            document = replace(document, routing_note=document.size_refusal)
         try:
             price = price_document(document.pages, terms, local=document.local_pages or 0, reused=document.reused_pages)
         except RequestRejected as error:

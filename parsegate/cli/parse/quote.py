@@ -34,8 +34,10 @@ from parsegate.cli.parse.records import Job, JobPrice
 from parsegate.cli.parse.report import Report, count, format_time
 from parsegate.cli.parse.server import Server
 from parsegate.cli.quote_notes import credit_notes, files_over_budget, rate_note, read_rate
+from parsegate.cli.savings.files import describe_too_large
 from parsegate.cli.submission_options import form_fields, without_page_selection
 from parsegate_client import APIError, Client, ConnectionFailed
+from parsegate_local.file_types.size_limit import size_refusal
 
 BATCH_FILES: Final = 25
 BATCH_BYTES: Final = 20_000_000
@@ -87,12 +89,15 @@ def quote_lines(
     earlier = [price for price in continued if price is not None]
     files, duplicates = distinct_documents(quotes, fields.get("options", {}), reuses_pages=_reuses_pages(sample))
     unpriced = continued.count(None) + (0 if is_free else len(billable) - len(files) - duplicates)
+    encoded = {item for item, file in files.items() if file["kind"] == ENCODED_TEXT}
+    local = [task.input for task in parsed if is_free or task.is_local_only or task.input in encoded]
+    refusals = _too_large_for_parser(local) | _too_large_for_server(server, parsed)
     if files:
         price = _price(server.client, files, fields, sample, dry_run=dry_run)
         not_counted = f" Not counted: {count(duplicates, 'free duplicate')}." if duplicates else ""
         yield _describe_price(price, list(files.values()), earlier, sample) + not_counted
-        if encoded := sum(file["kind"] == ENCODED_TEXT for file in files.values()):
-            yield f"The local parser reads {encoded:,} of them for free, because {WHY_NOT_UPLOADED}."
+        if readable := len(encoded.difference(refusals)):
+            yield f"The local parser reads {readable:,} of them for free, because {WHY_NOT_UPLOADED}."
         yield from _saving_lines(price, files, fields, sample)
         yield from _budget_forecast(server.client, price, files, fields, sample)
     elif earlier:
@@ -115,6 +120,26 @@ def quote_lines(
         yield f"Quote: the failed pages of {count(reread, 'local result')}, at no cost."
     if free := sum(_is_free_renewal(task, decision, server) for task, decision in decisions.items()):
         yield f"Quote: {count(free, 'result')} of an earlier local parser to renew, at no cost."
+    yield from (f"{item.shown}: {refusal}" for item, refusal in refusals.items())
+
+
+def _too_large_for_server(server: Server, tasks: Sequence[Task]) -> dict[Input, str]:
+    """Return a sentence for each file that the server does not accept. Only the limit of the command's own is known."""
+    if server.own is None:
+        return {}
+    max_bytes = server.own.settings.max_file_bytes
+    too_large = [task.input for task in tasks if _file_size(task) > max_bytes]
+    return {item: f"The file will be refused. {describe_too_large(item, max_bytes)}" for item in too_large}
+
+
+def _too_large_for_parser(inputs: Sequence[Input]) -> dict[Input, str]:
+    """Return a sentence for each file that is too large for the local parser. URLs and unreadable files get none."""
+    refusals = {}
+    for item in inputs:
+        with contextlib.suppress(OSError), open(item.location, "rb") as content:
+            if refusal := size_refusal(content, item.filename):
+                refusals[item] = refusal
+    return refusals
 
 
 def _needs_quote(task: Task, decision: Decision) -> bool:
@@ -325,11 +350,15 @@ def _quote_without_routing(client: Client, tasks: Sequence[Task], fields: Mappin
     return quotes
 
 
+def _file_size(task: Task) -> int:
+    return task.signature[0] if task.signature else 0
+
+
 def _batches(tasks: Sequence[Task]) -> Iterator[list[Task]]:
     batch: list[Task] = []
     size = 0
     for task in tasks:
-        file_size = task.signature[0] if task.signature else 0
+        file_size = _file_size(task)
         if batch and (len(batch) == BATCH_FILES or size + file_size > BATCH_BYTES):
             yield batch
             batch, size = [], 0

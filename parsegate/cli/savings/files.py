@@ -22,6 +22,8 @@ from domain.job.routing import Unrouted, why_unrouted
 from llamaparse.file_names import upload_name
 from parsegate.cli.parse.inputs import Input
 from parsegate.cli.savings.readers import Readers
+from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE, size_refusal
+from parsegate_local.file_types.text_kind import is_mailbox
 from parsegate_local.pool import ParserInternalError, ParserPool
 
 PROBE_BYTES: Final = 4096
@@ -119,6 +121,15 @@ def describe_read_error(error: OSError) -> str:
     return f"Cannot read it: {error.strerror}."
 
 
+def describe_too_large(item: Input, max_bytes: int) -> str:
+    """Say that a file exceeds the server's limit, and what to do if it is a mailbox."""
+    problem = f"It is larger than {max_bytes // 10**6:,} MB (PARSEGATE_MAX_FILE_MB)."
+    with suppress(OSError), open(item.location, "rb") as content:
+        if is_mailbox(content, item.filename):
+            return f"{problem} {LARGE_MAILBOX_ADVICE}"
+    return problem
+
+
 def _importance(size: int) -> float:
     """A file's weight in the sample.
 
@@ -142,7 +153,7 @@ def _usable_sizes(inputs: Sequence[Input], max_bytes: int, inventory: Inventory)
         if not size:
             inventory.left_out[item.shown] = "The file is empty."
         elif size > max_bytes:
-            inventory.left_out[item.shown] = f"It is larger than {max_bytes // 10**6:,} MB (PARSEGATE_MAX_FILE_MB)."
+            inventory.left_out[item.shown] = describe_too_large(item, max_bytes)
         else:
             sizes[item] = size
     return sizes
@@ -198,6 +209,8 @@ def _count(parsers: ParserPool, options: Mapping[str, Any], item: Input) -> Coun
             count = parsers.count(content, item.filename)
             if count.kind == "pdf" and count.guessed:
                 return _why_unreadable(parsers, content, item.filename)
+            if count.kind == ENCODED_TEXT and (refusal := size_refusal(content, item.filename)):
+                return refusal
             if count.kind != ENCODED_TEXT and not has_document_extension(name_for_provider(parsers, item)):
                 return "LlamaParse does not read this type of file."
     except OSError as error:

@@ -7,9 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from domain.settings import Settings
 from parsegate.cli.parse import inputs
 from tests.integration.folders.history import start_spending
-from tests.support.samples.encoded_text import BASE64, mailbox, priced_as_ordinary_text
+from tests.support.samples.encoded_text import BASE64, mail, mailbox, priced_as_ordinary_text
+from tests.support.samples.large_text import beyond_text_limit
 
 RAW_SOURCE = BASE64[:20].decode()
 
@@ -62,6 +64,27 @@ def test_a_quote_has_neither_a_price_nor_a_saving_for_it(site):
     assert {(tier["credits"], tier["saved_credits"]) for tier in quote["tiers"]} == {(0, 0)}
     assert [file["path"] for file in quote["left_out"]] == ["in/a.mbox"]
     assert "for free" in run_for_free(site, "quote", "in")
+
+
+def test_no_quote_promises_to_read_a_file_that_is_too_large(site):
+    Path("in/b.eml").write_bytes(beyond_text_limit(mail()))
+    quote = run_for_free(site, "quote", "in")
+    dry_run = run_for_free(site, "parse", "in", "-o", "out", "--dry-run")
+    local_dry_run = run_for_free(site, "parse", "in", "-o", "out", "--dry-run", "--mode", "local")
+    Path("in/b.eml").unlink()
+
+    assert "1 file that the local parser reads" in quote
+    assert "reads 1 of them" in dry_run
+    for output in (quote, dry_run, local_dry_run):
+        assert output.count("will be refused") == output.count("in/b.eml") == 1
+
+
+def test_quotes_advise_on_a_mailbox_that_the_server_would_not_accept(site, content, monkeypatch):
+    monkeypatch.setattr(site, "is_own_server", True)
+    monkeypatch.setattr(Settings, "max_file_bytes", len(content))
+    Path("in/b.mbox").write_bytes(content * 2)
+    assert site.run("quote", "in").output.count("by year") == 1
+    assert site.run("parse", "in", "-o", "out", "--dry-run", "--mode", "local").output.count("by year") == 1
 
 
 def test_its_copy_named_txt_is_not_called_free(site, content):

@@ -24,6 +24,7 @@ from tests.support.samples.encoded_text import (
     priced_as_ordinary_text,
     saved_page,
 )
+from tests.support.samples.large_text import beyond_text_limit
 from tests.support.serving_site import site_of
 from tests.support.system.raw_server import RawServer, answering, reply
 
@@ -137,12 +138,28 @@ def test_a_retry_keeps_the_submitters_mode(site):
     assert run(site, retry(site, job_id))["provenance"] == "real"
 
 
-def test_a_refusal_says_how_to_upload_it_and_a_retry_does_not(site):
+def test_a_refusal_advises_no_upload_and_a_retry_makes_none(site):
     encrypted = b"MIME-Version: 1.0\nContent-Type: application/pkcs7-mime\n\n" + BASE64
     job = run(site, submit(site, encrypted, "a.eml"))
-    assert ".txt" in job["message"]
+    assert ".txt" not in job["message"]
     assert run(site, retry(site, job["job_id"]))["reason"] == job["reason"] == "UNSUPPORTED_FILE_TYPE"
     assert uploads() == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "fields", "is_refused"),
+    [
+        ("a.eml", {"routing": "auto"}, True),
+        ("a.txt", {"mode": "mock"}, True),
+        ("a.eml", {"mode": "real"}, False),
+    ],
+)
+def test_a_quote_says_if_the_local_parser_refuses_a_file_for_its_size(site, name, fields, is_refused):
+    daily_budget(site, None)
+    response = site.http.post("/v1/quote", files={"file": (name, beyond_text_limit(mail()))}, data=fields)
+    [file] = response.raise_for_status().json()["files"]
+    assert ("refused" in file.get("routing_note", "")) == is_refused
+    assert file["fits"]
 
 
 def test_a_job_that_is_priced_already_goes_on(site):
