@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from domain.errors import RequestRejected
 from domain.job.page_sets import EMPTY, PageSet
+from domain.job.routing import Unrouted
 from domain.money.prices import CreditRate
 from domain.money.pricing import Terms, check_options, pricing_terms
 from domain.settings import Settings
@@ -64,6 +65,13 @@ class Estimate:
             rounded[reason] += 1
         ordered = sorted(rounded, key=lambda reason: (-rounded[reason], reason))
         return {str(reason): rounded[reason] for reason in ordered if rounded[reason]}
+
+    @property
+    def image_pages(self) -> int:
+        """How many of the paid pages with the reason `not_pdf` are those of image files."""
+        unrouted = (file for file in self.inventory.files if file.unrouted is Unrouted.NOT_PDF)
+        pages = sum(file.weight * file.pages for file in unrouted if file.count.kind == "image")
+        return min(round(pages), self.paid_pages.get(Unrouted.NOT_PDF, 0))
 
 
 def estimate_savings(

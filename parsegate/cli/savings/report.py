@@ -7,7 +7,7 @@ import shlex
 import shutil
 import sys
 import textwrap
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any, Final
@@ -30,6 +30,8 @@ MAX_WIDTH: Final = 100
 """Longer lines of text are hard to read, however wide the terminal is."""
 MAX_NAMES: Final = 3
 """How many files are named for each reason to leave one out. The JSON names all."""
+IMAGE_FILES: Final = "Image files"
+"""A row of the text only. The JSON counts their pages under `not_pdf`."""
 
 REASONS: Final[Mapping[str, str]] = {
     PageReason.SCAN: "Scans",
@@ -59,6 +61,7 @@ def print_estimate(estimate: Estimate, paths: Sequence[str], exclude: Sequence[s
         _price_table(estimate),
         _method(estimate),
         _reason_table(estimate),
+        _image_advice(estimate),
         _not_counted(estimate),
         _closing(estimate, paths, exclude),
     ]
@@ -226,11 +229,16 @@ def _method(estimate: Estimate) -> Iterator[str]:
 
 
 def _reason_table(estimate: Estimate) -> Iterator[str]:
-    rows = [
-        (REASONS.get(reason, reason), f"{pages:,}", _percent(pages / estimate.total.pages))
-        for reason, pages in estimate.paid_pages.items()
-    ]
+    paid = Counter({REASONS.get(reason, reason): pages for reason, pages in estimate.paid_pages.items()})
+    paid[IMAGE_FILES] = estimate.image_pages
+    paid[REASONS[Unrouted.NOT_PDF]] -= paid[IMAGE_FILES]
+    rows = [(name, f"{pages:,}", _percent(pages / estimate.total.pages)) for name, pages in paid.most_common() if pages]
     return _table(("Why pages are paid", "Pages", "Of all"), rows) if rows else iter(())
+
+
+def _image_advice(estimate: Estimate) -> Iterator[str]:
+    if estimate.image_pages:
+        yield _wrap("Every image file is billed, even an icon or a logo. To leave some out, use --exclude.")
 
 
 def _not_counted(estimate: Estimate) -> Iterator[str]:

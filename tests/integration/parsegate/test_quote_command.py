@@ -17,7 +17,7 @@ from parsegate.cli.savings import estimate, pages
 from parsegate.cli.savings.readers import Readers
 from parsegate.cli.savings.report import REASONS
 from tests.support.samples.documents import new_pdf
-from tests.support.samples.local_parsing import saved
+from tests.support.samples.local_parsing import saved, scan
 from tests.support.samples.mixed_pdfs import mixed_pdf
 from tests.support.samples.routed_files import workbook
 
@@ -65,6 +65,20 @@ def test_a_folder_is_priced_on_every_tier_and_nothing_is_stored():
     assert all(Decimal(full) == Decimal(routed) + Decimal(saved) for _, full, routed, saved in rows)
     assert "\x1b" not in output
     assert sorted(Path().rglob("*")) == before
+
+
+def test_image_files_have_a_row_in_the_text_but_not_in_the_json():
+    assert not re.search("Image files|--exclude", run("quote", "in"))
+    scan().save("in/logo.png")
+    scan().save("in/fax.tif", save_all=True, append_images=[scan()])
+    Path("in/letter.rtf").write_text(r"{\rtf1 Dear tenants}")
+
+    output = run("quote", "in")
+
+    assert re.search(r"Image files +3 +30%", output)
+    assert re.search(r"not routed +1 +10%", output)
+    assert "--exclude" in output
+    assert quote("in")["paid_reasons"] == {"not_pdf": 4, "scan": 1, "table": 1}
 
 
 def test_copies_are_no_saving_and_files_without_a_price_are_named():
