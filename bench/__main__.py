@@ -25,6 +25,7 @@ from bench import (
     large_results,
     latency,
     local,
+    mailbox,
     memory,
     pace,
     page_changes,
@@ -61,6 +62,7 @@ COMPARISONS: Final[Mapping[str, Comparison]] = {
     "local-folder": local.run_folder,
     "local-long": local.run_long,
     "local-searchable": local.run_searchable,
+    "mailbox": mailbox.run,
 }
 SLOW: Final = frozenset({"flight", "folder", "import", "reports", "scans"})
 """Each of these takes up to half an hour, so it runs only when it is named."""
