@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict
 from typing import Final, Literal
 from uuid import UUID
 
 import falcon.asgi
 from pydantic import BaseModel, ConfigDict, Field, StrictBool, ValidationError
 
-from domain.errors import RequestRejected
+from domain.errors import NotFound, RequestRejected
 from domain.job.fallback import was_meant_to_be_local
 from domain.job.price_fields import PRICE_FIELDS, refuse_ignored
 from domain.job.states import JobState
@@ -46,6 +48,8 @@ from models.tables import Job
 MAX_JSON: Final = 64 * 1024
 MAX_JOBS: Final = 1000
 """Per request. Repeat the request for the rest."""
+MAX_TEXT_PAGE_BYTES: Final = 6000
+"""Twice a full page of text. With more for each estimated page, the estimate has left out much of the file."""
 USAGE: Final = 'Send JSON such as {"provenance": "mock"}. Add "dry_run": true to get only the price.'
 SELECTING_FIELDS: Final = frozenset(
     {"provenance", "only_fallbacks", "tenant", "user_id", "document_id", "batch_id", "job_id", "job_ids"}
@@ -139,6 +143,8 @@ class Redo(Resource):
     def _redo(self, bearer: Bearer, request: RedoRequest) -> tuple[RedoResponse, Sequence[UUID]]:
         now = self._clock()
         found = find_redo_candidates(self._store, MAX_JOBS, only_fallbacks=request.only_fallbacks)
+        for job in filter(_may_lack_base64, found):
+            self._count_again(job)
         response = self._quote(found)
         if request.dry_run:
             return response, []
@@ -156,6 +162,11 @@ class Redo(Resource):
             for job, job_id in jobs
         ]
         return response, [job_id for _, job_id in jobs]
+
+    def _count_again(self, job: Job) -> None:
+        """Give a loaded job the estimate that its redo will get. It is not stored."""
+        with suppress(NotFound), self._store.open(job.document.raw_path) as content:
+            job.page_count = asdict(self._dependencies.parsers.count(content, job.document.filename))
 
     def _quote(self, found: Sequence[Job]) -> RedoResponse:
         now = self._clock()
@@ -182,6 +193,13 @@ class Redo(Resource):
             fits=fits,
             files=[RedoDocument.from_job(job) for job in found],
         )
+
+
+def _may_lack_base64(job: Job) -> bool:
+    """Whether a text's stored estimate is far below its size. Before 0.12.1, estimates left out Base64."""
+    if job.page_count is None or job.page_count.get("kind") != "text":
+        return False
+    return bool(job.document.counted_bytes > job.page_count["pages"] * MAX_TEXT_PAGE_BYTES)
 
 
 def _plan(job: Job, prices: Prices) -> PagePlan | None:

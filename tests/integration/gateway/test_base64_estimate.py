@@ -2,6 +2,8 @@
 
 import pytest
 
+from domain.settings import Mode
+from models.admin.tokens import TokenScope
 from models.jobs.records import get_job
 from tests.support.gateway_harness import uuid_of
 from tests.support.page_ranges import billed, run, select, submit
@@ -21,6 +23,17 @@ def test_the_quote_covers_the_bill(site):
     job = run(site, submit(site, content, "a.txt"))
     assert not job["truncated"]
     assert billed(site) <= quote["pages"]
+
+
+def test_the_quote_of_a_redo_covers_a_file_that_an_earlier_release_estimated(site):
+    site.http.headers["Authorization"] = f"Bearer {site.gateway.token(TokenScope.ADMIN)}"
+    with priced_as_ordinary_text():
+        run(site, submit(site, mail(attachment=PICTURE * 10), "a.txt", mode=Mode.MOCK.value))
+
+    redo = site.http.post("/v1/redo", json={"provenance": "mock"}).raise_for_status().json()
+    run(site, redo["jobs"][0]["job_id"])
+
+    assert 0 < billed(site) <= redo["credits"]
 
 
 def test_a_job_that_is_priced_already_keeps_its_estimate(site):
