@@ -17,6 +17,7 @@ from parsegate_local.classifier.misreadings import has_interrupted_sentence, has
 from parsegate_local.classifier.wording import has_blanks, has_formula, is_garbled
 from parsegate_local.file_types.file_kind import file_kind
 from parsegate_local.pdf.bookmarks import Bookmarks
+from parsegate_local.pdf.damage.verdict import find_damage
 from parsegate_local.pdf.document import PAGE_ERRORS, check_page_count, count_pdf_pages, open_pdf
 from parsegate_local.pdf.doubts import Doubt
 from parsegate_local.pdf.draft import Draft, draft_page, set_running_lines_apart
@@ -64,6 +65,7 @@ def classify_pdf(
 
     Args:
         is_later_sample: for an estimate, assume that the provider reads the running artwork on an earlier page.
+            A file has many samples, so these do not search all of it for damage.
 
     Raises:
         DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
@@ -75,6 +77,9 @@ def classify_pdf(
     if placeholder := find_placeholder(content):
         return ClassifiedPages(tuple(PageClass(number, placeholder.reason) for number in numbers))
     steps = steps or Steps()
+    # A helper starts only once the lead child has found no damage.
+    if not steps.is_helper and (warning := find_damage(content, steps, at_a_glance=is_later_sample)):
+        return ClassifiedPages(_unreadable(numbers), warnings=(warning,))
     reasons: dict[int, PageReason] = {}
     parsed: list[ParsedPage] = []
     classifier = _Classifier(content, steps, with_text=with_text, is_later_sample=is_later_sample)
@@ -83,9 +88,13 @@ def classify_pdf(
         parsed += starmap(ParsedPage, result["pages"])
     if sum(reason is PageReason.BLANK for reason in reasons.values()) == len(existing):
         # Nobody submits an empty document on purpose, so its content is more likely beyond this reader.
-        return ClassifiedPages(tuple(PageClass(number, PageReason.UNREADABLE) for number in numbers))
+        return ClassifiedPages(_unreadable(numbers))
     classes = tuple(PageClass(number, reasons.get(number, PageReason.UNREADABLE)) for number in numbers)
     return ClassifiedPages(classes, tuple(sorted(parsed, key=lambda page: page.page_number)))
+
+
+def _unreadable(numbers: Sequence[int]) -> tuple[PageClass, ...]:
+    return tuple(PageClass(number, PageReason.UNREADABLE) for number in numbers)
 
 
 class _Classifier:

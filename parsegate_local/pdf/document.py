@@ -12,6 +12,8 @@ import pypdfium2.raw as pdfium_c
 from PIL import Image
 
 from domain.errors import DocumentRefused
+from domain.result.damage_warnings import EXTRACT_ADVICE
+from parsegate_local.pdf.damage.envelope import is_in_pieces
 from parsegate_local.pdfium import PDFIUM_LOCK
 
 MAX_PAGES: Final = 20_000
@@ -46,6 +48,11 @@ def open_pdf(content: BinaryIO) -> Iterator[pdfium.PdfDocument]:
         if error.err_code in {pdfium_c.FPDF_ERR_PASSWORD, pdfium_c.FPDF_ERR_SECURITY}:
             raise DocumentRefused(
                 "The PDF is password-protected. Remove the password and submit it again.", reason="PDF_IS_PROTECTED"
+            ) from error
+        if is_in_pieces(content):
+            raise DocumentRefused(
+                f"This signed file stores its PDF in pieces, and cannot be opened. {EXTRACT_ADVICE}",
+                reason="PDF_IS_BROKEN",
             ) from error
         raise DocumentRefused(
             "The PDF is damaged and cannot be opened. Repair it or export it again.", reason="PDF_IS_BROKEN"

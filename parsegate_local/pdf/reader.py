@@ -15,6 +15,7 @@ from PIL import Image
 from domain.job.documents import UNVERIFIED_WARNING, ParsedDocument, ParsedPage
 from domain.result.page_warnings import OCR_WARNING, PICTURE_WARNING, may_be_wrong, summarize
 from parsegate_local.pdf.bookmarks import Bookmark, Bookmarks
+from parsegate_local.pdf.damage.verdict import find_damage
 from parsegate_local.pdf.document import (
     PAGE_ERRORS,
     check_page_count,
@@ -74,6 +75,8 @@ def read_pdf(
     for result in steps.read(numbers, _Batches(content, reader)):
         pages |= {page.page_number: page for page in starmap(ParsedPage, result)}
     in_order = tuple(pages[number] for number in numbers)
+    if damage := find_damage(content, steps):
+        in_order = tuple(_with_damage(page, damage) for page in in_order)
     warnings = []
     if placeholder := find_placeholder(content):
         warnings.append(placeholder.warning)
@@ -277,6 +280,13 @@ def _is_stamped_scan(evidence: Evidence) -> bool:
     if evidence.is_ocr_layer or not 0 < len(evidence.glyphs) <= _MAX_STAMP_CHARACTERS:
         return False
     return image_share(evidence.page, [*evidence.marks, *evidence.background]) >= _MIN_SCAN_COVERAGE
+
+
+def _with_damage(page: ParsedPage, warning: str) -> ParsedPage:
+    """Add the file's warning to a page, and to its error, which becomes the refusal if no page has text."""
+    if page.error:
+        page = replace(page, error=f"{page.error} {warning}")
+    return replace(page, warnings=(warning, *(page.warnings or ())))
 
 
 def _failed(number: int, problem: str) -> ParsedPage:

@@ -1,0 +1,36 @@
+"""The provider gets the same damaged bytes, so a routed job names the damage too."""
+
+from actors.recovery.refetch import refetch_result
+from domain.job.submission import result_paths
+from models.jobs.records import get_job
+from models.storage.results import is_intact
+from tests.support.gateway_harness import uuid_of
+from tests.support.page_ranges import result, run, submit
+from tests.support.samples.damaged_pdfs import PACKED, with_stream
+
+
+def test_a_damaged_pdf_is_paid_for_once_and_its_job_names_the_damage(site):
+    content = with_stream(PACKED[:-4] + b"oops")
+    job_id = submit(site, content, routing="auto")
+    [warning] = run(site, job_id)["warnings"]
+    assert "damaged" in warning
+    assert [page["reason"] for page in result(site, job_id)["pages"]] == ["unreadable"] * 2
+
+    for routing in ("auto", "provider"):
+        duplicate = run(site, submit(site, content, routing=routing))
+        assert duplicate["warnings"] == [warning]
+    assert site.world.stats()["jobs_created"] == 1
+
+
+def test_a_lost_result_that_is_fetched_again_keeps_its_warning(site):
+    context = site.world.services
+    job_id = submit(site, with_stream(PACKED[:-4] + b"oops"), routing="auto")
+    [warning] = run(site, job_id)["warnings"]
+    job = get_job(uuid_of(job_id))
+    context.store.delete(result_paths(job.parsed_path).archive)
+
+    refetch_result(context, job.job_id)
+
+    restored = get_job(job.job_id)
+    assert is_intact(context.store, restored)
+    assert restored.warnings == [warning]
