@@ -16,6 +16,8 @@ FileKind = Literal[
 ]
 
 HEAD_BYTES: Final = 8192
+SPLIT_ADVICE: Final = "Split it into smaller files, and parse those with the tag local-only."
+"""A text is often large because of its inline pictures. Uploaded, it would cost many times its estimate."""
 MAX_TEXT_BYTES: Final = 64 * 1024 * 1024
 """For every format that is stored as text. Reading it takes 10 to 15 times its size in memory."""
 MAX_CONTROL_SHARE: Final = 0.05
@@ -152,7 +154,7 @@ def text_too_large_error(size: int, limit: int = MAX_TEXT_BYTES) -> DocumentRefu
     """Return the error for a file of more than `limit` bytes."""
     return DocumentRefused(
         f"The document is {size:,} bytes. The local parser's limit for this file type is {limit:,} bytes. "
-        "Split it into smaller files, and parse those in local mode.",
+        f"{SPLIT_ADVICE}",
         reason="DOCUMENT_TOO_LARGE",
     )
 

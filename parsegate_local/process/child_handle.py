@@ -27,6 +27,7 @@ from typing import Any, Final, NamedTuple
 from domain.errors import DocumentRefused, StoreUnavailable
 from domain.system import group_usage
 from parsegate_local.file_types.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
+from parsegate_local.file_types.file_kind import SPLIT_ADVICE
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
 from parsegate_local.process.steps import log_page_error
 
@@ -297,7 +298,7 @@ def _text_allowance(descriptor: int) -> int:
 
 def resource_limit_error(*, is_mailbox: bool = False) -> DocumentRefused:
     """Return the error for a document that exceeded the memory or time limit."""
-    advice = LARGE_MAILBOX_ADVICE if is_mailbox else "Split it into smaller files."
+    advice = LARGE_MAILBOX_ADVICE if is_mailbox else SPLIT_ADVICE
     return DocumentRefused(
         f"Reading the document exceeded the memory or time limit. {advice}", reason="DOCUMENT_TOO_LARGE"
     )
