@@ -101,10 +101,10 @@ async def read_view(
     except (ResultLost, StoreUnavailable) as error:
         return replace(view, problem=error)
     try:
-        view = await run_in(dependencies.pool, pickle.load, body.file)
+        with_result: DocumentView = await run_in(dependencies.pool, pickle.load, body.file)
     finally:
         await body.close()
-    return view
+    return with_result
 
 
 def _add_original(view: DocumentView, store: Store, job: Job) -> None:
