@@ -102,7 +102,7 @@ def show_page_changes(parser: argparse.ArgumentParser, args: argparse.Namespace)
 def main(arguments: Sequence[str]) -> int:
     """Run the named benchmarks. Return 0 if all of them ran, whatever their figures."""
     parser = argparse.ArgumentParser(
-        prog="scripts/bench", description="Run benchmarks, and write their tables into the benchmarks page."
+        prog="scripts/bench", description="Run benchmarks, and write their tables into the manual."
     )
     parser.add_argument(
         "names",
