@@ -26,8 +26,7 @@ from typing import Any, Final, NamedTuple
 
 from domain.errors import DocumentRefused, StoreUnavailable
 from domain.system import group_usage
-from parsegate_local.file_types.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, may_be_text
-from parsegate_local.file_types.file_kind import SPLIT_ADVICE
+from parsegate_local.file_types.file_kind import HEAD_BYTES, MAX_TEXT_BYTES, SPLIT_ADVICE, may_be_text
 from parsegate_local.file_types.size_limit import LARGE_MAILBOX_ADVICE
 from parsegate_local.process.steps import log_page_error
 
