@@ -79,7 +79,9 @@ def test_a_later_piece_of_base64_that_is_uncertain_gets_a_warning(rest):
     assert parsed.warnings
 
 
-@pytest.mark.parametrize("footer", [b"Sent through the list\n", b"=====\nhttps://example.org/?list=4\n"])
+@pytest.mark.parametrize(
+    "footer", [b"Sent through the list\n", b"=====\nhttps://example.org/?list=4\n", b"https://example.org/?id=YQ==\n"]
+)
 def test_a_footer_after_base64_is_not_decoded(footer):
     parsed = mail(b"SGVsbG8=\n\n" + footer, transfer="base64")
     assert parsed.text.endswith("Hello")
