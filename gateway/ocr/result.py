@@ -20,6 +20,7 @@ from domain.job.page_sets import PageSet
 from domain.job.states import Provenance
 from domain.result.artifacts import IMAGE, Artifact
 from domain.result.completeness import Completeness
+from domain.result.damage_warnings import DAMAGE_WARNINGS
 from domain.result.image_pages import linking_pages, possible_pages
 from domain.result.margins import margin_text, with_margins
 from domain.result.stored import pages_of
@@ -150,12 +151,17 @@ class OcrResult:
         # On every page, because the apps store and cite each page on its own.
         if self._is_simulated(provenance):
             yield SIMULATED
-        # The local parser's warnings are about the text, except the one that says why it was chosen.
-        # The provider's are about other parts.
-        if page is self._pages[0] and has_mock_pages(self.job):
-            yield from (warning for warning in self.job.warnings or () if warning != ENCODED_TEXT_WARNING)
+        if page is self._pages[0]:
+            yield from self._warnings_about_text()
         if page is self._pages[-1] and self.job.truncated:
             yield TRUNCATED
+
+    def _warnings_about_text(self) -> list[str]:
+        """The local parser's warnings, except why it was chosen. A paid result's are mostly about other parts."""
+        warnings = self.job.warnings or ()
+        if has_mock_pages(self.job):
+            return [warning for warning in warnings if warning != ENCODED_TEXT_WARNING]
+        return [warning for warning in warnings if warning in DAMAGE_WARNINGS]
 
     def _encoded_pages(self, name: str) -> Mapping[int, msgspec.Raw]:
         """A part's pages by number. Decoding all at once would stall the event loop, and take ten times the memory."""

@@ -5,6 +5,7 @@ from domain.job.submission import result_paths
 from models.jobs.records import get_job
 from models.storage.results import is_intact
 from tests.support.gateway_harness import uuid_of
+from tests.support.ocr import inline, ocr_site, pages_of
 from tests.support.page_ranges import result, run, submit
 from tests.support.samples.damaged_pdfs import PACKED, with_stream
 
@@ -20,6 +21,13 @@ def test_a_damaged_pdf_is_paid_for_once_and_its_job_names_the_damage(site):
         duplicate = run(site, submit(site, content, routing=routing))
         assert duplicate["warnings"] == [warning]
     assert site.world.stats()["jobs_created"] == 1
+
+
+def test_the_ocr_api_names_the_damage_in_the_text(simulator, tmp_path):
+    with ocr_site(simulator, tmp_path, PARSEGATE_ROUTING="auto") as site:
+        pages = pages_of(site.ocr(inline(with_stream(PACKED[:-4] + b"oops"))))
+
+    assert ["damaged" in page["markdown"] for page in pages] == [True, False]
 
 
 def test_a_lost_result_that_is_fetched_again_keeps_its_warning(site):
