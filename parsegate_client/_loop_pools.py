@@ -10,7 +10,7 @@ import os
 import weakref
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
-from typing import Final
+from typing import Final, TypeAlias
 
 import httpx
 
@@ -22,7 +22,8 @@ MAX_STOPPED_LOOPS: Final = 4
 
 Loop = asyncio.AbstractEventLoop | None
 """None stands for another library's loop, such as Trio's, where the calls that need no file or pause work."""
-Http = httpx.AsyncClient | CancelSafeHttp
+Http: TypeAlias = "httpx.AsyncClient | CancelSafeHttp"
+"""In quotes, because a program's tests may have replaced httpx's class when this module is imported."""
 
 
 class LoopPools:

@@ -1,6 +1,8 @@
 """A program's own tests may replace httpx's classes or its transport."""
 
 import asyncio
+import subprocess
+import sys
 from functools import partial
 from unittest import mock
 
@@ -33,6 +35,17 @@ def states_of_async_calls(count):
 def test_a_client_can_be_made_while_httpx_is_patched(name, kind):
     with mock.patch(name):
         assert isinstance(kind(URL, TOKEN), kind)
+
+
+def test_the_clients_can_be_imported_while_httpx_is_patched():
+    program = f"""
+from unittest import mock
+with mock.patch("httpx.Client", autospec=True), mock.patch("httpx.AsyncClient", autospec=True):
+    from parsegate_client import AsyncClient, Client
+    Client({URL!r}, "token"), AsyncClient({URL!r}, "token")
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
 
 
 def test_a_mock_transport_wins_over_a_proxy(server, monkeypatch):
