@@ -29,13 +29,14 @@ _CAPTION: Final = re.compile(
 )
 _GREETING: Final = re.compile(
     r"(?:dear|to whom|sincerely|yours|(?:best|kind) regards|sehr geehrte[rs]?|mit freundlichen|ch[eè]re?s?"
+    r"|hello|hi(?= )"
     r"|cordialement|estimad[oa]s?|atentamente|prezad[oa]s?|geachte|szanown[aiy]|уважаем\w+)\b|尊敬的",
     re.I,
 )
 _ONLINE_ADDRESS: Final = re.compile(r"://|www\.|\w@\w")
 _STREET: Final = re.compile(r"^\d+ .+ (?:street|st|road|rd|avenue|ave|lane|boulevard|blvd)\b", re.I)
-_POSTCODE: Final = re.compile(r"(?:^|, |\n)\d{5} \w|, [A-Z]{2} +\d{5}\b")
-"""Before the town, as in much of Europe, or after an American state."""
+_POSTCODE: Final = re.compile(r"(?:^|, |\n)\d{5} \w|, [A-Z]{2} +\d{5}\b|\b[A-Z]{1,2}\d[A-Z\d]? \d[A-Z]{2}$")
+"""Before the town, as in much of Europe, after an American state, or in the British form."""
 _BLANK: Final = re.compile(r"___|\.{4}|……")
 _VALUE: Final = re.compile(r"[:：\t]\s*\S")
 

@@ -118,6 +118,8 @@ def test_the_words_of_a_title_are_a_heading(text):
         "Table 2 Fees by year",
         "Abb. 3",
         "Dear Ms Lee:",
+        "Hi Tom",
+        "London SW1A 1AA",
         "Hello all,",
         "12 Mill Road",
         "10115 Berlin",
