@@ -25,7 +25,7 @@ _UNQUOTED_PARAMETER: Final = re.compile(rb";\s*+(?:charset|boundary)=(?!3D|\s)",
 _OTHER_LINE: Final = re.compile(rb"^(?![ \t]*+[A-Za-z0-9+/=]*+[ \t\r]*+$)", re.M)
 """The start of a line that is neither Base64 nor blank."""
 _BASE64_PIECE: Final = re.compile(rb"[A-Za-z0-9+/]++={0,2}")
-_WORDS: Final = re.compile(rb"(?:[A-Z]?[a-z]++)+")
+_WORDS: Final = re.compile(rb"(?:[A-Z]?[a-z]++)+\d*")
 _SIGN_OF_BASE64: Final = re.compile(rb"^[A-Za-z0-9+/]{20}|^[^?\n]*[A-Za-z0-9+/]==?\r?$", re.M)
 """A line that starts with no ordinary word, or ends with padding and is no link. A list's footer has neither."""
 

@@ -72,7 +72,9 @@ def test_base64_that_was_encoded_in_pieces_is_read_whole(size, between):
     assert not parsed.warnings
 
 
-@pytest.mark.parametrize("rest", [b"VGhlI", b"VGhl!IGZlZQ==", b"--\nVGhlIGxvY2tlciBmZWUgcmlzZXMg", b"\nJohn\n"])
+@pytest.mark.parametrize(
+    "rest", [b"VGhlI", b"VGhl!IGZlZQ==", b"--\nVGhlIGxvY2tlciBmZWUgcmlzZXMg", b"\nJohn\n", b"\nTicket12\n"]
+)
 def test_a_later_piece_of_base64_that_is_uncertain_gets_a_warning(rest):
     parsed = mail(b"SGVsbG8=\n" + rest, transfer="base64")
     assert parsed.text.endswith("Hello")
