@@ -173,6 +173,7 @@ class ParserPool:
         pages: Sequence[int] | None = None,
         with_text: bool = True,
         is_later_sample: bool = False,
+        is_known_intact: bool = False,
         charset: str | None = None,
         on_wait: Callable[[], None] = lambda: None,
     ) -> ClassifiedPages:
@@ -182,7 +183,7 @@ class ParserPool:
             filename: its suffix tells text, Markdown, CSV and HTML apart.
             pages: the numbers of a PDF's pages to classify, or None for all.
             with_text: also return the easy pages, parsed.
-            is_later_sample: see `classify_pdf`.
+            is_later_sample, is_known_intact: see `classify_pdf`.
             charset: the one that the upload stated for a text.
 
         Raises:
@@ -192,6 +193,7 @@ class ParserPool:
             "pages": None if pages is None else list(pages),
             "with_text": with_text,
             "is_later_sample": is_later_sample,
+            "is_known_intact": is_known_intact,
         }
         task = {
             "do": "classify",

@@ -59,13 +59,14 @@ def classify_pdf(
     *,
     with_text: bool = True,
     is_later_sample: bool = False,
+    is_known_intact: bool = False,
     steps: Steps | None = None,
 ) -> ClassifiedPages:
     """Classify those of `pages` that exist, or all pages. Any other type of file has no classes.
 
     Args:
         is_later_sample: for an estimate, assume that the provider reads the running artwork on an earlier page.
-            A file has many samples, so these do not search all of it for damage.
+        is_known_intact: an earlier sample of the file has searched it for damage.
 
     Raises:
         DocumentRefused: PDF_IS_BROKEN, PDF_IS_PROTECTED or TOO_MANY_PAGES.
@@ -78,7 +79,8 @@ def classify_pdf(
         return ClassifiedPages(tuple(PageClass(number, placeholder.reason) for number in numbers))
     steps = steps or Steps()
     # A helper starts only once the lead child has found no damage.
-    if not steps.is_helper and (warning := find_damage(content, steps, at_a_glance=is_later_sample)):
+    is_checked = is_known_intact or steps.is_helper
+    if not is_checked and (warning := find_damage(content, steps)):
         return ClassifiedPages(_unreadable(numbers), warnings=(warning,))
     reasons: dict[int, PageReason] = {}
     parsed: list[ParsedPage] = []

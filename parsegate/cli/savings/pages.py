@@ -14,6 +14,7 @@ from typing import Final
 
 from domain.job.page_classes import ClassifiedPages
 from domain.job.routing import why_not_kept
+from domain.result.damage_warnings import DAMAGE_WARNINGS
 from parsegate.cli.savings.files import CountedFile
 from parsegate.cli.savings.margins import Observation, share_margin
 from parsegate.cli.savings.readers import Readers
@@ -98,7 +99,12 @@ def divide_pages(readers: Readers, files: Sequence[CountedFile], deadline: float
 
 
 def classify(
-    readers: Readers, file: CountedFile, numbers: Sequence[int] | None = None, *, with_text: bool = False
+    readers: Readers,
+    file: CountedFile,
+    numbers: Sequence[int] | None = None,
+    *,
+    with_text: bool = False,
+    is_known_intact: bool = False,
 ) -> ClassifiedPages:
     """Classify some of a file's selected pages, or all, as a worker would. A file that is gone has no classes."""
     pages = list(file.selected) if numbers is None else numbers
@@ -111,6 +117,7 @@ def classify(
                 pages=pages,
                 with_text=with_text,
                 is_later_sample=is_later_sample,
+                is_known_intact=is_known_intact,
                 on_wait=readers.check_time,
             )
     except OSError:
@@ -132,10 +139,23 @@ def verdicts_of(file: CountedFile, classified: ClassifiedPages) -> Verdicts:
 
 def _classify_sample(readers: Readers, runs: Sequence[_Run], limit_s: float) -> list[tuple[_Run, Verdicts]]:
     classify_whole = cache(lambda file: classify(readers, file))
+    damaged: dict[CountedFile, ClassifiedPages] = {}
+    intact: set[CountedFile] = set()
+
+    def classify_pages(run: _Run) -> ClassifiedPages:
+        """Search each PDF for damage only once. It decides all of the file's pages."""
+        if run.file in damaged:
+            return damaged[run.file]
+        classified = classify(readers, run.file, run.numbers, is_known_intact=run.file in intact)
+        if DAMAGE_WARNINGS.intersection(classified.warnings):
+            damaged[run.file] = classified
+        elif classified.classes:
+            intact.add(run.file)
+        return classified
 
     def classify_run(run: _Run) -> Verdicts:
         is_judged_by_page = run.file.count.kind == "pdf"
-        classified = classify(readers, run.file, run.numbers) if is_judged_by_page else classify_whole(run.file)
+        classified = classify_pages(run) if is_judged_by_page else classify_whole(run.file)
         return _scale(verdicts_of(run.file, classified), len(run.numbers))
 
     activity = f"Sampling pages for up to {limit_s:.0f} s"

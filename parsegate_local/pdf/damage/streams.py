@@ -28,6 +28,8 @@ _KEYWORD_BYTES: Final = 16
 """Enough for a keyword with the white space around it."""
 _ZLIB_HEADER_BYTES: Final = 2
 _CHECKSUM_BYTES: Final = 4
+_MAX_END_BYTES: Final = 32
+"""A stream that is this much shorter than it states may lack only its end, its checksum and line ends."""
 _PADDING: Final = b"\r\n \0"
 """What stands in place of a missing end or checksum. Some programs write a checksum of zero."""
 _FLUSH_MARK: Final = b"\0\0\xff\xff"
@@ -58,6 +60,8 @@ class Stream(NamedTuple):
     start: int
     end: int
     has_wrong_length: bool
+    is_cut: bool = False
+    """It is much shorter than its dictionary states."""
 
     @property
     def may_lose_objects(self) -> bool:
@@ -65,8 +69,9 @@ class Stream(NamedTuple):
         return self.has_wrong_length or b"/ObjStm" in self.dictionary
 
 
-def broken_streams(content: BinaryIO, budget_bytes: int = MAX_INFLATED_BYTES) -> Iterator[Stream]:
+def broken_streams(content: BinaryIO) -> Iterator[Stream]:
     """Yield the broken streams that text may depend on, until the budget is used. Encrypted ones look broken too."""
+    budget_bytes = MAX_INFLATED_BYTES
     for stream in _streams(content):
         budget_bytes -= _MIN_STREAM_COST
         if budget_bytes <= 0:
@@ -84,17 +89,17 @@ def broken_streams(content: BinaryIO, budget_bytes: int = MAX_INFLATED_BYTES) ->
         try:
             if filters["ascii85"]:
                 data = base64.a85decode(data.partition(b"~")[0])
-            for size in _inflate(data, limit_bytes):
+            for size in _inflate(data, limit_bytes, is_cut=stream.is_cut):
                 budget_bytes -= size
         except (zlib.error, ValueError):
             yield stream
 
 
-def _inflate(data: bytes, limit_bytes: int) -> Iterator[int]:
+def _inflate(data: bytes, limit_bytes: int, *, is_cut: bool) -> Iterator[int]:
     """Inflate data up to a limit, and yield the size of each part. A missing end or checksum is no error.
 
     Raises:
-        zlib.error: the data is damaged.
+        zlib.error: the data is damaged, or it `is_cut` before its end.
     """
     unpadded_length = len(data.rstrip(_PADDING))
     if unpadded_length >= _ZLIB_HEADER_BYTES:
@@ -114,12 +119,13 @@ def _inflate(data: bytes, limit_bytes: int) -> Iterator[int]:
         if limit_bytes <= 0:
             return
     is_flushed = data.endswith(_FLUSH_MARK, 0, unpadded_length)
-    if is_flushed or _HOLE not in data:
+    may_lack_data = is_cut or _HOLE in data
+    if is_flushed or not may_lack_data:
         return
     # Without a checksum after it, the last two bytes of the end may look like padding.
     inflater.decompress(data[unpadded_length : unpadded_length + 2])
     if not inflater.eof:
-        raise zlib.error("overwritten with zeros")
+        raise zlib.error("cut, or overwritten with zeros")
 
 
 def _verify_checksum(data: bytes, position: int, checksum: int) -> None:
@@ -148,11 +154,14 @@ def _delimit(content: BinaryIO, dictionary: bytes, start: int) -> Stream:
     """Return the stream whose data begins at `start`. Like PDFium, trust its length only if the keyword follows."""
     if b">>" not in dictionary:  # The keyword was only a word in a title or comment.
         return Stream(dictionary, start, start, has_wrong_length=False)
-    if length := _LENGTH.search(dictionary):
-        end = start + int(length[1])
-        if _read(content, end, _KEYWORD_BYTES).lstrip().startswith(_END):
-            return Stream(dictionary, start, end, has_wrong_length=False)
-    return Stream(dictionary, start, _find_end(content, start), has_wrong_length=length is not None)
+    length = _LENGTH.search(dictionary)
+    if length is None:
+        return Stream(dictionary, start, _find_end(content, start), has_wrong_length=False)
+    stated_end = start + int(length[1])
+    if _read(content, stated_end, _KEYWORD_BYTES).lstrip().startswith(_END):
+        return Stream(dictionary, start, stated_end, has_wrong_length=False)
+    end = _find_end(content, start)
+    return Stream(dictionary, start, end, has_wrong_length=True, is_cut=stated_end - end > _MAX_END_BYTES)
 
 
 def _find_start(content: BinaryIO, position: int) -> range | None:

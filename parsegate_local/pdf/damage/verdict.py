@@ -15,24 +15,22 @@ from domain.result.damage_warnings import DAMAGED_WARNING, SIGNED_WARNING
 from parsegate_local.file_types.file_kind import file_size
 from parsegate_local.pdf.damage.comparison import have_same_pages
 from parsegate_local.pdf.damage.envelope import is_in_pieces, join_pieces
-from parsegate_local.pdf.damage.streams import MAX_INFLATED_BYTES, Stream, broken_streams
+from parsegate_local.pdf.damage.streams import Stream, broken_streams
 from parsegate_local.pdf.document import open_pdf
 from parsegate_local.pdfium import PDFIUM_LOCK
 from parsegate_local.process.steps import Steps
 
 MAX_COPIED_BYTES: Final = 32 * 1024 * 1024
 """A suspicion is confirmed on a copy, which takes several times the file's size in memory."""
-_GLANCE_BYTES: Final = 64 * 1024
-"""Inflating this much takes about a hundredth of the time of classifying two pages."""
+_MIN_TEXT_SHARE: Final = 0.1
+"""Of an encrypted file's bytes. With less it is mostly images, and decrypting it would slow routing down by half."""
+_SMALL_FILE_BYTES: Final = 128 * 1024
+"""Decrypting this much takes a few milliseconds."""
 
 
-def find_damage(content: BinaryIO, steps: Steps, *, at_a_glance: bool = False) -> str | None:
-    """Return the warning for a PDF whose pages may lack text, or None. Raises the same errors as `open_pdf`.
-
-    Args:
-        at_a_glance: check only the first streams, and confirm nothing. That is enough for an estimate.
-    """
-    may_copy = not at_a_glance and file_size(content) <= MAX_COPIED_BYTES
+def find_damage(content: BinaryIO, steps: Steps) -> str | None:
+    """Return the warning for a PDF whose pages may lack text, or None. Raises the same errors as `open_pdf`."""
+    may_copy = file_size(content) <= MAX_COPIED_BYTES
     if is_in_pieces(content):
         if not may_copy:
             return SIGNED_WARNING
@@ -41,27 +39,36 @@ def find_damage(content: BinaryIO, steps: Steps, *, at_a_glance: bool = False) -
             return SIGNED_WARNING
         content = extracted
     steps.begin(())
-    suspects = broken_streams(content, _GLANCE_BYTES if at_a_glance else MAX_INFLATED_BYTES)
-    return DAMAGED_WARNING if _is_any_damage(content, suspects, may_copy=may_copy) else None
+    return DAMAGED_WARNING if _has_damaged_stream(content, may_copy=may_copy) else None
 
 
-def _is_any_damage(content: BinaryIO, suspects: Iterator[Stream], *, may_copy: bool) -> bool:
+def _has_damaged_stream(content: BinaryIO, *, may_copy: bool) -> bool:
     """Whether a stream that looks broken is neither just encrypted, nor left over from an earlier revision."""
-    first = next(suspects, None)
+    broken = broken_streams(content)
+    first = next(broken, None)
     if first is None:
         return False
+    suspects = chain([first], broken)
     with PDFIUM_LOCK, open_pdf(content) as document:
         is_encrypted = pdfium_c.FPDF_GetSecurityHandlerRevision(document) >= 0
         has_valid_index = pdfium_c.FPDF_DocumentHasValidCrossReferenceTable(document)
         if is_encrypted:
-            if has_valid_index:
-                return False  # Decrypting every such file would make routing a scan take half as long again.
-        elif not has_valid_index or any(stream.may_lose_objects for stream in chain([first], suspects)):
+            if has_valid_index and not _is_worth_decrypting(content, suspects):
+                return False
+        elif not has_valid_index or any(stream.may_lose_objects for stream in suspects):
             return True  # PDFium may have dropped what is broken, so that its copy would look intact.
         copy = _copy_pages(document) if may_copy else None
     if copy is None:
         return not is_encrypted
     return any(broken_streams(copy))
+
+
+def _is_worth_decrypting(content: BinaryIO, text_streams: Iterator[Stream]) -> bool:
+    size = file_size(content)
+    if size <= _SMALL_FILE_BYTES:
+        return True
+    text_bytes = sum(stream.end - stream.start for stream in text_streams)
+    return text_bytes >= _MIN_TEXT_SHARE * size
 
 
 def _copy_pages(document: pdfium.PdfDocument) -> BinaryIO | None:

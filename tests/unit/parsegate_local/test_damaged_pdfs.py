@@ -64,6 +64,7 @@ DAMAGED = {
     "changed letter": with_stream(STORED.replace(b"65", b"61", 1)),
     "converted line ends": with_stream(STORED).replace(b"\n", b"\r\n"),
     "overwritten with zeros": with_stream(STORED[:60] + bytes(60)),
+    "shorter than its length": INTACT.replace(PACKED, PACKED[:60]),
     "inside ASCII85": with_stream(base64.a85encode(BROKEN) + b"~>", ASCII85),
     "form that may draw images": with_stream(BROKEN, FORM + FLATE + b"/Resources<</ProcSet[/ImageB]>>/Metadata 9 0 R"),
     "object stream": pdf(PROSE, objects=[stream(b"/Type/ObjStm/N 1/First 4" + FLATE, BROKEN)]),
@@ -78,6 +79,8 @@ HARMLESS = {
     "bytes after the end": with_stream(PACKED + b"left over"),
     "ASCII85": with_stream(base64.a85encode(PACKED, wrapcol=60) + b"~>", ASCII85),
     "wrong length": INTACT.replace(b"/Length %d" % len(PACKED), b"/Length 1"),
+    "length too great": with_stream(PACKED + b"x" * 99).replace(b"x" * 99, b""),
+    "length counts a missing checksum": INTACT.replace(PACKED, PACKED[:-4]),
     "earlier revision": updated(with_stream(BROKEN), PACKED),
     "unused stream": pdf(PROSE, objects=[stream(FLATE, BROKEN)]),
 }
@@ -114,6 +117,11 @@ def test_encryption_is_no_damage_even_if_the_index_is_wrong(method):
 
 def test_an_encrypted_file_with_inserted_bytes_is_damaged():
     assert_warned(encrypted(EncryptionMethod.RC4).replace(b"\nstream\n", b"\nstream\ninserted", 1), "damaged")
+
+
+def test_an_encrypted_file_with_overwritten_bytes_is_damaged():
+    before, keyword, after = encrypted(EncryptionMethod.RC4).partition(b"\nstream\n")
+    assert_warned(before + keyword + b"changed" + after[7:], "damaged")
 
 
 @pytest.mark.parametrize("is_later_sample", [False, True])
