@@ -164,7 +164,10 @@ def check_event(body: str) -> None:
     form: Any = EVENT_DATA_TYPES[EventType(event["type"])]
     keys = set(event["data"])
     assert keys <= set(form.__annotations__) | {"correlation_id"}, keys - set(form.__annotations__)
-    assert keys >= form.__required_keys__, form.__required_keys__ - keys
+    missing = form.__required_keys__ - keys
+    if event["type"] == EventType.EXHAUSTED:
+        missing -= {"simulated"}  # The upgrade tests deliver one that the first release stored.
+    assert not missing
 
 
 @contextmanager

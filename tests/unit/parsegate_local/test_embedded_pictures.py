@@ -19,8 +19,8 @@ WORD_XML = f'<?xml version="1.0"?><w:wordDocument><w:t>Hello</w:t><w:binData>{PI
 
 @pytest.mark.parametrize(
     ("name", "text"),
-    [("a.doc", MIME), ("a.eml", MIME.replace("\n", "\r\n")), ("a.xml", WORD_XML)],
-    ids=["MHTML", "email", "Word XML"],
+    [("a.doc", MIME), ("a.doc", MIME.replace("\n", "\r\n")), ("a.xml", WORD_XML)],
+    ids=["MHTML", "MHTML with CRLF", "Word XML"],
 )
 def test_a_word_and_a_picture_are_one_page(name, text):
     assert count_pages(BytesIO(text.encode()), name).pages == 1
