@@ -46,10 +46,10 @@ def as_released():
 
 
 def long_text():
-    """Write a text file of eight pages. It is estimated at fewer, because the estimate skips embedded data."""
+    """Write a Markdown file of eight pages. It is estimated at fewer, because its estimate skips embedded data."""
     Path("in").mkdir()
     pages = [f"data:image/png;base64,{uuid4().hex * 80}" for _ in range(8)]
-    Path("in/a.txt").write_text("\n".join([*pages, "The end"]))
+    Path("in/a.md").write_text("\n".join([*pages, "The end"]))
 
 
 @pytest.mark.parametrize("is_paid_meanwhile", [False, True])
