@@ -101,9 +101,9 @@ def test_a_private_token_is_shown_no_saving(site, log_in):
     job = parse(site, "pTp")
     assert charted(log_in(TokenScope.ADMIN)()) == charted(log_in(user_id="ada")()) == 0.025
     for path in ("/money", "", "/overview", "/jobs", f"/jobs/{job['job_id']}"):
-        assert (
-            re.findall(r"0\.025|20 credits|data-saved|key saved|number saved|>Saved<|Pages reused", get(path)) == []
-        ), path
+        # A time of day can contain the amount's digits, as 06:20:10.025 does.
+        page = re.sub(r"<time>[^<]*</time>", "", get(path))
+        assert re.findall(r"0\.025|20 credits|data-saved|key saved|number saved|>Saved<|Pages reused", page) == [], path
 
 
 def test_polling_shows_a_new_saving_within_a_minute(site, log_in):
