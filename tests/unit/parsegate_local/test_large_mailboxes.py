@@ -103,3 +103,9 @@ def test_only_a_mailbox_gets_time_for_its_size_and_it_gets_it_once(pool, monkeyp
 
     assert limits_s == [limit_s]
     assert ("by folder or by year" in str(refusal.value)) == (limit_s > 45)
+    assert ("local-only" in str(refusal.value)) == (limit_s == 45)
+
+
+def test_the_advice_to_split_a_large_text_keeps_its_pieces_from_being_uploaded():
+    with pytest.raises(DocumentRefused, match=r"Split it .* tag local-only"):
+        parse(beyond_text_limit(b"# Notes\n"), "a.md")
